@@ -5,9 +5,9 @@
  */
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../src/cluster/json.ts'
-import { parseWindow, type RecoveryWindow } from '../src/cluster/recovery-window.ts'
-import { segmentName } from '../src/cluster/wal-segment.ts'
+import { isObject, parseJson } from '../src/cluster/text/json.ts'
+import { parseWindow, type RecoveryWindow } from '../src/cluster/wal/recovery-window.ts'
+import { segmentName } from '../src/cluster/wal/wal-segment.ts'
 import { Cluster } from '../test/harness/cluster.ts'
 import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { giveTo, serverUser } from '../test/harness/server-user.ts'

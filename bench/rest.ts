@@ -18,7 +18,7 @@ import {
   restConfig,
   statusOf,
 } from '../src/api/testing/fake-agent.ts'
-import { lsn } from '../src/cluster/lsn.ts'
+import { lsn } from '../src/cluster/wal/lsn.ts'
 import { systemClock } from '../src/system/clock.ts'
 
 /** The machine may be busy with other things: each case is measured so often, and the best round counts. */

@@ -87,7 +87,8 @@ export function outageRows(runs: readonly Run[]): readonly Row[] {
 
 function latestSeries(runs: Group<Run>): Series {
   const { agent, version } = runs.at(-1) ?? runs[0]
-  const title = agent === 'patroni' ? `Patroni ${version}` : (AGENT_TITLES[agent] ?? `Matriarch at ${agent}, fast_failover`)
+  const title =
+    agent === 'patroni' ? `Patroni ${version}` : (AGENT_TITLES[agent] ?? `Matriarch at ${agent}, fast_failover`)
   return { agent, title, runs: runs.filter((run) => run.version === version) }
 }
 

@@ -1,4 +1,4 @@
-// Test files are known by their source path without `.test.ts`, such as `src/cluster/lsn`.
+// Test files are known by their source path without `.test.ts`, such as `src/cluster/wal/lsn`.
 import { globSources } from '../sources.mjs'
 
 export const BUILT = '.build/all'

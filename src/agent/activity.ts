@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Activity, ServerProcesses, Session, SessionList } from '../ports/activity.ts'
 import type { Clock } from '../ports/clock.ts'
-import { children, type ProcessUse, processUse } from '../postgres/process-table.ts'
+import { children, type ProcessUse, processUse } from '../postgres/processes/process-table.ts'
 import { Host } from './host.ts'
 
 /** All who ask within this time get the same answer. */

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 
 export type Mode =
   | 'run'

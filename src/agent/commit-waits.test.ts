@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JournalEvent } from '../cluster/journal-event.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings.ts'
-import { timeline } from '../cluster/timeline.ts'
-import { EMPTY_VIEW } from '../cluster/view.ts'
+import { EMPTY_VIEW } from '../cluster/keys/view.ts'
+import type { JournalEvent } from '../cluster/reports/journal-event.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../cluster/settings/settings.ts'
+import { timeline } from '../cluster/wal/timeline.ts'
 import type { CommitSettings } from '../ports/postgres-sql.ts'
 import { CommitWaits } from './commit-waits.ts'
 

@@ -1,5 +1,5 @@
-import type { JournalEvent } from '../cluster/journal-event.ts'
-import { isObject, type Json } from '../cluster/json.ts'
+import type { JournalEvent } from '../cluster/reports/journal-event.ts'
+import { isObject, type Json } from '../cluster/text/json.ts'
 import type { TimedEntry } from '../ports/journal.ts'
 
 /** Members that were asked, and members that were considered, one by one: nobody reads more of them. */

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../cluster/json.ts'
-import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING } from '../cluster/settings.ts'
+import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING } from '../cluster/settings/settings.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { later } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
 import { loadCache } from '../config/cache.ts'

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { witnessAddress } from '../cluster/peer-lease.ts'
-import { inOneLine } from '../cluster/values.ts'
+import { witnessAddress } from '../cluster/keys/peer-lease.ts'
+import { inOneLine } from '../cluster/text/values.ts'
 import type { Config } from '../config/types.ts'
 import type { PeerLeasePorts } from '../ha/fast-failover/context.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'

@@ -1,4 +1,4 @@
-import { joinHostPort, splitHostPort } from '../cluster/host-port.ts'
+import { joinHostPort, splitHostPort } from '../cluster/text/host-port.ts'
 
 const POSTGRES_PORT = 5432
 

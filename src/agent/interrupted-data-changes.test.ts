@@ -21,7 +21,7 @@ import { errorText, syncDirectory } from '../postgres/files.ts'
 import { type RecoveryParts, ServerRecovery } from '../postgres/rewind/server-recovery.ts'
 import { StartGuard } from '../postgres/rewind/start-guard.ts'
 import { WorkNote } from '../postgres/unfinished-work.ts'
-import { placeWal, settleWalMove } from '../postgres/wal-place.ts'
+import { placeWal, settleWalMove } from '../postgres/wal/wal-place.ts'
 import { systemClock } from '../system/clock.ts'
 
 const never = new AbortController().signal

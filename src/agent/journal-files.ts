@@ -1,6 +1,6 @@
 import { mkdir, rename, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { openOwn, readOwn } from '../files/own-file.ts'
 import type { CycleRecord } from '../ports/journal.ts'
 import { parseRecords } from '../ports/journal-records.ts'

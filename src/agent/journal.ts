@@ -1,4 +1,4 @@
-import type { JournalEvent } from '../cluster/journal-event.ts'
+import type { JournalEvent } from '../cluster/reports/journal-event.ts'
 import type { CycleRecord, Journal, JournalEntry } from '../ports/journal.ts'
 import { CycleSteps } from './cycle-steps.ts'
 

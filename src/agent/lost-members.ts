@@ -1,7 +1,7 @@
-import { type MemberData, raftAddressOf } from '../cluster/member.ts'
-import type { ClusterSettings } from '../cluster/settings.ts'
+import { type MemberData, raftAddressOf } from '../cluster/keys/member.ts'
+import { type ClusterView, memberNamed } from '../cluster/keys/view.ts'
+import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
-import { type ClusterView, memberNamed } from '../cluster/view.ts'
 import type { LostMember, RaftGroup } from '../ports/insight.ts'
 
 /** Whoever has been gone for longer was taken away on purpose. */

@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs'
-import { errorText } from '../cluster/error-text.ts'
-import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings.ts'
+import { MINIMUM_GUARDED_TIMING, MINIMUM_TIMING, type Timing } from '../cluster/settings/settings.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { VERSION } from '../cluster/version.ts'
 import { loadCache } from '../config/cache.ts'
 import { loadConfiguration } from '../config/configuration.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import { readEnvironment } from '../config/environment.ts'
 import { type LocalConfiguration, printProblem } from '../config/local.ts'
-import { isWitness } from '../config/section-store.ts'
+import { isWitness } from '../config/sections/section-store.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
@@ -71,7 +71,7 @@ async function perform(read: Arguments): Promise<number> {
       return explain(read.configPath)
     }
     case 'schema': {
-      const { configurationSchema } = await import('../config/schema.ts')
+      const { configurationSchema } = await import('../config/validation/schema.ts')
       process.stdout.write(`${JSON.stringify(configurationSchema(), null, 2)}\n`)
       return 0
     }
@@ -90,7 +90,7 @@ async function generated(args: Arguments): Promise<number> {
 }
 
 async function validate(args: Arguments): Promise<number> {
-  const { validateConfiguration } = await import('../config/validate.ts')
+  const { validateConfiguration } = await import('../config/validation/validate.ts')
   return validateConfiguration(args)
 }
 

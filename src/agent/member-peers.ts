@@ -1,4 +1,4 @@
-import { isObject } from '../cluster/json.ts'
+import { isObject } from '../cluster/text/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import type { Config } from '../config/types.ts'
 import { createPeers, type PeersDeps } from '../peers/peers.ts'

@@ -1,4 +1,4 @@
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import { aborted } from '../ports/clock.ts'

@@ -1,6 +1,6 @@
 import type { RestServer } from '../api/rest-server.ts'
 import type { WaitingAgent } from '../api/waiting.ts'
-import type { MemberProblems } from '../cluster/member-problem.ts'
+import type { MemberProblems } from '../cluster/reports/member-problem.ts'
 import type { Config } from '../config/types.ts'
 import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
 import type { Strike } from '../fence/strike.ts'

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { readFile, readlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { isAlwaysTaken, type ServerSetting } from '../config/generated.ts'
-import { SERVER_SETTINGS } from '../postgres/server-settings.ts'
+import { SERVER_SETTINGS } from '../postgres/monitoring/server-settings.ts'
 
 /** What a running server cannot be asked, or does not tell: a text for the operator. */
 export class UnknownServerError extends Error {}

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../api/testing/clocks.ts'
-import { EMPTY_VIEW } from '../cluster/view.ts'
+import { EMPTY_VIEW } from '../cluster/keys/view.ts'
 import { StoreProbe } from './store-probe.ts'
 
 function scene() {

@@ -1,5 +1,5 @@
-import type { LongActionKind } from '../cluster/long-action.ts'
-import { EMPTY_VIEW } from '../cluster/view.ts'
+import { EMPTY_VIEW } from '../cluster/keys/view.ts'
+import type { LongActionKind } from '../cluster/reports/long-action.ts'
 import type { Ha } from '../ha/world.ts'
 import type { WalWatch } from '../postgres/wal-space/keeper.ts'
 

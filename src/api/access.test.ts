@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { hostOf } from '../cluster/host-port.ts'
+import { hostOf } from '../cluster/text/host-port.ts'
 import { type AccessRules, accessDenial, clientAddress } from './access.ts'
 import { Allowlist } from './allowlist.ts'
 import { denial } from './guard.ts'

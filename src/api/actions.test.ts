@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
-import { lsn } from '../cluster/lsn.ts'
-import { viewFromKeys } from '../cluster/view.ts'
+import { viewFromKeys } from '../cluster/keys/view.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { lsn } from '../cluster/wal/lsn.ts'
 import { ask, shown } from './testing/ask.ts'
 import { fakeAgent, HEALTHY_KEYS, keptLog, settingsFrom, statusOf, viewOf } from './testing/fake-agent.ts'
 

@@ -1,4 +1,4 @@
-import { isTruthy, parseBool } from '../cluster/values.ts'
+import { isTruthy, parseBool } from '../cluster/text/values.ts'
 import { parseBody } from './body.ts'
 import { type Call, type Handler, onItsOwn } from './call.ts'
 import type { ApiRequest } from './request.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseJson } from '../cluster/json.ts'
+import { parseJson } from '../cluster/text/json.ts'
 import { readActivity } from '../diagnostics/status/activity.ts'
 import type { Session } from '../ports/activity.ts'
 import { ask } from './testing/ask.ts'

@@ -1,4 +1,4 @@
-import { isObject, parseJson } from '../cluster/json.ts'
+import { isObject, parseJson } from '../cluster/text/json.ts'
 import type { Session } from '../ports/activity.ts'
 import type { Call, Handler } from './call.ts'
 import { passedOn } from './dashboard/pass-on.ts'

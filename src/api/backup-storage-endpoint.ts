@@ -1,4 +1,4 @@
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { parseBody } from './body.ts'
 import { type Handler, within } from './call.ts'
 import { type ApiResponse, errorPage, json, text } from './response.ts'

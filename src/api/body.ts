@@ -1,4 +1,4 @@
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import type { RequestBody } from './request.ts'
 
 export type BodyMode = 'required' | 'optional'

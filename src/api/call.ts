@@ -1,6 +1,6 @@
-import { type ClusterSettings, clusterSettings } from '../cluster/settings.ts'
+import type { ClusterView } from '../cluster/keys/view.ts'
+import { type ClusterSettings, clusterSettings } from '../cluster/settings/settings.ts'
 import { later } from '../cluster/time.ts'
-import type { ClusterView } from '../cluster/view.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'

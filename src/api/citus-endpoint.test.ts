@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { WorkerEvent } from '../cluster/worker-event.ts'
+import type { WorkerEvent } from '../cluster/keys/worker-event.ts'
 import { fakeAgent } from './testing/fake-agent.ts'
 import { exchange, withServer } from './testing/wire.ts'
 

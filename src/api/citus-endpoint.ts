@@ -1,4 +1,4 @@
-import { parseWorkerEvent } from '../cluster/worker-event.ts'
+import { parseWorkerEvent } from '../cluster/keys/worker-event.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import { type Handler, within } from './call.ts'

@@ -1,5 +1,5 @@
-import { hostOf } from '../cluster/host-port.ts'
-import { isObject } from '../cluster/json.ts'
+import { hostOf } from '../cluster/text/host-port.ts'
+import { isObject } from '../cluster/text/json.ts'
 import type { RestapiConfig } from '../config/types.ts'
 import type { MemberStatus } from '../ports/control.ts'
 import { type AccessRules, accessDenial, type Client } from './access.ts'

@@ -1,6 +1,6 @@
 import { lookup } from 'node:dns/promises'
 import { createServer, isIP, type Server, type Socket } from 'node:net'
-import { splitHostPort } from '../cluster/host-port.ts'
+import { splitHostPort } from '../cluster/text/host-port.ts'
 
 export interface ListenAddress {
   /** Empty: all interfaces. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { lsn } from '../cluster/lsn.ts'
+import { lsn } from '../cluster/wal/lsn.ts'
 import type { ObservationOutcome } from '../ports/postgres-sql.ts'
 import { Observer } from './observer.ts'
 import type { Look } from './picture.ts'

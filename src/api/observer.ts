@@ -1,4 +1,4 @@
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../ports/control.ts'

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { describe, test } from 'node:test'
 import { parse } from 'yaml'
-import type { Json, JsonObject } from '../cluster/json.ts'
-import { lsn } from '../cluster/lsn.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
+import { lsn } from '../cluster/wal/lsn.ts'
 import { findRoute, ROUTES } from './routes.ts'
 import {
   type FakeAgent,

@@ -1,4 +1,4 @@
-import { parsePeerLeaseRequest } from '../cluster/peer-lease.ts'
+import { parsePeerLeaseRequest } from '../cluster/keys/peer-lease.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'

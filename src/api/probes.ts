@@ -1,6 +1,6 @@
-import { maxLsn } from '../cluster/lsn.ts'
+import { parseInteger } from '../cluster/text/values.ts'
 import type { Instant } from '../cluster/time.ts'
-import { parseInteger } from '../cluster/values.ts'
+import { maxLsn } from '../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../ports/control.ts'
 import { type Picture, receivedLocation } from './picture.ts'
 import type { Target } from './request.ts'

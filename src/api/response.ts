@@ -1,4 +1,4 @@
-import type { Json } from '../cluster/json.ts'
+import type { Json } from '../cluster/text/json.ts'
 import { spacedJson } from './spaced-json.ts'
 
 /** An answer before it meets a socket. What else a shape carries is added by the server: see `headers.ts`. */

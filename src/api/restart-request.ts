@@ -1,7 +1,7 @@
-import type { Json, JsonObject } from '../cluster/json.ts'
-import { checkSchedule } from '../cluster/schedule.ts'
-import { printTimestamp } from '../cluster/timestamp.ts'
-import { parseBool, parseInteger, textForm } from '../cluster/values.ts'
+import { checkSchedule } from '../cluster/settings/schedule.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
+import { printTimestamp } from '../cluster/text/timestamp.ts'
+import { parseBool, parseInteger, textForm } from '../cluster/text/values.ts'
 import type { RestartRequest } from '../ports/control.ts'
 
 export type RestartCheck =

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseRoutingPicture } from '../cluster/routing.ts'
+import { parseRoutingPicture } from '../cluster/reports/routing.ts'
 import { fakeAgent, ROUTING } from './testing/fake-agent.ts'
 import { exchange, withServer } from './testing/wire.ts'
 

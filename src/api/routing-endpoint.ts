@@ -4,7 +4,7 @@ import {
   parseHoldAnswer,
   printRoutingPicture,
   type RoutingPicture,
-} from '../cluster/routing.ts'
+} from '../cluster/reports/routing.ts'
 import type { AgentControl } from '../ports/control.ts'
 import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'

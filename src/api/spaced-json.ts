@@ -1,4 +1,4 @@
-import { isObject, type Json } from '../cluster/json.ts'
+import { isObject, type Json } from '../cluster/text/json.ts'
 
 /** JSON as this API writes it: `, ` and `: ` between items, ASCII only (spec rest-api.md 2.4). */
 export function spacedJson(value: Json): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
-import { timeline } from '../cluster/timeline.ts'
+import { timeline } from '../cluster/wal/timeline.ts'
 import type { MemberStatus } from '../ports/control.ts'
 import { FAILED, type Look, NOT_ASKED, statusDocument, takePicture } from './picture.ts'
 import { spacedJson } from './spaced-json.ts'

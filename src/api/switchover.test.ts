@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { CycleRecord } from '../ports/journal.ts'
 import { ask, shown } from './testing/ask.ts'
 import { ManualClock, settle } from './testing/clocks.ts'

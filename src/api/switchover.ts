@@ -1,7 +1,8 @@
-import type { FailoverRequest } from '../cluster/failover-request.ts'
 import { parseRole } from '../cluster/instance.ts'
-import { isObject, parseJson } from '../cluster/json.ts'
-import type { ClusterSettings } from '../cluster/settings.ts'
+import type { FailoverRequest } from '../cluster/keys/failover-request.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
+import { writeObstacle } from '../cluster/reports/write-obstacle.ts'
+import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import {
   checkPossibility,
   checkRequest,
@@ -12,11 +13,10 @@ import {
   statusUnknown,
   unknownSite,
 } from '../cluster/switchover-check.ts'
+import { isObject, parseJson } from '../cluster/text/json.ts'
+import { printTimestamp } from '../cluster/text/timestamp.ts'
+import { textForm } from '../cluster/text/values.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
-import { printTimestamp } from '../cluster/timestamp.ts'
-import { textForm } from '../cluster/values.ts'
-import { type ClusterView, leaderMember, lockOwner } from '../cluster/view.ts'
-import { writeObstacle } from '../cluster/write-obstacle.ts'
 import { badRequest } from './actions.ts'
 import { parseBody } from './body.ts'
 import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from './call.ts'

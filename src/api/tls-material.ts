@@ -1,7 +1,7 @@
 import { constants, createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import type { RestapiConfig } from '../config/types.ts'
 
 export type VerifyClient = RestapiConfig['verifyClient']

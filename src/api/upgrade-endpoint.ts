@@ -1,4 +1,4 @@
-import { isRouterName } from '../cluster/routing.ts'
+import { isRouterName } from '../cluster/reports/routing.ts'
 import { type Handler, onItsOwn } from './call.ts'
 import { text } from './response.ts'
 

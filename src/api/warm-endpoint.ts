@@ -1,6 +1,6 @@
-import { mayBePromoted } from '../cluster/member.ts'
+import { mayBePromoted } from '../cluster/keys/member.ts'
+import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
 import type { ManualRequest } from '../cluster/switchover-check.ts'
-import { type ClusterView, lockOwner } from '../cluster/view.ts'
 import { TOP_UP_MS } from '../ports/warming.ts'
 import { type Call, type Handler, within } from './call.ts'
 import { json, jsonText, text } from './response.ts'

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { isIP } from 'node:net'
-import { hostOf } from '../cluster/host-port.ts'
+import { hostOf } from '../cluster/text/host-port.ts'
 
 /**
  * Whether a browser sends this on behalf of a web page that is not ours: a page that an operator has open could else

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Timeline } from '../cluster/timeline.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
 import { withSocketFolder } from '../pg-tools/copy.ts'
 import { runTool } from '../pg-tools/tool.ts'
 import { parseEndOfWal, parseWalRecord, transactionEndMs } from '../pg-tools/wal-record.ts'

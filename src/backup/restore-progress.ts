@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ReportProgress } from '../cluster/work-progress.ts'
+import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import type { CopyPlace } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { startIsolated } from '../pg-tools/isolation.ts'

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ReportProgress } from '../cluster/work-progress.ts'
+import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import {
   askCopy,
   type CopyPlace,

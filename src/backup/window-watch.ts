@@ -1,5 +1,5 @@
-import { gapText, type RecoveryWindow, unknownWindow } from '../cluster/recovery-window.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
+import { gapText, type RecoveryWindow, unknownWindow } from '../cluster/wal/recovery-window.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { ArchiveReader, ReadingHost, ReadingTool } from './archive-reader.ts'
 import type { WalVerdict } from './core/due.ts'

@@ -1,6 +1,6 @@
-import type { Member } from '../cluster/member.ts'
-import { memberAddress } from '../cluster/member-rows.ts'
-import { type ClusterView, lockOwner } from '../cluster/view.ts'
+import type { Member } from '../cluster/keys/member.ts'
+import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
+import { memberAddress } from '../cluster/reports/member-rows.ts'
 
 /** The groups of a formation by their numbers. */
 export type Groups = ReadonlyMap<number, ClusterView>

@@ -1,6 +1,6 @@
-import { memberAddress } from '../cluster/member-rows.ts'
-import { isNoloadbalance } from '../cluster/tags.ts'
-import { type ClusterView, leaderMember, lockOwner } from '../cluster/view.ts'
+import { isNoloadbalance } from '../cluster/keys/tags.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.ts'
+import { memberAddress } from '../cluster/reports/member-rows.ts'
 import type { Node, NodeChange, NodeRow, NodeStep } from '../ports/citus.ts'
 
 /** Behind the address of a primary that stops: there is no such host, and the address is free for another row. */

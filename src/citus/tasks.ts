@@ -1,5 +1,5 @@
+import type { WorkerEventType } from '../cluster/keys/worker-event.ts'
 import type { Instant } from '../cluster/time.ts'
-import type { WorkerEventType } from '../cluster/worker-event.ts'
 import type { Node, NodeRow, NodeStep } from '../ports/citus.ts'
 import { nodeChanges } from './nodes.ts'
 

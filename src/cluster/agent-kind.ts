@@ -1,4 +1,4 @@
-import type { MemberData } from './member.ts'
+import type { MemberData } from './keys/member.ts'
 
 /** Who runs a member. `unknown`: its key does not say, or says it in no way that we understand. */
 export type AgentKind = 'matriarch' | 'patroni' | 'unknown'

@@ -1,4 +1,4 @@
-import type { ProblemCode } from './member-problem.ts'
+import type { ProblemCode } from './reports/member-problem.ts'
 
 /** Without any of these fields a task runs after every HA cycle. */
 export interface TaskSchedule {

@@ -1,6 +1,6 @@
-import { isInterrupted, ofSlot, type SlotStates } from './logical-slots.ts'
-import type { ClusterSettings } from './settings.ts'
-import { type ClusterView, leaderMember } from './view.ts'
+import { isInterrupted, ofSlot, type SlotStates } from './keys/logical-slots.ts'
+import { type ClusterView, leaderMember } from './keys/view.ts'
+import type { ClusterSettings } from './settings/settings.ts'
 
 /**
  * Nothing advances a logical slot in a standby cluster, so it would fill the disk. An unfinished swap may be rolled back,

@@ -1,4 +1,4 @@
-import type { MemberData } from './member.ts'
+import type { MemberData } from './keys/member.ts'
 
 export type Addresses = Pick<MemberData, 'connUrl' | 'apiUrl'>
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from './json.ts'
-import { checkSchedule } from './schedule.ts'
-import { clusterSettings, DEFAULT_TIMING } from './settings.ts'
-import { version } from './stored.ts'
+import { version } from './keys/stored.ts'
+import { viewFromKeys } from './keys/view.ts'
+import { checkSchedule } from './settings/schedule.ts'
+import { clusterSettings, DEFAULT_TIMING } from './settings/settings.ts'
 import { checkPossibility, checkRequest, rawRequest, requestProgress, statusUnknown } from './switchover-check.ts'
-import { printTimestamp } from './timestamp.ts'
-import { viewFromKeys } from './view.ts'
+import type { JsonObject } from './text/json.ts'
+import { printTimestamp } from './text/timestamp.ts'
 
 const NOW = Date.UTC(2026, 10, 21, 12)
 const FUTURE = '2030-01-01T00:00:00+02:00'

@@ -1,6 +1,6 @@
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, type JsonObject, parseJson, printJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson, printJson } from '../cluster/text/json.ts'
 import { putFile } from '../files/put-file.ts'
 
 const NAME = 'patroni.dynamic.json'

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isTruthy, parseBool, textForm } from '../cluster/text/values.ts'
 
 export function at(document: JsonObject, path: readonly string[]): Json | undefined {
   return path.reduce<Json | undefined>((value, key) => (isObject(value) ? value[key] : undefined), document)

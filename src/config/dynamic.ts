@@ -1,10 +1,16 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { adjustedTiming, DEFAULT_TIMING, MINIMUM_TIMING, TIMING_KEYS, type Timing } from '../cluster/settings.ts'
-import { isTruthy, textForm } from '../cluster/values.ts'
-import { dynamicFindings } from './dynamic-findings.ts'
+import {
+  adjustedTiming,
+  DEFAULT_TIMING,
+  MINIMUM_TIMING,
+  TIMING_KEYS,
+  type Timing,
+} from '../cluster/settings/settings.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isTruthy, textForm } from '../cluster/text/values.ts'
 import { LOCAL_ONLY, STANDBY_CLUSTER_KEYS } from './dynamic-keys.ts'
 import { checkedDynamicParameters, parametersMapping } from './enforced-parameters.ts'
-import type { Finding } from './section.ts'
+import type { Finding } from './sections/section.ts'
+import { dynamicFindings } from './validation/dynamic-findings.ts'
 
 /** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3, step 2). */
 export interface DynamicConfiguration {

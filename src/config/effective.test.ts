@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { type EffectiveOutcome, effectiveConfig } from './effective.ts'
 import { readEnvironment } from './environment.ts'
 import { forRole } from './for-role.ts'
@@ -9,7 +9,7 @@ import type { LocalConfiguration } from './local.ts'
 import { printProblem } from './local.ts'
 import { mergePatch } from './merge.ts'
 import type { Config, Problem } from './types.ts'
-import { parseYaml } from './yaml.ts'
+import { parseYaml } from './yaml/yaml.ts'
 
 const MINIMAL = `
 name: n1

@@ -1,7 +1,7 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { parseBool, parseInteger, shortForm, textForm } from '../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { parseBool, parseInteger, shortForm, textForm } from '../cluster/text/values.ts'
 import { DYNAMIC, defaultOf } from './keys/all.ts'
-import type { Finding } from './section.ts'
+import type { Finding } from './sections/section.ts'
 
 /**
  * A server parameter that must be alike in the whole cluster (spec configuration.md 6.1, postgres.md 2.3). It comes from

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { addConditional, readEnvironment } from './environment.ts'
 
 const document = (env: Readonly<Record<string, string>>): JsonObject => readEnvironment(env).document

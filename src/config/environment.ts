@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { parseBool, parseInteger, parseReal } from '../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { parseBool, parseInteger, parseReal } from '../cluster/text/values.ts'
 import { KEYS } from './keys/all.ts'
 import type { VariableType } from './keys/key.ts'
-import { parseYaml } from './yaml.ts'
+import { parseYaml } from './yaml/yaml.ts'
 
 /** The `PATRONI_*` variables of a process, understood once at its start (spec configuration.md 4). */
 export interface Environment {

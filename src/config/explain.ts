@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject, printJson } from '../cluster/json.ts'
+import { isObject, type Json, type JsonObject, printJson } from '../cluster/text/json.ts'
 import { at } from './document-path.ts'
 import { isEnforced } from './enforced-parameters.ts'
 import { DYNAMIC, KEYS } from './keys/all.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { validation } from './validate.ts'
+import { validation } from './validation/validate.ts'
 import type { World } from './validation/world.ts'
 
 /** A machine on which all is well: what is told comes from the file. */

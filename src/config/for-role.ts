@@ -1,9 +1,9 @@
 import { type Role, roleClass } from '../cluster/instance.ts'
-import { isObject } from '../cluster/json.ts'
-import { textItems } from '../cluster/values.ts'
+import { isObject } from '../cluster/text/json.ts'
+import { textItems } from '../cluster/text/values.ts'
 import { isEnforced, overlayParameters, withoutNulls } from './enforced-parameters.ts'
-import { namedParameters } from './parameter-names.ts'
 import type { PostgresqlConfig } from './types.ts'
+import { namedParameters } from './validation/parameter-names.ts'
 
 /**
  * The section `postgresql` as it counts for a role: `parameters_<role>` over `parameters`, `pg_hba_<role>`,

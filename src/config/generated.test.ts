@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { printGenerated, runningConfiguration, sampleConfiguration, template } from './generated.ts'
-import { configurationSchema } from './schema.ts'
-import { parseYaml } from './yaml.ts'
+import { configurationSchema } from './validation/schema.ts'
+import { parseYaml } from './yaml/yaml.ts'
 
 const HOST = { name: 'h1', address: '10.0.0.1' }
 

@@ -1,10 +1,10 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
-import { compareCodePoints } from './code-points.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
 import { checkedDynamicParameters, DEFAULT_PARAMETERS, isEnforced } from './enforced-parameters.ts'
 import { mergePatch } from './merge.ts'
-import { EARLY_LOG } from './section-log.ts'
-import { printYaml } from './yaml-print.ts'
+import { EARLY_LOG } from './sections/section-log.ts'
+import { compareCodePoints } from './yaml/code-points.ts'
+import { printYaml } from './yaml/yaml-print.ts'
 
 export const FIXME = '#FIXME'
 

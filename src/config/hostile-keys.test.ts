@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { clusterSettings } from '../cluster/settings.ts'
+import { clusterSettings } from '../cluster/settings/settings.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { effectiveConfig } from './effective.ts'
 import { readEnvironment } from './environment.ts'
 import { DYNAMIC, KEYS } from './keys/all.ts'
 import { type LocalConfiguration, printProblem } from './local.ts'
-import { parseYaml } from './yaml.ts'
+import { parseYaml } from './yaml/yaml.ts'
 
 const WHOLE = `{scope: s, name: n, restapi: {listen: 'h:1'}, etcd3: {host: h}, bootstrap: {dcs: {}},
   postgresql: {listen: 'h:2', data_dir: /d, authentication: {replication: {username: r}}}}`

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { leftAsFound } from './left-as-found.ts'
 
 const OTHERS = 'host all all 192.0.2.0/24 scram-sha-256'

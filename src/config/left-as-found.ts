@@ -1,9 +1,9 @@
-import { splitHostPort } from '../cluster/host-port.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { accessRuleMistake } from './access-rules.ts'
+import { splitHostPort } from '../cluster/text/host-port.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { FIXME } from './generated.ts'
-import { lockedOut } from './own-access.ts'
-import type { Finding } from './section.ts'
+import type { Finding } from './sections/section.ts'
+import { accessRuleMistake } from './validation/access-rules.ts'
+import { lockedOut } from './validation/own-access.ts'
 
 /** As the example file and `--generate-config` write them. */
 const PLACEHOLDER = new RegExp(`^(change-me(-\\d+)?|${FIXME})$`)

@@ -1,5 +1,5 @@
-import { isObject, type JsonObject } from '../cluster/json.ts'
-import { isTruthy } from '../cluster/values.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { isTruthy } from '../cluster/text/values.ts'
 
 /** Translates shapes of older configurations into today's (spec configuration.md 3.14). */
 export function withModernShapes(document: JsonObject): JsonObject {

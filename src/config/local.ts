@@ -1,13 +1,13 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { compareCodePoints } from './code-points.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { addConditional, type Environment } from './environment.ts'
 import type { ConfigFiles } from './files.ts'
 import { RESERVED_NAME } from './keys/member.ts'
 import { withModernShapes } from './legacy.ts'
 import { mergePatch } from './merge.ts'
-import { textsIn } from './texts.ts'
 import type { Problem } from './types.ts'
-import { type Path, parseYaml, type RepeatedKey } from './yaml.ts'
+import { compareCodePoints } from './yaml/code-points.ts'
+import { textsIn } from './yaml/texts.ts'
+import { type Path, parseYaml, type RepeatedKey } from './yaml/yaml.ts'
 
 /** One of the places that the local configuration was merged from, in the order of merging. */
 export interface Source {

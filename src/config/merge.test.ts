@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { mergePatch, sameDocument } from './merge.ts'
 
 test('1.6 a patch deletes by null, merges mappings and replaces everything else', () => {

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
 
 /**
  * Merge patch of `patch` onto `base` (spec configuration.md 1.6): null deletes a key, two mappings merge, anything else

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { isTruthy } from '../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isTruthy } from '../cluster/text/values.ts'
 import type { DynamicConfiguration } from './dynamic.ts'
 import { STANDBY_CLUSTER_KEYS } from './dynamic-keys.ts'
 import {

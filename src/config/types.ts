@@ -1,6 +1,6 @@
-import type { JsonObject } from '../cluster/json.ts'
-import type { Timing } from '../cluster/settings.ts'
-import type { Tags } from '../cluster/tags.ts'
+import type { Tags } from '../cluster/keys/tags.ts'
+import type { Timing } from '../cluster/settings/settings.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 
 /**
  * The effective configuration of one member: file, environment and store merged (spec configuration.md 2.3), every

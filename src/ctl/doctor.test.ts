@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { Finding } from '../diagnostics/doctor/findings.ts'
 import type { MemberAnswer } from './session.ts'
 import { answered, type Keys, memberKey, ORDERS, testWorld } from './testing/world.ts'

@@ -1,4 +1,4 @@
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 
 /** What the operator did, asked for or configured cannot work. Printed as `Error: <message>`; exit code 1 (spec ctl.md 1.2). */
 export class CtlError extends Error {}

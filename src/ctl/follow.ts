@@ -1,13 +1,13 @@
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
-import { parseProblems } from '../cluster/member-problem.ts'
+import { parseProblems } from '../cluster/reports/member-problem.ts'
+import { ProgressMeter, parseAmount, progressText } from '../cluster/reports/work-progress.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { isTruthy, textForm } from '../cluster/text/values.ts'
 import { elapsedMs } from '../cluster/time.ts'
-import { isTruthy, textForm } from '../cluster/values.ts'
-import { ProgressMeter, parseAmount, progressText } from '../cluster/work-progress.ts'
-import { callMember, QUICK_MS } from './calls.ts'
-import { ProgressDisplay } from './progress-display.ts'
-import { nameList } from './selection.ts'
+import type { Target } from './dcs/snapshot.ts'
+import { callMember, QUICK_MS } from './members/calls.ts'
+import { nameList } from './members/selection.ts'
 import type { Session } from './session.ts'
-import type { Target } from './snapshot.ts'
+import { ProgressDisplay } from './term/progress-display.ts'
 
 /** Work that goes on in members after they accepted a request. */
 export interface Work {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../cluster/stored.ts'
-import { viewFromKeys } from '../cluster/view.ts'
-import { groupOf, type Snapshot } from './snapshot.ts'
+import { version } from '../cluster/keys/stored.ts'
+import { viewFromKeys } from '../cluster/keys/view.ts'
+import { groupOf, type Snapshot } from './dcs/snapshot.ts'
 import { memberTable } from './table/member-table.ts'
 
 function snapshot(): Snapshot {

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'

@@ -1,5 +1,5 @@
-import { parseJson } from '../cluster/json.ts'
-import { bytesText } from '../cluster/quantities.ts'
+import { parseJson } from '../cluster/text/json.ts'
+import { bytesText } from '../cluster/text/quantities.ts'
 import { endCommand, readActivity, sessionWords, waitingOrder } from '../diagnostics/status/activity.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Placed } from '../diagnostics/status/trees.ts'

@@ -1,4 +1,4 @@
-import { bytesText, spanText } from '../cluster/quantities.ts'
+import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 
 /** What explains the first screen: nobody needs it to know what to do. */

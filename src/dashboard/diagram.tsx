@@ -1,5 +1,5 @@
-import { bytesText, spanText } from '../cluster/quantities.ts'
-import { progressText, type RunningWork, shareDone } from '../cluster/work-progress.ts'
+import { progressText, type RunningWork, shareDone } from '../cluster/reports/work-progress.ts'
+import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { type LinkKind, type TopologyNode, topologyOf } from '../diagnostics/status/topology.ts'
 

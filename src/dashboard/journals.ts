@@ -1,4 +1,4 @@
-import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
 import { findStories } from '../diagnostics/incidents/stories.ts'

@@ -1,4 +1,4 @@
-import { bytesText, spanText } from '../cluster/quantities.ts'
+import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import type { Witness } from '../diagnostics/status/raft-group.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { takeoverCell, witnessWords } from '../diagnostics/status/takeover-cell.ts'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { parseJson } from '../cluster/json.ts'
+import { parseJson } from '../cluster/text/json.ts'
 import { type ClusterSummary, readOverview } from '../diagnostics/status/overview.ts'
 import { VERDICTS } from '../diagnostics/status/verdict.ts'
 import { ask } from './ask.ts'

@@ -1,5 +1,5 @@
-import type { Problem } from '../cluster/problem.ts'
-import { spanText } from '../cluster/quantities.ts'
+import type { Problem } from '../cluster/reports/problem.ts'
+import { spanText } from '../cluster/text/quantities.ts'
 import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
 import { isOvertaken, lastThatMatters, overtakenWords } from '../diagnostics/incidents/stories.ts'

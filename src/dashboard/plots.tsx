@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact'
-import { bytesText } from '../cluster/quantities.ts'
+import { bytesText } from '../cluster/text/quantities.ts'
 import { type Histories, type Point, replicationLag, walRate } from '../diagnostics/status/wal-series.ts'
 import { clock } from './clock.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'

@@ -1,4 +1,4 @@
-import { parseJson } from '../cluster/json.ts'
+import { parseJson } from '../cluster/text/json.ts'
 import { readSamples } from '../diagnostics/status/wal-history.ts'
 import { ask } from './ask.ts'
 import { DAY_MS } from './journals.ts'

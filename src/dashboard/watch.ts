@@ -1,4 +1,4 @@
-import { parseJson } from '../cluster/json.ts'
+import { parseJson } from '../cluster/text/json.ts'
 import { readState } from '../diagnostics/status/read-state.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import { ask, BASE, follow } from './ask.ts'

@@ -1,5 +1,5 @@
-import type { Json, JsonObject } from '../cluster/json.ts'
-import { isTruthy, parseInteger, textForm, textItems } from '../cluster/values.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
+import { isTruthy, parseInteger, textForm, textItems } from '../cluster/text/values.ts'
 import type { Problem } from '../config/types.ts'
 import type { TlsClientFiles } from '../http/tls.ts'
 

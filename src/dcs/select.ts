@@ -1,4 +1,4 @@
-import { noStoreMessage } from '../config/section-store.ts'
+import { noStoreMessage } from '../config/sections/section-store.ts'
 import type { Problem, StoreConfig } from '../config/types.ts'
 import { createConsul, parseConsulOptions } from './consul/index.ts'
 import { parseEtcdOptions } from './etcd/options.ts'

@@ -1,4 +1,4 @@
-import { PROBLEMS, type ProblemCode } from '../cluster/member-problem.ts'
+import { PROBLEMS, type ProblemCode } from '../cluster/reports/member-problem.ts'
 
 /** The manual's remedy for a problem, as plain text. */
 export function remedyText(code: ProblemCode): string {

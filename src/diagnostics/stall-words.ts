@@ -1,5 +1,5 @@
-import type { Json } from '../cluster/json.ts'
-import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/progress.ts'
+import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/reports/progress.ts'
+import type { Json } from '../cluster/text/json.ts'
 
 /** Noun phrases, so that `status` and `why` use the same words in any tense. */
 const CAUSES: Readonly<Record<StallCause, string>> = {

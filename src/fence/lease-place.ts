@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { checkOwnFolder } from '../files/own-folder.ts'
 import { type OwnPlace, ownPlace, usualFolder } from '../files/own-place.ts'
 import type { Log } from '../ports/log.ts'

@@ -1,5 +1,5 @@
 import { accessSync, constants } from 'node:fs'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { WatchdogConfig } from '../config/types.ts'
 import type { Fence } from '../ports/fence.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JournalEvent } from '../cluster/journal-event.ts'
-import { lsn } from '../cluster/lsn.ts'
-import { timeline } from '../cluster/timeline.ts'
+import type { JournalEvent } from '../cluster/reports/journal-event.ts'
+import { lsn } from '../cluster/wal/lsn.ts'
+import { timeline } from '../cluster/wal/timeline.ts'
 import type { PostgresPorts } from '../ports/postgres.ts'
 import { Scene } from './testing/scene.ts'
 

@@ -1,7 +1,7 @@
 import { isFailoverPossible } from './leadership/successors.ts'
-import { releaseLock, renewLock } from './lock.ts'
+import { releaseLock, renewLock } from './lock/lock.ts'
+import { storeOutage } from './lock/store-outage.ts'
 import { type CycleResult, result } from './messages.ts'
-import { storeOutage } from './store-outage.ts'
 import { type Cycle, holdsLock, logLockOwner } from './world.ts'
 
 /**

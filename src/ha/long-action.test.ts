@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { longAction } from '../cluster/long-action.ts'
+import { longAction } from '../cluster/reports/long-action.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { LongActions } from './long-action.ts'

@@ -1,4 +1,4 @@
-import type { LongAction, LongActionKind } from '../cluster/long-action.ts'
+import type { LongAction, LongActionKind } from '../cluster/reports/long-action.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { type CycleResult, result } from './messages.ts'

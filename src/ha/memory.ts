@@ -1,4 +1,4 @@
-import type { ClusterSettings } from '../cluster/settings.ts'
+import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { Bootstrapping } from './state/bootstrapping.ts'
 import type { Consent } from './state/consent.ts'
 import type { Divergence } from './state/divergence.ts'

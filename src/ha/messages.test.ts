@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { printJson } from '../cluster/json.ts'
-import { lsn } from '../cluster/lsn.ts'
+import { printJson } from '../cluster/text/json.ts'
+import { lsn } from '../cluster/wal/lsn.ts'
 import { isHeartbeat, result } from './messages.ts'
 import { Scene } from './testing/scene.ts'
 

@@ -1,4 +1,4 @@
-import { printNames } from '../cluster/values.ts'
+import { printNames } from '../cluster/text/values.ts'
 
 /**
  * The result line of a cycle, by the rule that gave it. Rules are stable names: the journal and `why` refer to them.

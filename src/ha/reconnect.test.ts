@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type JsonObject, printJson } from '../cluster/json.ts'
+import { type JsonObject, printJson } from '../cluster/text/json.ts'
 import { Scene } from './testing/scene.ts'
 
 /** How often the standby is reloaded while its leader restarts, and in two cycles after that. */

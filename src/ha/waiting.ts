@@ -1,6 +1,6 @@
-import { syncMode } from '../cluster/settings.ts'
+import { isLocked } from '../cluster/keys/view.ts'
+import { syncMode } from '../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
-import { isLocked } from '../cluster/view.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { type Ha, inStore } from './world.ts'
 

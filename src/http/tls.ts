@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import type { SecureContextOptions } from 'node:tls'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 
 /** Files for TLS as a client. Paths as configured. */
 export interface TlsClientFiles {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Json } from '../cluster/json.ts'
+import type { Json } from '../cluster/text/json.ts'
 import { initdbOptions } from './cluster.ts'
 import { withImageDefaults } from './completed.ts'
 import { type Environment, Variables } from './variables.ts'

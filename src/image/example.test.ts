@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { isObject, type JsonObject } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
-import { parseYaml } from '../config/yaml.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
+import { parseYaml } from '../config/yaml/yaml.ts'
 import { imageConfiguration } from './configuration.ts'
 import type { Environment } from './variables.ts'
 

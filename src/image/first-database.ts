@@ -1,4 +1,4 @@
-import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
+import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
 import type { Users } from './users.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { labelPod } from './label-pod.ts'
 

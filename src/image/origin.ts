@@ -1,5 +1,5 @@
-import type { JsonObject } from '../cluster/json.ts'
-import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 import { recoveryTime, strictRestoreCommand } from '../pg-tools/recovery-settings.ts'
 import { readArchive } from './backups/archive.ts'
 import type { Archive, ArchiveRequest, Container } from './backups/place.ts'

@@ -1,5 +1,5 @@
-import { isObject, type JsonObject } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import type { HumanLogin } from './human-login.ts'
 import type { Users } from './users.ts'

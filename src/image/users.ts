@@ -1,5 +1,5 @@
-import type { JsonObject } from '../cluster/json.ts'
-import { isObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { isObject } from '../cluster/text/json.ts'
 import type { Variables } from './variables.ts'
 
 export interface User extends JsonObject {

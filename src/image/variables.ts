@@ -1,6 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { shortForm } from '../cluster/values.ts'
-import { parseYaml } from '../config/yaml.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { shortForm } from '../cluster/text/values.ts'
+import { parseYaml } from '../config/yaml/yaml.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 

@@ -1,4 +1,4 @@
-import { isObject, type JsonObject } from '../cluster/json.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { BACKUP } from '../operator/core/backups/kinds.ts'
 import { isOpen, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
 import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'

@@ -1,5 +1,5 @@
 import { execFile, spawn } from 'node:child_process'
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { systemClock } from '../system/clock.ts'
 
 export const CLUSTERS = 'postgresqls.acid.zalan.do'

@@ -1,5 +1,5 @@
 import { isatty } from 'node:tty'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
 import { visible } from '../terminal/visible.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { listAt, textAt } from '../operator/core/fields.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'
 import { type Invocation, memberPods } from './commands.ts'

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../cluster/json.ts'
-import { textForm } from '../cluster/values.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { textForm } from '../cluster/text/values.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
 import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'

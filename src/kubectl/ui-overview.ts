@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../cluster/json.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { ManagedCluster } from '../diagnostics/kubernetes/overview.ts'
 import type { MemberState } from '../diagnostics/status/state.ts'
 import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { manifestOf, manifestText, readForm } from '../diagnostics/kubernetes/cluster-form.ts'
 import { readKubernetesOverview } from '../diagnostics/kubernetes/overview.ts'
 import { NAME_MAX } from '../operator/core/manifest/manifest.ts'

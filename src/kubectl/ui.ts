@@ -1,4 +1,4 @@
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { formProblems, manifestOf, readForm } from '../diagnostics/kubernetes/cluster-form.ts'
 import { type LocalAnswer, type LocalRequest, serveLocally } from '../http/local-server.ts'
 import { listAt, textAt } from '../operator/core/fields.ts'

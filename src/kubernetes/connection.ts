@@ -1,4 +1,4 @@
-import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import { createHttpClient, type HttpClient } from '../http/client.ts'
 import type { Access } from '../http/gateway.ts'

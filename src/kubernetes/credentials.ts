@@ -1,10 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
-import { errorText } from '../cluster/error-text.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/json.ts'
-import { isTruthy, parseBool, textForm } from '../cluster/values.ts'
+import { errorText } from '../cluster/text/error-text.ts'
+import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isTruthy, parseBool, textForm } from '../cluster/text/values.ts'
 import { homeDirectory } from '../config/system-user.ts'
-import { parseYaml } from '../config/yaml.ts'
+import { parseYaml } from '../config/yaml/yaml.ts'
 import type { TlsSettings } from '../http/tls.ts'
 
 /** Where the API is and how we show who we are. */

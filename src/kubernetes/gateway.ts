@@ -1,4 +1,4 @@
-import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { HttpRequest, HttpStream } from '../http/client.ts'
 import { type Gateway as HttpGateway, type Meaning, type Request as Sent, usualMeaning } from '../http/gateway.ts'
 import type { Budget } from '../ports/clock.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject, printJson } from '../cluster/json.ts'
+import { isObject, type Json, type JsonObject, printJson } from '../cluster/text/json.ts'
 import type { LogConfig } from '../config/types.ts'
 import { ATTRIBUTES, type AttributeContext, PLACE_ATTRIBUTES } from './attributes.ts'
 import { printable } from './printable.ts'

@@ -3,7 +3,7 @@ import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/pr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { EARLY_LOG } from '../config/section-log.ts'
+import { EARLY_LOG } from '../config/sections/section-log.ts'
 import type { LogConfig } from '../config/types.ts'
 import { createLogging, type Logging } from './logging.ts'
 import type { Sink } from './sink.ts'

@@ -1,4 +1,4 @@
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import type { LogConfig } from '../config/types.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import type { Log } from '../ports/log.ts'

@@ -1,4 +1,4 @@
-import { isObject, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import type { Gateway, Meaning, Request } from '../http/gateway.ts'
 import { meaningOf } from '../kubernetes/gateway.ts'
 import type { Budget } from '../ports/clock.ts'

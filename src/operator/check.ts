@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { isObject, type Json, type JsonObject, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { adoptionReport } from './core/adoption/report.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 import { parseSettings } from './core/settings.ts'

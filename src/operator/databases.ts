@@ -1,6 +1,6 @@
 import type { Client } from 'pg'
-import { errorText } from '../cluster/error-text.ts'
-import { quoteIdentifier, quoteLiteral } from '../cluster/sql.ts'
+import { errorText } from '../cluster/text/error-text.ts'
+import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
 import { closedSourcePooler, membershipProvisions } from './core/databases/memberships.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'

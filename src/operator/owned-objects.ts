@@ -1,4 +1,4 @@
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { WatchedKind } from './api.ts'
 import { textAt } from './core/fields.ts'
 

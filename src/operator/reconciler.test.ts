@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MatriarchClient } from '../client/client.ts'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { Gateway, Request } from '../http/gateway.ts'
 import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock as clock } from '../system/clock.ts'

@@ -1,5 +1,5 @@
-import { errorText } from '../cluster/error-text.ts'
-import type { JsonObject } from '../cluster/json.ts'
+import { errorText } from '../cluster/text/error-text.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { whyNoBackupSection } from './backups/needs.ts'

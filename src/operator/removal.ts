@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../cluster/json.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
 import { type Reference, referenceOf, troubleOf } from './api.ts'
 import { usersOf } from './core/databases/roles.ts'
 import { isGuarded } from './core/deletion-guard.ts'

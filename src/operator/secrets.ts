@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto'
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { type Reference, troubleOf } from './api.ts'
 import type { AppliedPasswords } from './core/databases/applied-passwords.ts'
 import { rightsOf, usersOf } from './core/databases/roles.ts'

@@ -1,4 +1,4 @@
-import { type JsonObject, parseJson } from '../cluster/json.ts'
+import { type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { type Reference, troubleOf } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'

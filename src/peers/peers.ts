@@ -1,11 +1,11 @@
 import { parseRole } from '../cluster/instance.ts'
-import { isObject, type JsonObject, parseJson, printJson } from '../cluster/json.ts'
-import { maxLsn, parseLsn, ZERO_LSN } from '../cluster/lsn.ts'
-import { isNofailover } from '../cluster/tags.ts'
-import { parseTimeline } from '../cluster/timeline.ts'
-import { isTruthy } from '../cluster/values.ts'
-import { parseVote } from '../cluster/vote.ts'
-import { walEnd } from '../cluster/wal-end.ts'
+import { isNofailover } from '../cluster/keys/tags.ts'
+import { parseVote } from '../cluster/reports/vote.ts'
+import { isObject, type JsonObject, parseJson, printJson } from '../cluster/text/json.ts'
+import { isTruthy } from '../cluster/text/values.ts'
+import { maxLsn, parseLsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
+import { parseTimeline } from '../cluster/wal/timeline.ts'
+import { walEnd } from '../cluster/wal/wal-end.ts'
 import type { Credentials, TlsFiles } from '../config/types.ts'
 import {
   createHttpClient,

@@ -1,4 +1,4 @@
-import { allowedMethods, type AuthenticationMethod as Method } from '../cluster/libpq-security.ts'
+import { allowedMethods, type AuthenticationMethod as Method } from '../cluster/connections/libpq-security.ts'
 
 /** libpq's `channel_binding` and `require_auth`. */
 export interface AuthenticationPolicy {

@@ -1,7 +1,7 @@
 import { type Duplex, PassThrough } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import pg from 'pg'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import {
   ANY_AUTHENTICATION,
   AuthenticationCheck,

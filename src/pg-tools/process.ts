@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import { childEnvironment } from '../cluster/child-environment.ts'
+import { childEnvironment } from '../cluster/connections/child-environment.ts'
 import type { Clock } from '../ports/clock.ts'
 import { collect, followLines } from './process-output.ts'
 

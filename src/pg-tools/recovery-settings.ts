@@ -1,5 +1,5 @@
-import type { BackupToolName } from '../cluster/backup-plan.ts'
-import { printTimestamp, utcTimestamp } from '../cluster/timestamp.ts'
+import type { BackupToolName } from '../cluster/settings/backup-plan.ts'
+import { printTimestamp, utcTimestamp } from '../cluster/text/timestamp.ts'
 
 /** The exit status for a file that the archive does not have. */
 const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { sessionOptions } from '../cluster/session-settings.ts'
+import { sessionOptions } from '../cluster/connections/session-settings.ts'
 
 /** For a program that logs in as the superuser, such as vacuumdb. */
 export function sessionEnvironment(major: number): Readonly<Record<string, string>> {

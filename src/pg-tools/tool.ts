@@ -1,7 +1,7 @@
 import { setPriority } from 'node:os'
-import { UNTRANSLATED } from '../cluster/child-environment.ts'
+import { UNTRANSLATED } from '../cluster/connections/child-environment.ts'
+import { inOneLine } from '../cluster/text/values.ts'
 import { later } from '../cluster/time.ts'
-import { inOneLine } from '../cluster/values.ts'
 import { systemClock } from '../system/clock.ts'
 import { runProcess, type Started } from './process.ts'
 

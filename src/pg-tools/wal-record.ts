@@ -1,5 +1,5 @@
 /** The output of pg_waldump, in the C locale and with `TZ=UTC`. Versions differ in wording and in the padding of positions. */
-import { type Lsn, lsn, parseLsn } from '../cluster/lsn.ts'
+import { type Lsn, lsn, parseLsn } from '../cluster/wal/lsn.ts'
 
 const PAGE_HEADER_BYTES = 24
 /** The header of a segment's first page, which the first record follows. */

@@ -1,5 +1,5 @@
-import type { WalBacklog } from '../cluster/archiving.ts'
-import type { Timeline } from '../cluster/timeline.ts'
+import type { WalBacklog } from '../cluster/wal/archiving.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
 
 /**
  * What a standby needs its WAL archive for.

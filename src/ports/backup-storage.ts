@@ -1,4 +1,4 @@
-import type { JsonObject } from '../cluster/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 
 /** The member's part in `matriarchctl backups --setup`. Each method returns a text for a refusal. */
 export interface BackupStorageApi {

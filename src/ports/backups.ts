@@ -1,5 +1,5 @@
-import type { JsonObject } from '../cluster/json.ts'
-import type { RecoveryWindow } from '../cluster/recovery-window.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import type { RecoveryWindow } from '../cluster/wal/recovery-window.ts'
 import type { BackupStorageApi } from './backup-storage.ts'
 import type { Budget } from './clock.ts'
 import type { RequestAnswer } from './request-answer.ts'

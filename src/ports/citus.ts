@@ -1,4 +1,4 @@
-import type { WorkerEvent } from '../cluster/worker-event.ts'
+import type { WorkerEvent } from '../cluster/keys/worker-event.ts'
 import type { Budget } from './clock.ts'
 
 /** The coordinator of a Citus formation, as the primary of a worker group sees it. */

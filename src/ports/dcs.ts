@@ -1,11 +1,11 @@
-import type { FailoverRequest } from '../cluster/failover-request.ts'
-import type { HistoryRecord } from '../cluster/history.ts'
-import type { JsonObject } from '../cluster/json.ts'
-import type { Lsn } from '../cluster/lsn.ts'
-import type { Status } from '../cluster/status.ts'
-import type { Version } from '../cluster/stored.ts'
+import type { FailoverRequest } from '../cluster/keys/failover-request.ts'
+import type { HistoryRecord } from '../cluster/keys/history.ts'
+import type { Status } from '../cluster/keys/status.ts'
+import type { Version } from '../cluster/keys/stored.ts'
+import { type ClusterView, KEYS } from '../cluster/keys/view.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
-import { type ClusterView, KEYS } from '../cluster/view.ts'
+import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Budget } from './clock.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { CycleRecord, TimedEntry } from './journal.ts'
 
 const KINDS: readonly TimedEntry['kind'][] = ['saw', 'asked', 'considered', 'decided', 'did']

@@ -1,5 +1,5 @@
-import type { JournalEvent } from '../cluster/journal-event.ts'
-import type { Json, JsonObject } from '../cluster/json.ts'
+import type { JournalEvent } from '../cluster/reports/journal-event.ts'
+import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { FastFailoverState, LeaseTerms, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/peer-lease.ts'
-import type { Version } from '../cluster/stored.ts'
+import type { FastFailoverState, LeaseTerms, PeerLeaseAnswer, PeerLeaseRequest } from '../cluster/keys/peer-lease.ts'
+import type { Version } from '../cluster/keys/stored.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
 import type { Lease, StoreOutcome } from './dcs.ts'

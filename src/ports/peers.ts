@@ -1,8 +1,8 @@
 import type { Role } from '../cluster/instance.ts'
-import type { Lsn } from '../cluster/lsn.ts'
-import type { Tags } from '../cluster/tags.ts'
-import type { Timeline } from '../cluster/timeline.ts'
-import type { ReplayPoint, WalEnd } from '../cluster/wal-end.ts'
+import type { Tags } from '../cluster/keys/tags.ts'
+import type { Lsn } from '../cluster/wal/lsn.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
+import type { ReplayPoint, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Budget } from './clock.ts'
 
 /** What another member says about itself over REST (spec ha.md 6.4). */

@@ -1,8 +1,8 @@
-import type { Lsn } from '../cluster/lsn.ts'
-import type { WalSearch } from '../cluster/missing-wal.ts'
-import type { ClusterSettings } from '../cluster/settings.ts'
-import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
-import type { WalDoubt, WalEnd } from '../cluster/wal-end.ts'
+import type { ClusterSettings } from '../cluster/settings/settings.ts'
+import type { Lsn } from '../cluster/wal/lsn.ts'
+import type { WalSearch } from '../cluster/wal/missing-wal.ts'
+import type { Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
+import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** What lies on the disk of this member, whether or not a server runs on it. */

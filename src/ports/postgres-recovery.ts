@@ -1,7 +1,7 @@
-import type { DivergedWal } from '../cluster/diverged-wal.ts'
-import type { Lsn } from '../cluster/lsn.ts'
-import type { Timeline, TimelineSwitch } from '../cluster/timeline.ts'
-import type { WalDoubt, WalEnd } from '../cluster/wal-end.ts'
+import type { DivergedWal } from '../cluster/wal/diverged-wal.ts'
+import type { Lsn } from '../cluster/wal/lsn.ts'
+import type { Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
+import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** Taking a server that crashed or diverged back into the history of the cluster (spec postgres.md 6). */

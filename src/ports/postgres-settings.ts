@@ -1,7 +1,7 @@
-import type { SlotRecords, SlotStates, UnrecordedSlots } from '../cluster/logical-slots.ts'
-import type { Member } from '../cluster/member.ts'
-import type { ClusterSettings } from '../cluster/settings.ts'
-import type { ClusterView } from '../cluster/view.ts'
+import type { SlotRecords, SlotStates, UnrecordedSlots } from '../cluster/keys/logical-slots.ts'
+import type { Member } from '../cluster/keys/member.ts'
+import type { ClusterView } from '../cluster/keys/view.ts'
+import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { Observation } from './postgres-sql.ts'
 import type { Upstream } from './upstream.ts'
 

@@ -1,7 +1,7 @@
-import type { ArchiverFacts } from '../cluster/archiving.ts'
-import type { Lsn } from '../cluster/lsn.ts'
 import type { Instant } from '../cluster/time.ts'
-import type { Timeline } from '../cluster/timeline.ts'
+import type { ArchiverFacts } from '../cluster/wal/archiving.ts'
+import type { Lsn } from '../cluster/wal/lsn.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
 
 /** What the agent asks of its running server, and has it do, over connections of its own. */
 export interface ServerSql {

@@ -1,6 +1,6 @@
 import type { InstanceState, Role } from '../cluster/instance.ts'
 import type { Instant } from '../cluster/time.ts'
-import type { Timeline } from '../cluster/timeline.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { Bootstrap, Copies, DataDirectory, ShutdownPositions } from './postgres-data.ts'
 import type { ServerProbes } from './postgres-probes.ts'
 import type { Recovery } from './postgres-recovery.ts'

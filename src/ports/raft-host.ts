@@ -1,4 +1,4 @@
-import type { Json } from '../cluster/json.ts'
+import type { Json } from '../cluster/text/json.ts'
 
 /** The agent beside a member of the built-in Raft, as far as disaster recovery needs it. A witness has none. */
 export interface RaftHost {

@@ -1,4 +1,4 @@
-import type { Arrival, HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/routing.ts'
+import type { Arrival, HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/reports/routing.ts'
 
 /** What came of asking the poolers to let their clients wait. */
 export interface HoldReport {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../test/support/clocks.ts'
 import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
-import { MemberProblems } from '../cluster/member-problem.ts'
+import { MemberProblems } from '../cluster/reports/member-problem.ts'
 import { aborted } from './clock.ts'
 import { type Job, Scheduler, type TaskOutcome } from './scheduler.ts'
 

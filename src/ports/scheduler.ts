@@ -1,6 +1,6 @@
 import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
-import { errorText } from '../cluster/error-text.ts'
-import type { MemberProblems } from '../cluster/member-problem.ts'
+import type { MemberProblems } from '../cluster/reports/member-problem.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { backoff, type Instant, later } from '../cluster/time.ts'
 import { type Clock, withBudget } from './clock.ts'
 import type { Log } from './log.ts'

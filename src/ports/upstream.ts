@@ -1,5 +1,5 @@
-import type { Member } from '../cluster/member.ts'
-import type { StandbyCluster } from '../cluster/settings.ts'
+import type { Member } from '../cluster/keys/member.ts'
+import type { StandbyCluster } from '../cluster/settings/settings.ts'
 
 /** Whom a standby follows. A member's own recovery settings are never used; a standby cluster's commands may be added. */
 export type Upstream =

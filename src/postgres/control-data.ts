@@ -1,10 +1,10 @@
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Lsn, parseLsn } from '../cluster/lsn.ts'
-import { parseTimeline } from '../cluster/timeline.ts'
+import { type Lsn, parseLsn } from '../cluster/wal/lsn.ts'
+import { parseTimeline } from '../cluster/wal/timeline.ts'
 import type { WalSizes } from '../pg-tools/wal-record.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
-import type { Commands } from './command-runner.ts'
+import type { Commands } from './tools/command-runner.ts'
 
 /** Makes tools print what we read in English. */
 export const C_LOCALE = { LANG: 'C', LC_ALL: 'C' } as const

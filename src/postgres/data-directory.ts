@@ -1,9 +1,9 @@
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Role } from '../cluster/instance.ts'
-import { parseTimelineHistory, type Timeline, timelineHex } from '../cluster/timeline.ts'
-import { localTimestamp, printTimestamp } from '../cluster/timestamp.ts'
-import { isSystemIdentifier } from '../cluster/view.ts'
+import { isSystemIdentifier } from '../cluster/keys/view.ts'
+import { localTimestamp, printTimestamp } from '../cluster/text/timestamp.ts'
+import { parseTimelineHistory, type Timeline, timelineHex } from '../cluster/wal/timeline.ts'
 import type {
   ControlData,
   DataDirectory,
@@ -16,9 +16,9 @@ import { readControlData } from './control-data.ts'
 import { moveDataDirectoryAside } from './data-change/move-aside.ts'
 import { removeDataDirectory } from './data-change/remove.ts'
 import { errorText, exists, inspectDataDirectory } from './files.ts'
-import { shutdownPositions } from './shutdown-positions.ts'
+import type { WatchedServer } from './processes/watched-server.ts'
 import { dataDirectoryVersion } from './version.ts'
-import type { WatchedServer } from './watched-server.ts'
+import { shutdownPositions } from './wal/shutdown-positions.ts'
 
 /** recovery.conf before PostgreSQL 12, a signal file since. */
 const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as const

@@ -1,6 +1,6 @@
 import { lstat, mkdir, open, readdir, readFile, realpath, stat } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
-import { errorText } from '../cluster/error-text.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { ForeignFileError } from '../files/own-file.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'

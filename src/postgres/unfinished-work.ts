@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { isObject, type Json, parseJson } from '../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import { readOwn } from '../files/own-file.ts'
 import { checkOwnFolder, isPrivateFolder, ownFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
 import { peekClusterState } from './control-data.ts'
 import { errorCode, errorText, exists, isInside, readText, syncDirectory } from './files.ts'
-import { argumentsOf, executableOf, processIds } from './process-table.ts'
+import { argumentsOf, executableOf, processIds } from './processes/process-table.ts'
 
 /**
  * Remembers work that leaves a data directory unusable if it is cut off: making or removing one, or pg_rewind after it has begun to

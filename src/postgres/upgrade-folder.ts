@@ -5,7 +5,7 @@ import { checkOwnFolder } from '../files/own-folder.ts'
 import type { Clock } from '../ports/clock.ts'
 import { peekSystemIdentifier } from './control-data.ts'
 import { exists, syncDirectory } from './files.ts'
-import { processIds, signalProcess, titleOf, workingDirectoryOf } from './process-table.ts'
+import { processIds, signalProcess, titleOf, workingDirectoryOf } from './processes/process-table.ts'
 
 /** In a data directory these belong to one version. All else is the operator's: configuration, certificates, logs. */
 const OF_ONE_VERSION =

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Commands } from './command-runner.ts'
+import type { Commands } from './tools/command-runner.ts'
 
 /**
  * A version of PostgreSQL as one number, as libpq reports it: 9.5.3 is 90503, 15.18 is 150018. 0 stands for "unknown".

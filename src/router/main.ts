@@ -1,5 +1,5 @@
-import { errorText } from '../cluster/error-text.ts'
-import { EARLY_LOG } from '../config/section-log.ts'
+import { errorText } from '../cluster/text/error-text.ts'
+import { EARLY_LOG } from '../config/sections/section-log.ts'
 import { createLogging } from '../log/logging.ts'
 import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'

@@ -1,5 +1,5 @@
-import { errorText } from '../cluster/error-text.ts'
-import type { Handover, HoldOutcome } from '../cluster/routing.ts'
+import type { Handover, HoldOutcome } from '../cluster/reports/routing.ts'
+import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import { createHttpClient } from '../http/client.ts'
 import { loadTls } from '../http/tls.ts'

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isIP, SocketAddress } from 'node:net'
 import { dirname, join, resolve } from 'node:path'
-import { isObject, type JsonObject } from '../cluster/json.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { certify, type KeyPair, newServerCertificate, type Validity } from './x509.ts'
 
 /* What `matriarch init` and `matriarchctl member` write for a host. */

@@ -1,6 +1,6 @@
-import type { Json } from '../cluster/json.ts'
-import { bytesText, spanText } from '../cluster/quantities.ts'
-import { epochMs, parseTimestamp } from '../cluster/timestamp.ts'
+import type { Json } from '../cluster/text/json.ts'
+import { bytesText, spanText } from '../cluster/text/quantities.ts'
+import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 
 /** A moment of `GET /backups` for people: `2026-12-17 02:00:11 UTC`. */
 export function shownMoment(value: Json | undefined): string {

@@ -1,4 +1,4 @@
-import { sessionOptions } from '../cluster/session-settings.ts'
+import { sessionOptions } from '../cluster/connections/session-settings.ts'
 
 /** Texts as the server sent them. */
 export type Rows = readonly (readonly (string | null)[])[]

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse, parseAllDocuments } from 'yaml'
-import type { JsonObject } from '../../src/cluster/json.ts'
+import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { listAt, mapAt, valueAt } from '../../src/operator/core/fields.ts'
 import { kubernetesProgram } from '../harness/kubernetes.ts'
 

@@ -13,7 +13,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
     277,
     /no acknowledged row lost/,
     [
-      'src/cluster/wal-end.js',
+      'src/cluster/wal/wal-end.js',
       'if (proof?.run === runOf(seen))',
       'return maxLsn(seen.receivedLsn, seen.replayedLsn); if (false)',
     ],

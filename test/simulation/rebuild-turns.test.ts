@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type JsonObject, printJson } from '../../src/cluster/json.ts'
-import { lsn } from '../../src/cluster/lsn.ts'
-import { timeline } from '../../src/cluster/timeline.ts'
+import { type JsonObject, printJson } from '../../src/cluster/text/json.ts'
+import { lsn } from '../../src/cluster/wal/lsn.ts'
+import { timeline } from '../../src/cluster/wal/timeline.ts'
 import { Scene, SYSTEM_ID } from '../../src/ha/testing/scene.ts'
 import { Rng } from './engine/random.ts'
 

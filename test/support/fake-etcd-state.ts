@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../src/cluster/json.ts'
+import type { Json, JsonObject } from '../../src/cluster/text/json.ts'
 
 interface StoredKey {
   value: string

@@ -1,6 +1,6 @@
 import http from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
-import type { JsonObject } from '../../src/cluster/json.ts'
+import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { FakeEtcdState, type FakeEvent, text, within } from './fake-etcd-state.ts'
 
 /** What a pretended server does instead of answering as it should. `applies`: it carries the request out all the same. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lockOwner } from '../../src/cluster/view.ts'
+import { lockOwner } from '../../src/cluster/keys/view.ts'
 import type { Store } from '../../src/dcs/tree/store.ts'
 import { LASTING_TTL_MS } from './dcs-contract.ts'
 import { budget } from './real.ts'

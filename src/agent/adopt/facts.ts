@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { RunningServer } from '../../config/generated.ts'
 
 /** A PostgreSQL that runs on this host, as it is before anything is changed. */

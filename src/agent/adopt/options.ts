@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { UNREACHABLE_FROM_ELSEWHERE } from '../../config/validation/network.ts'
 
 export interface AdoptOptions {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { at, firstConfiguration, joiningConfiguration } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 import { readOptions } from './options.ts'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import type { JsonObject } from '../../cluster/json.ts'
-import { slotName } from '../../cluster/slot-name.ts'
-import { textForm } from '../../cluster/values.ts'
+import { slotName } from '../../cluster/connections/slot-name.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { accessRulesFor, at, managesAccess, partners, userOf } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import type { Facts } from './facts.ts'
 import { makesRoom, type SettingChange, type Step, type Verdict } from './plan.ts'
 

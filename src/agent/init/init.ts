@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { printYaml } from '../../config/yaml-print.ts'
+import { printYaml } from '../../config/yaml/yaml-print.ts'
 import {
   newHostCertificate,
   synchronousCount,

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { joinHostPort } from '../../cluster/host-port.ts'
-import type { JsonObject } from '../../cluster/json.ts'
-import { hostNetwork } from '../../cluster/listed-hosts.ts'
+import { hostNetwork } from '../../cluster/connections/listed-hosts.ts'
+import { joinHostPort } from '../../cluster/text/host-port.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Host, suitsStrictMode, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
 import type { InitOptions } from './options.ts'
 

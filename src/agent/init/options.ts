@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import { isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
-import { slotName } from '../../cluster/slot-name.ts'
+import { slotName } from '../../cluster/connections/slot-name.ts'
 import { type Host, NAME, NAME_FORM, parseHost } from '../../system/host-files.ts'
 
 export const REPLICATION_MODES = {

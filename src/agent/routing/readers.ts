@@ -1,6 +1,6 @@
-import { maxLsn } from '../../cluster/lsn.ts'
-import { isNoloadbalance } from '../../cluster/tags.ts'
-import { type ClusterView, leaderMember, memberNamed } from '../../cluster/view.ts'
+import { isNoloadbalance } from '../../cluster/keys/tags.ts'
+import { type ClusterView, leaderMember, memberNamed } from '../../cluster/keys/view.ts'
+import { maxLsn } from '../../cluster/wal/lsn.ts'
 
 /** Whether clients that only read may be sent to this member: a standby that streams and is near the primary. */
 export function isGoodForReaders(view: ClusterView | null, name: string, maxLagBytes: number): boolean {

@@ -1,4 +1,4 @@
-import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
+import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/reports/routing.ts'
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
 import { News } from '../../ports/news.ts'

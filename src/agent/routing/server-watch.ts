@@ -1,4 +1,4 @@
-import type { ServerSeen } from '../../cluster/routing.ts'
+import type { ServerSeen } from '../../cluster/reports/routing.ts'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { News } from '../../ports/news.ts'

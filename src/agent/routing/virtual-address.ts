@@ -1,4 +1,4 @@
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { VirtualIpConfig } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'

@@ -1,4 +1,4 @@
-import { hostOf } from '../../cluster/host-port.ts'
+import { hostOf } from '../../cluster/text/host-port.ts'
 import type { MemberRequest } from '../../ports/insight.ts'
 import { type Call, onItsOwn } from '../call.ts'
 import { type ApiResponse, jsonText, text } from '../response.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Call } from '../call.ts'
 import { Dashboard } from '../dashboard/survey.ts'

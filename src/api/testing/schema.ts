@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
 /** Follows `#/a/b` in a document; a key in it may hold `~1` for a slash. */
 export function resolve(document: JsonObject, node: Json | undefined): JsonObject {

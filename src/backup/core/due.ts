@@ -1,4 +1,10 @@
-import { type BackupPlan, type BackupToolName, lastDueMs, nextDueMs, type Schedule } from '../../cluster/backup-plan.ts'
+import {
+  type BackupPlan,
+  type BackupToolName,
+  lastDueMs,
+  nextDueMs,
+  type Schedule,
+} from '../../cluster/settings/backup-plan.ts'
 import type { Backup, BackupType, Repository } from './repository.ts'
 import { soundBackups } from './sound.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseBackupPlan } from '../../cluster/backup-plan.ts'
+import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
 import { dueBackup, dueTest, mismatch } from './due.ts'
 import { backupBefore, parseRepository, type Repository } from './repository.ts'
 

@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { type Lsn, parseLsn } from '../../cluster/lsn.ts'
-import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
-import { inOneLine, textForm } from '../../cluster/values.ts'
-import { SEGMENT_NAME } from '../../cluster/wal-segment.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { inOneLine, textForm } from '../../cluster/text/values.ts'
+import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
+import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
+import { SEGMENT_NAME } from '../../cluster/wal/wal-segment.ts'
 
 export type BackupType = 'full' | 'incremental'
 

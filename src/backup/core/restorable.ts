@@ -1,4 +1,4 @@
-import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp } from '../../cluster/timestamp.ts'
+import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp } from '../../cluster/text/timestamp.ts'
 import { type Backup, backupBefore, type Repository } from './repository.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { segmentStart } from '../../cluster/wal-segment.ts'
+import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import { segmentBytesOf } from './wal-archive.ts'
 

@@ -1,5 +1,5 @@
-import type { BackupPlan, Retention } from '../../cluster/backup-plan.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import type { BackupPlan, Retention } from '../../cluster/settings/backup-plan.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 
 /** Where `backups --setup` keeps the backups, and the secrets that open it. It is never written into the DCS. */
 export type Storage = {

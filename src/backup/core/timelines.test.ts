@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Lsn } from '../../cluster/lsn.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Backup } from './repository.ts'
 import { backupsLeadingTo, type TimelineFacts, timelineAt, withInService } from './timelines.ts'
 

@@ -1,5 +1,5 @@
-import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/timeline.ts'
-import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
+import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../../cluster/text/timestamp.ts'
+import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
 import type { Backup } from './repository.ts'
 
 /*

@@ -1,5 +1,5 @@
-import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
-import { segmentNumber } from '../../cluster/wal-segment.ts'
+import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
+import { segmentNumber } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import type { Histories } from './timelines.ts'
 

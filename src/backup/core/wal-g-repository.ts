@@ -1,9 +1,9 @@
-import type { Retention } from '../../cluster/backup-plan.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { parseLsn } from '../../cluster/lsn.ts'
-import { parseTimeline } from '../../cluster/timeline.ts'
-import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
-import { textForm } from '../../cluster/values.ts'
+import type { Retention } from '../../cluster/settings/backup-plan.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { parseLsn } from '../../cluster/wal/lsn.ts'
+import { parseTimeline } from '../../cluster/wal/timeline.ts'
 import { BACKUPS_MAX, type Backup, backupStart, parseTest, type Repository } from './repository.ts'
 
 /** `base_` and the first WAL file; a delta backup adds `_D_` and the first WAL file of its base. */

@@ -1,4 +1,4 @@
-import type { BackupPlan } from '../../cluster/backup-plan.ts'
+import type { BackupPlan } from '../../cluster/settings/backup-plan.ts'
 import { pgBackRest } from './pgbackrest.ts'
 import type { BackupTool } from './port.ts'
 import { WalG } from './wal-g.ts'

@@ -1,4 +1,4 @@
-import type { Amount } from '../../cluster/work-progress.ts'
+import type { Amount } from '../../cluster/reports/work-progress.ts'
 
 /** `P01 DETAIL: backup file /data/base/5/1255 (bundle 1/0, 760KB, 3.41%) checksum …` */
 const FILE_LINE = /DETAIL: .*[ (](\d+(?:\.\d+)?)(B|KB|MB|GB|TB), (\d+(?:\.\d+)?)%\)/

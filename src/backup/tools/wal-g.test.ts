@@ -3,7 +3,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { timeline } from '../../cluster/timeline.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Backup } from '../core/repository.ts'
 import { WalG } from './wal-g.ts'
 

@@ -1,6 +1,6 @@
-import { printJson } from '../../cluster/json.ts'
-import { version } from '../../cluster/stored.ts'
-import { type ClusterView, viewFromKeys } from '../../cluster/view.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, viewFromKeys } from '../../cluster/keys/view.ts'
+import { printJson } from '../../cluster/text/json.ts'
 
 /** A group as the store has it; each member is at the host of its name unless it says more. */
 export function groupOf(leader: string | null, members: Readonly<Record<string, object>>): ClusterView {

@@ -1,4 +1,4 @@
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { CLUSTER_KEYS } from './cluster.ts'
 import type { Key } from './key.ts'
 import { MEMBER_KEYS } from './member.ts'

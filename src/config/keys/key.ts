@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { boolean, type Check, dictionary, integer, type Rule, schemaOf, string, strings } from '../validation/check.ts'
 
 /** What has to be done for a change to count. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { effectiveConfig } from '../effective.ts'
 import { readEnvironment, variableFor } from '../environment.ts'
-import { configurationSchema } from '../schema.ts'
-import { parseYaml } from '../yaml.ts'
+import { configurationSchema } from '../validation/schema.ts'
+import { parseYaml } from '../yaml/yaml.ts'
 import { DYNAMIC, KEYS } from './all.ts'
 
 const MINIMAL = `{scope: s, name: n, restapi: {listen: 'h:1'}, etcd3: {host: h},

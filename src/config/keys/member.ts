@@ -1,4 +1,4 @@
-import { isObject, type Json } from '../../cluster/json.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
 import { type Issue, issue, oneOf, strictInteger, text, wrong } from '../validation/check.ts'
 import { section, sectionWithVariables } from './key.ts'
 

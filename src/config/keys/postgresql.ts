@@ -1,4 +1,4 @@
-import { isObject } from '../../cluster/json.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { described, dictionary, either, list, schemaOf, string, strings, whole } from '../validation/check.ts'
 import { address, listen } from '../validation/network.ts'
 import { binary, binDir, dataDir } from '../validation/server-files.ts'

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { parseBool, parseInteger, parseReal, textForm } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { parseBool, parseInteger, parseReal, textForm } from '../../cluster/text/values.ts'
 import type { World } from './world.ts'
 
 /** Everything a check may look at besides the value. */

@@ -1,6 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net'
-import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/host-port.ts'
-import type { Json } from '../../cluster/json.ts'
+import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/text/host-port.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { type Check, type Context, described, type Issue, issue, text, wrong } from './check.ts'
 
 interface Address {

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { splitHostPort } from '../../cluster/host-port.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import type { World } from './world.ts'
 
 /** The line of postmaster.pid that has the port. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
-import { isObject, type JsonObject } from '../../cluster/json.ts'
-import { isTruthy, textForm } from '../../cluster/values.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { type Check, type Context, type Issue, issue, wrong } from './check.ts'
 
 const PROGRAMS = ['pg_ctl', 'initdb', 'pg_controldata', 'pg_basebackup', 'postgres', 'pg_isready']

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
-import { version } from '../../cluster/stored.ts'
-import { EMPTY_VIEW } from '../../cluster/view.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { at } from '../../config/document-path.ts'
-import { dynamicFindings } from '../../config/dynamic-findings.ts'
 import { mergePatch } from '../../config/merge.ts'
-import { groupOf } from '../snapshot.ts'
+import { dynamicFindings } from '../../config/validation/dynamic-findings.ts'
+import { groupOf } from '../dcs/snapshot.ts'
 import { setupObstacle, withBackups } from './setup-plan.ts'
 
 const WANTED = { storageId: 'a1', file: '/etc/x.conf', stanza: 'orders', replicasFromBackup: false }

@@ -1,10 +1,10 @@
 /** What `backups --setup` makes of the dynamic configuration. Pure. */
 import { commandWith } from '../../backup/core/storage.ts'
-import { isObject, type JsonObject } from '../../cluster/json.ts'
-import { textItems } from '../../cluster/values.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { textItems } from '../../cluster/text/values.ts'
 import { at } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
-import type { Group } from '../snapshot.ts'
+import type { Group } from '../dcs/snapshot.ts'
 
 export interface Wanted {
   readonly storageId: string

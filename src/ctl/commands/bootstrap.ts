@@ -1,11 +1,11 @@
-import { isNofailover } from '../../cluster/tags.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
+import { isNofailover } from '../../cluster/keys/tags.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
+import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
-import { membersOfRole } from '../roles.ts'
-import { nameList } from '../selection.ts'
+import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { membersOfRole } from '../members/roles.ts'
+import { nameList } from '../members/selection.ts'
 import { confirm } from '../term/prompts.ts'
 
 export default defineCommand({

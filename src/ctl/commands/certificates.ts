@@ -1,9 +1,10 @@
 import { join } from 'node:path'
-import { certificatesIn, isSignedBy } from '../../config/certificates.ts'
+import { certificatesIn, isSignedBy } from '../../config/tls/certificates.ts'
 import { renewedHostCertificate, TLS_FILES } from '../../system/host-files.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, text, word } from '../cli/options.ts'
+import { clusterName } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import {
   type Authority,
@@ -14,7 +15,6 @@ import {
   readOrCreateAuthority,
 } from '../hosts/authority.ts'
 import { clusterHolders, type Holder, type Holders, localHolder } from '../hosts/certificate-holders.ts'
-import { clusterName } from '../reading.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 

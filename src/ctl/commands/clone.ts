@@ -1,8 +1,10 @@
 import { readFile, stat } from 'node:fs/promises'
 import { isAbsolute, join, resolve } from 'node:path'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
-import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
 import type { CopyPlace } from '../../pg-tools/copy.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
+import { findOrigin, type Origin, sourceText, TIMELINE_OPTION, untilText } from '../backups/restoring.ts'
 import {
   REPOSITORY_OPTION,
   readStorage,
@@ -12,13 +14,11 @@ import {
 } from '../backups/storage-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
+import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { ProgressDisplay } from '../progress-display.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
-import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
-import { findOrigin, type Origin, sourceText, TIMELINE_OPTION, untilText } from '../restoring.ts'
 import type { Session } from '../session.ts'
-import type { Group } from '../snapshot.ts'
+import { ProgressDisplay } from '../term/progress-display.ts'
 
 export default defineCommand({
   description:

@@ -2,9 +2,9 @@ import { later } from '../../cluster/time.ts'
 import { type AnyCommand, type CommandEntry, defineCommand } from '../cli/command.ts'
 import { choice, text, word } from '../cli/options.ts'
 import { type CompletedCommand, completionScript } from '../completion.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
+import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { allTargets } from '../dcs/snapshot.ts'
 import type { Session } from '../session.ts'
-import { allTargets } from '../snapshot.ts'
 
 /** Somebody has pressed a key and looks at the cursor. */
 const NAMES_MS = 2000

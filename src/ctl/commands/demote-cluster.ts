@@ -1,8 +1,8 @@
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
-import { changeClusterRole } from '../cluster-role.ts'
+import { clusterName } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
-import { clusterName } from '../reading.ts'
+import { changeClusterRole } from '../failover/cluster-role.ts'
 
 /** Spec ctl.md 8.15. */
 export default defineCommand({

@@ -1,10 +1,10 @@
-import { memberAddress } from '../../cluster/member-rows.ts'
+import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text } from '../cli/options.ts'
+import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { allTargets } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
-import { membersOfRole, ROLE_FILTERS } from '../roles.ts'
-import { allTargets } from '../snapshot.ts'
+import { membersOfRole, ROLE_FILTERS } from '../members/roles.ts'
 
 /** Spec ctl.md 8.3. */
 export default defineCommand({

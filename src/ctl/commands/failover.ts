@@ -1,7 +1,7 @@
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
-import { manualFailover } from '../manual-failover.ts'
-import { clusterName } from '../reading.ts'
+import { clusterName } from '../dcs/reading.ts'
+import { manualFailover } from '../failover/manual-failover.ts'
 
 /** Spec ctl.md 8.13. */
 export default defineCommand({

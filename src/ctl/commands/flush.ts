@@ -1,12 +1,12 @@
-import { answerText, callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, variadic, withDefault, word } from '../cli/options.ts'
-import { readSnapshot, tryStore } from '../reading.ts'
-import { leaderFirst, ROLE_FILTERS, type RoleFilter } from '../roles.ts'
-import { confirmMembers, selectMembers } from '../selection.ts'
+import { readSnapshot, tryStore } from '../dcs/reading.ts'
+import type { Snapshot } from '../dcs/snapshot.ts'
+import { answerText, callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { leaderFirst, ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
+import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { Session } from '../session.ts'
-import type { Snapshot } from '../snapshot.ts'
-import { printMoment } from '../time-text.ts'
+import { printMoment } from '../term/time-text.ts'
 
 /** Spec ctl.md 8.14. */
 export default defineCommand({

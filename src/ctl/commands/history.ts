@@ -1,8 +1,8 @@
-import type { HistoryRecord } from '../../cluster/history.ts'
+import type { HistoryRecord } from '../../cluster/keys/history.ts'
 import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, withDefault } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
+import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { FORMATS, printRecords, printTsv } from '../table/format.ts'
 
 const COLUMNS: readonly PrettyColumn[] = [

@@ -1,13 +1,13 @@
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, text, variadic, withDefault } from '../cli/options.ts'
-import { requireKnownSite } from '../known-site.ts'
-import { clusterName, readSnapshotOrMembers } from '../reading.ts'
-import { silentMembers } from '../silent-members.ts'
-import type { Snapshot } from '../snapshot.ts'
+import { clusterName, readSnapshotOrMembers } from '../dcs/reading.ts'
+import type { Snapshot } from '../dcs/snapshot.ts'
+import { requireKnownSite } from '../members/known-site.ts'
+import { silentMembers } from '../members/silent-members.ts'
 import { FORMATS } from '../table/format.ts'
 import { memberTable } from '../table/member-table.ts'
-import { printSeconds } from '../time-text.ts'
-import { WATCH_OPTIONS, watched } from '../watch.ts'
+import { printSeconds } from '../term/time-text.ts'
+import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 
 /** Spec ctl.md 8.1. */
 export default defineCommand({

@@ -1,7 +1,7 @@
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
-import { setPause } from '../pause.ts'
-import { clusterName } from '../reading.ts'
+import { clusterName } from '../dcs/reading.ts'
+import { setPause } from '../failover/pause.ts'
 
 /** Spec ctl.md 8.9. */
 export default defineCommand({

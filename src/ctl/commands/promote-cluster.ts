@@ -1,7 +1,7 @@
 import { defineCommand } from '../cli/command.ts'
 import { flag, optional } from '../cli/options.ts'
-import { changeClusterRole } from '../cluster-role.ts'
-import { clusterName } from '../reading.ts'
+import { clusterName } from '../dcs/reading.ts'
+import { changeClusterRole } from '../failover/cluster-role.ts'
 
 /** Spec ctl.md 8.15. */
 export default defineCommand({

@@ -1,8 +1,8 @@
 import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional, word } from '../cli/options.ts'
+import { changeRaftGroup, raftStatus } from '../dcs/raft-changes.ts'
 import { UsageError } from '../errors.ts'
-import { changeRaftGroup, raftStatus } from '../raft-changes.ts'
 import { checkAccessRules, checkTakeBack } from '../recovery/take-back.ts'
 import type { RaftStatus, Session } from '../session.ts'
 

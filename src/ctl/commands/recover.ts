@@ -1,4 +1,6 @@
-import { BACKUP_TOOLS } from '../../cluster/backup-plan.ts'
+import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
+import { TIMELINE_OPTION } from '../backups/restoring.ts'
 import {
   REPOSITORY_OPTION,
   readStorage,
@@ -8,12 +10,10 @@ import {
 } from '../backups/storage-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, text } from '../cli/options.ts'
+import { clusterName } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { clusterName } from '../reading.ts'
 import { recoverFromBackup } from '../recovery/from-backup.ts'
 import { recoverOnSurvivor } from '../recovery/on-survivor.ts'
-import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
-import { TIMELINE_OPTION } from '../restoring.ts'
 
 export default defineCommand({
   description:

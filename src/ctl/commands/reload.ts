@@ -1,10 +1,10 @@
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, variadic, withDefault } from '../cli/options.ts'
-import { readSnapshot } from '../reading.ts'
-import { ROLE_FILTERS } from '../roles.ts'
-import { confirmMembers, selectMembers } from '../selection.ts'
-import { loopWaitSeconds } from '../snapshot.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import { loopWaitSeconds } from '../dcs/snapshot.ts'
+import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { ROLE_FILTERS } from '../members/roles.ts'
+import { confirmMembers, selectMembers } from '../members/selection.ts'
 
 /** Spec ctl.md 8.10. */
 export default defineCommand({

@@ -1,20 +1,11 @@
 import { rm } from 'node:fs/promises'
 import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
 import { replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from '../../backup/swap.ts'
-import { errorText } from '../../cluster/error-text.ts'
-import type { RestartPurpose } from '../../cluster/journal-event.ts'
-import { lockOwner } from '../../cluster/view.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../calls.ts'
-import { defineCommand } from '../cli/command.ts'
-import { flag, required, text } from '../cli/options.ts'
-import { CtlError, UsageError } from '../errors.ts'
-import { follow, isInService } from '../follow.ts'
-import { setPause } from '../pause.ts'
-import { poll } from '../poll.ts'
-import { ProgressDisplay } from '../progress-display.ts'
-import { readSnapshot } from '../reading.ts'
-import { OUTSIDE_WINDOW_OPTION } from '../restore-window.ts'
+import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   findOrigin,
   type Origin,
@@ -23,9 +14,18 @@ import {
   sourceText,
   TIMELINE_OPTION,
   untilText,
-} from '../restoring.ts'
+} from '../backups/restoring.ts'
+import { defineCommand } from '../cli/command.ts'
+import { flag, required, text } from '../cli/options.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import type { Group, Target } from '../dcs/snapshot.ts'
+import { CtlError, UsageError } from '../errors.ts'
+import { setPause } from '../failover/pause.ts'
+import { follow, isInService } from '../follow.ts'
+import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { poll } from '../poll.ts'
 import type { LocalMember, Session } from '../session.ts'
-import type { Group, Target } from '../snapshot.ts'
+import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirmName } from '../term/prompts.ts'
 
 const DAY_MS = 86_400_000

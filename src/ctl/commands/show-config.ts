@@ -1,6 +1,6 @@
 import { defineCommand } from '../cli/command.ts'
 import { integer, optional } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../reading.ts'
+import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { yamlText } from '../table/format.ts'
 
 /** Spec ctl.md 8.7. */

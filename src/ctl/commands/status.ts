@@ -7,14 +7,14 @@ import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { isAsIntended, VERDICTS } from '../../diagnostics/status/verdict.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
-import { clusterName, groupOrConfigured } from '../reading.ts'
+import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
+import { type RaftTrouble, raftTrouble } from '../dcs/without-store.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { statusScreen } from '../status/screen.ts'
 import { workerProblems } from '../status/workers.ts'
-import { WATCH_OPTIONS, watched } from '../watch.ts'
+import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 import { readJournals } from '../why/journals.ts'
-import { type RaftTrouble, raftTrouble } from '../without-store.ts'
 
 /** As checks of monitoring systems give them: well, warning, critical, unknown. */
 const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const

@@ -1,7 +1,7 @@
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text, withDefault } from '../cli/options.ts'
+import { clusterName } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { clusterName } from '../reading.ts'
 import { swapClusters } from '../swap/run.ts'
 
 export default defineCommand({

@@ -1,9 +1,9 @@
 import { defineCommand } from '../cli/command.ts'
 import { integer, variadic } from '../cli/options.ts'
-import { clusterName, readSnapshotOrMembers } from '../reading.ts'
-import { silentMembers } from '../silent-members.ts'
+import { clusterName, readSnapshotOrMembers } from '../dcs/reading.ts'
+import { silentMembers } from '../members/silent-members.ts'
 import { memberTable } from '../table/member-table.ts'
-import { WATCH_OPTIONS, watched } from '../watch.ts'
+import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 
 /** Spec ctl.md 8.2. */
 export default defineCommand({

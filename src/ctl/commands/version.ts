@@ -1,12 +1,12 @@
-import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
-import { callMember, QUICK_MS } from '../calls.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { defineCommand } from '../cli/command.ts'
 import { integer, optional, variadic } from '../cli/options.ts'
-import { readSnapshot } from '../reading.ts'
-import { printServerVersion } from '../server-version.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import { allTargets } from '../dcs/snapshot.ts'
+import { callMember, QUICK_MS } from '../members/calls.ts'
+import { printServerVersion } from '../members/server-version.ts'
 import type { MemberAnswer } from '../session.ts'
-import { allTargets } from '../snapshot.ts'
 
 /** Spec ctl.md 8.5. */
 export default defineCommand({

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import type { LocalAnswer, LocalRequest } from '../../http/local-server.ts'
 import { answered, ORDERS, testWorld } from '../testing/world.ts'
 

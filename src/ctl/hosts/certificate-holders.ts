@@ -1,26 +1,26 @@
-import { hostOf, splitHostPort } from '../../cluster/host-port.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { raftAddressOf } from '../../cluster/member.ts'
-import { textForm } from '../../cluster/values.ts'
+import { raftAddressOf } from '../../cluster/keys/member.ts'
+import { hostOf, splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { textAt } from '../../config/document-path.ts'
+import { isWitness } from '../../config/sections/section-store.ts'
 import {
   changeHostCertificates,
   type HostTls,
   hostTls,
   OTHER_LAYOUT,
   readHostCertificates,
-} from '../../config/certificate-change.ts'
-import { textAt } from '../../config/document-path.ts'
-import { isWitness } from '../../config/section-store.ts'
+} from '../../config/tls/certificate-change.ts'
 import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { errorText } from '../../postgres/files.ts'
 import type { Host } from '../../system/host-files.ts'
-import { answerText, callMember, QUICK_MS } from '../calls.ts'
+import { raftStatus } from '../dcs/raft-changes.ts'
+import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { allTargets, type Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { raftStatus } from '../raft-changes.ts'
-import { clusterName, readSnapshot } from '../reading.ts'
+import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import type { MemberAnswer, Session } from '../session.ts'
-import { allTargets, type Target } from '../snapshot.ts'
 
 /** A host with its certificates as they were when the command began. */
 export interface Holder extends Host, HostCertificates {

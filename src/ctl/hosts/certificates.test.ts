@@ -3,15 +3,15 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
-import { unfinishedRotation } from '../../config/ca-rotation.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { unfinishedRotation } from '../../config/tls/ca-rotation.ts'
 import {
   answerCertificates,
   changeHostCertificates,
   hostTls,
   readHostCertificates,
-} from '../../config/certificate-change.ts'
-import { certificatesIn, certificateUses, isSignedBy, readCertificateFiles } from '../../config/certificates.ts'
+} from '../../config/tls/certificate-change.ts'
+import { certificatesIn, certificateUses, isSignedBy, readCertificateFiles } from '../../config/tls/certificates.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
 import { witnessFile } from '../../system/host-files.ts'
 import { ADDRESSES, hostsWorld, NOW_MS } from '../testing/hosts.ts'

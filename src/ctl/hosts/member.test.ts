@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { parse } from 'yaml'
-import { certificateUses, judgeCertificates, readCertificateFiles } from '../../config/certificates.ts'
+import { certificateUses, judgeCertificates, readCertificateFiles } from '../../config/tls/certificates.ts'
 import { hostsWorld, NOW_MS } from '../testing/hosts.ts'
 
 const parent = mkdtempSync(join(tmpdir(), 'matriarch-member-'))

@@ -1,11 +1,11 @@
 import { type AgentKind, agentKind } from '../../cluster/agent-kind.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { isNofailover, type Tags } from '../../cluster/tags.ts'
-import { lockOwner } from '../../cluster/view.ts'
-import { callMember, QUICK_MS } from '../calls.ts'
-import { printServerVersion } from '../server-version.ts'
+import { isNofailover, type Tags } from '../../cluster/keys/tags.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import type { Group, Target } from '../dcs/snapshot.ts'
+import { callMember, QUICK_MS } from '../members/calls.ts'
+import { printServerVersion } from '../members/server-version.ts'
 import type { Session } from '../session.ts'
-import type { Group, Target } from '../snapshot.ts'
 
 /** A member as somebody sees it who wants to exchange its agent. */
 export interface MigratingMember {

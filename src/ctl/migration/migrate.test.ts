@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { answered, type Keys, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
 const HOSTS: Readonly<Record<string, string>> = { db1: '10.20.0.11', db2: '10.20.0.12', db3: '10.20.0.13' }

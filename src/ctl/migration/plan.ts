@@ -1,7 +1,7 @@
 import type { AgentKind } from '../../cluster/agent-kind.ts'
-import { printJson } from '../../cluster/json.ts'
-import { isVersionBelow } from '../../cluster/member.ts'
-import { MINIMUM_TIMING } from '../../cluster/settings.ts'
+import { isVersionBelow } from '../../cluster/keys/member.ts'
+import { MINIMUM_TIMING } from '../../cluster/settings/settings.ts'
+import { printJson } from '../../cluster/text/json.ts'
 import type { MigratingMember } from './members.ts'
 
 /** Who is to run the members in the end. */

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import type { Session } from '../session.ts'
 import type { MigratingMember } from './members.ts'

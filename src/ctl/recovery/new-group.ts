@@ -1,14 +1,14 @@
 /** What the group that a recovery founds begins with. Pure. */
-import { printFailoverRequest } from '../../cluster/failover-request.ts'
-import { type JsonObject, printJson } from '../../cluster/json.ts'
-import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import { syncMode } from '../../cluster/settings.ts'
-import { printStatus } from '../../cluster/status.ts'
-import { printSyncState } from '../../cluster/sync-state.ts'
-import { KEYS } from '../../cluster/view.ts'
+import { printFailoverRequest } from '../../cluster/keys/failover-request.ts'
+import { printStatus } from '../../cluster/keys/status.ts'
+import { printSyncState } from '../../cluster/keys/sync-state.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { type JsonObject, printJson } from '../../cluster/text/json.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Refounding } from '../../raft/replica/refounding.ts'
-import { settingsOf } from '../snapshot.ts'
+import { settingsOf } from '../dcs/snapshot.ts'
 import { followers, isStrict, type RecoveryFacts } from './verdict.ts'
 
 /** A paused agent would start no PostgreSQL, and in strict mode one host takes no writes. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseHostReport } from '../../cluster/host-report.ts'
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import { parseHostReport } from '../../cluster/reports/host-report.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { ORDERS, testWorld } from '../testing/world.ts'
 import { takeBackObstacle } from './take-back.ts'
 

@@ -1,9 +1,10 @@
 /** Whether this host may found a new Raft group and lead, and what that may lose. Pure. */
-import type { HostReport, WalPlace } from '../../cluster/host-report.ts'
-import { printLsn } from '../../cluster/lsn.ts'
-import { bytesText, namesText, spanText } from '../../cluster/quantities.ts'
-import { type ClusterSettings, syncMode } from '../../cluster/settings.ts'
-import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/view.ts'
+
+import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
+import type { HostReport, WalPlace } from '../../cluster/reports/host-report.ts'
+import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
+import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
 import { majority } from '../../raft/core/membership.ts'
 import { isDismissed, type Survey } from '../../raft/node/lineage.ts'
 import { addressOf } from '../../raft/replica/identity.ts'

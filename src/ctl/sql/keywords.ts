@@ -1,4 +1,4 @@
-import { securityKeywords } from '../../cluster/libpq-security.ts'
+import { securityKeywords } from '../../cluster/connections/libpq-security.ts'
 import type { Keywords } from './client.ts'
 
 /** Variables of libpq and the connection parameters they stand for. */

@@ -11,7 +11,7 @@ import {
   connectionAttempts,
   type HostAttempts,
   mayTryNextWay,
-} from '../../postgres/connection-attempts.ts'
+} from '../../postgres/connection/connection-attempts.ts'
 import { messageOf } from '../errors.ts'
 import type { Keywords, SqlAnswer, SqlClient, SqlFailure, SqlSession } from './client.ts'
 import { environmentKeywords, serviceKeywords } from './keywords.ts'

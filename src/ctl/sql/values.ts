@@ -1,5 +1,5 @@
-import { type Json, parseJson } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import { type Json, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { parseArray, type SqlArray } from './array-text.ts'
 
 const BOOLEAN = 16

@@ -1,10 +1,10 @@
-import { errorText } from '../../cluster/error-text.ts'
-import { parseJson } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import { readState } from '../../diagnostics/status/read-state.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { callAt } from '../calls.ts'
-import { ownAgents } from '../own-agents.ts'
+import { callAt } from '../members/calls.ts'
+import { ownAgents } from '../members/own-agents.ts'
 import type { Session } from '../session.ts'
 
 /** An agent answers within two seconds, whatever hangs; the rest is for the way, and for a busy machine. */

@@ -1,9 +1,9 @@
 import { agentKind } from '../../cluster/agent-kind.ts'
-import type { Problem } from '../../cluster/problem.ts'
-import { type ClusterView, leaderMember } from '../../cluster/view.ts'
+import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
 import { commandLine } from '../../diagnostics/status/command-line.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict.ts'
-import { tryStore } from '../reading.ts'
+import { tryStore } from '../dcs/reading.ts'
 import type { Session } from '../session.ts'
 import { askAgents, STORE_MS } from './ask.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { answered, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
 /** `orders` and its standby cluster `copy`, which has replayed up to `replayed` of 1000 bytes. */

@@ -1,9 +1,9 @@
-import { type ClusterSwap, withClusterSwap } from '../../cluster/cluster-swap.ts'
-import { isObject, type JsonObject } from '../../cluster/json.ts'
-import { mayBePromoted } from '../../cluster/member.ts'
-import { memberAddress } from '../../cluster/member-rows.ts'
-import { permanentSlotsKey } from '../../cluster/settings.ts'
-import { lockOwner } from '../../cluster/view.ts'
+import { type ClusterSwap, withClusterSwap } from '../../cluster/keys/cluster-swap.ts'
+import { mayBePromoted } from '../../cluster/keys/member.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { memberAddress } from '../../cluster/reports/member-rows.ts'
+import { permanentSlotsKey } from '../../cluster/settings/settings.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import type { Side } from './facts.ts'
 
 // The dynamic configuration of a cluster after each step of a swap.

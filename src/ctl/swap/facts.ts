@@ -1,9 +1,9 @@
-import { isObject, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
-import { parseTimeline, type Timeline } from '../../cluster/timeline.ts'
-import { inOneLine, textForm } from '../../cluster/values.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { inOneLine, textForm } from '../../cluster/text/values.ts'
+import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
 
 /** One of the two clusters of a swap. */
 export interface Side {

@@ -1,9 +1,9 @@
-import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
-import { callAt } from '../calls.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { askStore } from '../dcs/reading.ts'
+import { groupOf } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
-import { askStore } from '../reading.ts'
+import { callAt } from '../members/calls.ts'
 import type { Session } from '../session.ts'
-import { groupOf } from '../snapshot.ts'
 import { parseServer, type Server, type Side, type Sides } from './facts.ts'
 
 /** A cluster, and the session that reaches its DCS and its members. */

@@ -1,6 +1,6 @@
-import { type ClusterSwap, withClusterSwap } from '../../cluster/cluster-swap.ts'
-import type { JsonObject } from '../../cluster/json.ts'
-import { type Lsn, printLsn } from '../../cluster/lsn.ts'
+import { type ClusterSwap, withClusterSwap } from '../../cluster/keys/cluster-swap.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { blockers, describe, lag, missingCheckpoint, rollbackLoss, unreadiness } from './checks.ts'
 import {
   type Address,

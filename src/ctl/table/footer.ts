@@ -1,7 +1,7 @@
-import { scheduledSwitchover } from '../../cluster/member-rows.ts'
-import { inOneLine } from '../../cluster/values.ts'
-import { lockOwner } from '../../cluster/view.ts'
-import type { Group, Snapshot } from '../snapshot.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { scheduledSwitchover } from '../../cluster/reports/member-rows.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import type { Group, Snapshot } from '../dcs/snapshot.ts'
 
 /** Characters of the names of routers. */
 const ROUTERS_SHOWN = 200

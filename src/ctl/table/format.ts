@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { printSpacedJson } from './json.ts'
 
 export const FORMATS = ['pretty', 'tsv', 'json', 'yaml', 'yml'] as const
@@ -12,14 +12,14 @@ export async function printRecords(format: 'json' | 'yaml' | 'yml', records: rea
 
 /** Block YAML with its final newline. The printer is loaded only where somebody asks for YAML. */
 export async function yamlText(value: Json): Promise<string> {
-  const { printYaml } = await import('../../config/yaml-print.ts')
+  const { printYaml } = await import('../../config/yaml/yaml-print.ts')
   return printYaml(value)
 }
 
 /** YAML on one line: `{clonefrom: true, dc: east}`. */
 export async function yamlFlowText(value: Json): Promise<string> {
-  const { printYaml } = await import('../../config/yaml-print.ts')
-  const { compareCodePoints } = await import('../../config/code-points.ts')
+  const { printYaml } = await import('../../config/yaml/yaml-print.ts')
+  const { compareCodePoints } = await import('../../config/yaml/code-points.ts')
   const scalar = (one: Json): string => {
     const text = printYaml(one, { width: Number.POSITIVE_INFINITY }).replace(/\n(?:\.\.\.\n)?$/, '')
     return typeof one === 'string' && /^[^'"].*[,?[\]{}]/.test(text) ? `'${one.replaceAll("'", "''")}'` : text

@@ -1,4 +1,4 @@
-import { isObject, type Json, printJson } from '../../cluster/json.ts'
+import { isObject, type Json, printJson } from '../../cluster/text/json.ts'
 
 /** JSON on one line with a blank after each comma and colon, as the tool has always printed it (spec ctl.md 4.8). */
 export function printSpacedJson(value: Json): string {

@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { printLsn } from '../../cluster/lsn.ts'
-import type { MemberRow, WalPosition } from '../../cluster/member-rows.ts'
-import { isTruthy, roundHalfEven, textForm } from '../../cluster/values.ts'
-import type { Snapshot } from '../snapshot.ts'
+import type { MemberRow, WalPosition } from '../../cluster/reports/member-rows.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, roundHalfEven, textForm } from '../../cluster/text/values.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
+import type { Snapshot } from '../dcs/snapshot.ts'
 
 /** A value of the member table before it is laid out; empty text: blank. */
 export type Cell = string | number | JsonObject

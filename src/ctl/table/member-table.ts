@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { inOneLine } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { type PrettyColumn, prettyTable } from '../../terminal/pretty.ts'
 import { displayWidth } from '../../terminal/width.ts'
-import type { Snapshot } from '../snapshot.ts'
+import type { Snapshot } from '../dcs/snapshot.ts'
 import { footer } from './footer.ts'
 import { type Format, printRecords, printTsv, yamlFlowText, yamlText } from './format.ts'
 import {

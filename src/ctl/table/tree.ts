@@ -1,6 +1,6 @@
-import { isObject } from '../../cluster/json.ts'
-import type { MemberRow } from '../../cluster/member-rows.ts'
-import { replicatefrom } from '../../cluster/tags.ts'
+import { replicatefrom } from '../../cluster/keys/tags.ts'
+import type { MemberRow } from '../../cluster/reports/member-rows.ts'
+import { isObject } from '../../cluster/text/json.ts'
 
 export interface TreeRow {
   readonly row: MemberRow

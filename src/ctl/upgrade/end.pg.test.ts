@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { systemClock } from '../../system/clock.ts'
 import { prepareSource } from '../../upgrade/following/following.ts'
 import { setSide } from '../../upgrade/following/side.ts'

@@ -1,10 +1,10 @@
-import { memberAddress } from '../../cluster/member-rows.ts'
-import { lockOwner, memberNamed } from '../../cluster/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { LIFT_TIMEOUTS, type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
+import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import type { Group } from '../snapshot.ts'
 import type { SqlSession } from '../sql/client.ts'
 
 /** The primary of a cluster: one connection to each database that was asked, kept until `close`. */

@@ -1,5 +1,5 @@
-import { ProgressDisplay } from '../progress-display.ts'
 import type { Session } from '../session.ts'
+import { ProgressDisplay } from '../term/progress-display.ts'
 
 /** The progress through tables and indexes of known sizes. */
 export class ProgressBar {

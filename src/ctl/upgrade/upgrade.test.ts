@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
 const NONE = { count: 0, names: [] }

@@ -3,10 +3,10 @@ import { leftBehind, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
 import { type Server, ServerRefused } from '../../upgrade/server.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { readSnapshot } from '../reading.ts'
 import type { Session } from '../session.ts'
-import type { Group } from '../snapshot.ts'
 import { type LeaderServer, leaderServer } from './leader-server.ts'
 
 const NAMES_MAX = 10

@@ -1,10 +1,10 @@
-import { isObject, type Json, parseJson } from '../../cluster/json.ts'
+import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
 import { parseRecord } from '../../ports/journal-records.ts'
-import { callAt, QUICK_MS } from '../calls.ts'
-import { withProgress } from '../progress.ts'
+import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
+import { withProgress } from '../term/progress.ts'
 
 export interface MemberAddress {
   readonly name: string

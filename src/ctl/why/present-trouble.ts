@@ -1,7 +1,7 @@
-import { parseJson } from '../../cluster/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { readReport } from '../../diagnostics/status/report.ts'
 import { failoverWords, stallWords } from '../../diagnostics/status/stalls.ts'
-import { callAt, QUICK_MS } from '../calls.ts'
+import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import type { MemberAddress } from './journals.ts'
 

@@ -1,6 +1,6 @@
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { parseJson } from '../../cluster/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { type Overview, readKubernetesOverview } from '../../diagnostics/kubernetes/overview.ts'
 import { ask } from '../ask.ts'
 import { ClusterList, ClusterPage } from './clusters.tsx'

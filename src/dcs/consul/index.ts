@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Store, StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { TreeDcs } from '../tree/tree-dcs.ts'
 import { type ConsulOptions, type ConsulOptionsOutcome, parseConsulOptions as parse } from './options.ts'

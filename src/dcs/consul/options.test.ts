@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { type ConsulOptions, parseConsulOptions } from './options.ts'
 
 function options(section: JsonObject, environment: Readonly<Record<string, string>> = {}): ConsulOptions {

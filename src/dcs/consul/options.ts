@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { parseBool } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { parseBool } from '../../cluster/text/values.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { createHttpClient } from '../../http/client.ts'
 import { type Access, Gateway } from '../../http/gateway.ts'
 import { loadTls } from '../../http/tls.ts'

@@ -1,6 +1,6 @@
-import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
+import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
-import { textForm } from '../../cluster/values.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'

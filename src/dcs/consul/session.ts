@@ -1,6 +1,6 @@
-import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
+import { isObject, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { textForm } from '../../cluster/values.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming, Lease } from '../../ports/dcs.ts'

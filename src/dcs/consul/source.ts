@@ -1,5 +1,5 @@
+import { KEYS } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { KEYS } from '../../cluster/view.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import { aborted } from '../../ports/clock.ts'

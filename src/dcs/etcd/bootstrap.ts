@@ -1,6 +1,6 @@
 import type { SrvRecord } from 'node:dns'
-import { errorText } from '../../cluster/error-text.ts'
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 import type { NameCache } from '../../http/lookup.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'

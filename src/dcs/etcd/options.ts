@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { isTruthy } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy } from '../../cluster/text/values.ts'
 import type { Credentials, Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { type HostAddress, SectionReader } from '../section-reader.ts'

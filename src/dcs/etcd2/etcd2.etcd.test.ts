@@ -7,7 +7,7 @@ import { makeCertificates } from '../../../test/support/certificates.ts'
 import { EtcdProcess, hasEtcd, startCluster } from '../../../test/support/etcd-process.ts'
 import { type MadeStore, makeStore, type StoreWish, startedStore } from '../../../test/support/etcd-store.ts'
 import { budget, startUntilLogged, systemClock } from '../../../test/support/real.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
 
 const TIMING = { ttlMs: 20_000, loopWaitMs: 1000, retryTimeoutMs: 3000 }
 const VERSION_2 = ['--enable-v2']

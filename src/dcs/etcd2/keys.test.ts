@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../../cluster/stored.ts'
+import { version } from '../../cluster/keys/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { pathOf, readListing, readVerdict, writeRequest } from './keys.ts'
 

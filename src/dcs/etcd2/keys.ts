@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { type StoredValue, version } from '../../cluster/stored.ts'
+import { type StoredValue, version } from '../../cluster/keys/stored.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import type { Answer, Request } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition } from '../tree/tree.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'

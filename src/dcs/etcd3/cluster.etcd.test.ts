@@ -3,7 +3,7 @@ import { after, before, beforeEach, describe, test } from 'node:test'
 import { type EtcdProcess, hasEtcd, startCluster, whenHealthy } from '../../../test/support/etcd-process.ts'
 import { type MadeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
 const TIMING: DcsTiming = { ttlMs: 20_000, loopWaitMs: 2000, retryTimeoutMs: 3000 }

@@ -1,4 +1,4 @@
-import { type JsonObject, printJson } from '../../cluster/json.ts'
+import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { HttpClient, HttpFailure, HttpLimits, HttpStream } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'

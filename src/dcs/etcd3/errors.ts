@@ -1,5 +1,5 @@
-import { isObject, type Json } from '../../cluster/json.ts'
-import { inOneLine } from '../../cluster/values.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { firstDocument } from './wire.ts'
 
 /** gRPC status codes, as far as etcd uses them. */

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { atMost, type Division, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from '../../http/budget.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { NameServices } from '../etcd/names.ts'
 import { type EtcdOptions, parseEtcdOptions } from '../etcd/options.ts'
 import type { Store, StoreDeps, StoreIdentity } from '../tree/store.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 import type { CallOutcome } from './gateway.ts'

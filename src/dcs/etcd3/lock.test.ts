@@ -3,7 +3,7 @@ import { afterEach, test } from 'node:test'
 import { type MadeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { type Call, FakeEtcd, type Fault } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
 const LEADER = '/service/batman/leader'

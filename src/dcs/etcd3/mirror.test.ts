@@ -4,7 +4,7 @@ import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { type MadeStore, startedStore } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { DcsTiming, StoreEvent } from '../../ports/dcs.ts'
 
 const P = '/service/batman/'

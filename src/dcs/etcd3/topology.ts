@@ -1,4 +1,4 @@
-import { isObject } from '../../cluster/json.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'

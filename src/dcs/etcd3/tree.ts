@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { StoredValue } from '../../cluster/stored.ts'
+import type { StoredValue } from '../../cluster/keys/stored.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { OptionsOutcome } from '../etcd/options.ts'

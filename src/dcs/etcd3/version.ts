@@ -1,4 +1,4 @@
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 
 /** What the version of an etcd cluster means for us (spec dcs.md 3.2). */
 export interface Dialect {

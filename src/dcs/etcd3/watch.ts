@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import type { HttpStream } from '../../http/client.ts'
 import { errorFrom, type ServerError, serverError } from './errors.ts'
 import { rangeOfPrefix } from './kv.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 
 /**
  * The JSON gateway's encoding (spec dcs.md 3.2): keys and values in base64, 64-bit numbers as decimal text, fields

@@ -3,8 +3,8 @@ import { afterEach, test } from 'node:test'
 import { type MadeStore, startedStore, TIMING } from '../../../test/support/etcd-store.ts'
 import { type Call, FakeEtcd, type Fault } from '../../../test/support/fake-etcd.ts'
 import { budget } from '../../../test/support/real.ts'
-import { lsn } from '../../cluster/lsn.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 
 const opened: { close(): Promise<void> }[] = []
 afterEach(async () => {

@@ -1,5 +1,5 @@
-import { version } from '../../cluster/stored.ts'
-import { KEYS } from '../../cluster/view.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'

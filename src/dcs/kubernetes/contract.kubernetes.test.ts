@@ -7,7 +7,7 @@ import { parseAllDocuments } from 'yaml'
 import { storeContract } from '../../../test/support/dcs-contract.ts'
 import { apiServerBinary, Kubernetes, NAMESPACE } from '../../../test/support/kubernetes.ts'
 import { budget, LogBook, systemClock, systemRandom, until } from '../../../test/support/real.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Store } from '../tree/store.ts'
 import { createKubernetes, parseKubernetesOptions } from './index.ts'
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { FakeKubernetes } from '../../../test/support/fake-kubernetes.ts'
 import { budget, LogBook, systemClock, systemRandom } from '../../../test/support/real.ts'
-import { lockOwner } from '../../cluster/view.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
 import type { Store } from '../tree/store.ts'
 import { createKubernetes, parseKubernetesOptions } from './index.ts'
 

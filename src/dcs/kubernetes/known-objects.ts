@@ -1,6 +1,6 @@
-import type { StoredValue } from '../../cluster/stored.ts'
+import type { StoredValue } from '../../cluster/keys/stored.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import { type Instant, later } from '../../cluster/time.ts'
-import { KEYS } from '../../cluster/view.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import { isNewer } from '../tree/revision.ts'

@@ -1,4 +1,4 @@
-import { parseInteger } from '../../cluster/values.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { AnnotationChanges, Annotations, KubeObject } from './objects.ts'
 

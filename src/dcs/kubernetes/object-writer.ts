@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { KEYS } from '../../cluster/view.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Answer, messageOf, type Request } from '../../kubernetes/gateway.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS } from '../../cluster/view.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import { isHeldBy, lockChanges, lockRecord } from './lock.ts'
 import { type Annotations, annotationsFor, changed, type KubeObject, keysIn, type Part } from './objects.ts'
 import { podLabels } from './pod-labels.ts'

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
-import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/json.ts'
-import { type StoredValue, version } from '../../cluster/stored.ts'
-import { parseInteger } from '../../cluster/values.ts'
-import { KEYS } from '../../cluster/view.ts'
+import { type StoredValue, version } from '../../cluster/keys/stored.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
+import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 
 /** Which keys lie on which object, and how (spec dcs.md 3.7). Pure. Everything is in annotations, and those are text. */
 

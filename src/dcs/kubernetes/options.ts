@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cluster/text/values.ts'
 import type { Problem } from '../../config/types.ts'
 import { SectionReader } from '../section-reader.ts'
 

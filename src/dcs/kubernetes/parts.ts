@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { Gateway as HttpGateway, NOWHERE } from '../../http/gateway.ts'
 import { Connection } from '../../kubernetes/connection.ts'

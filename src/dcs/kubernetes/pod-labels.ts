@@ -1,5 +1,5 @@
-import { isObject, parseJson } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import type { AnnotationChanges } from './objects.ts'
 import type { RoleLabels } from './options.ts'
 

@@ -1,6 +1,6 @@
-import { joinHostPort, splitHostPort } from '../../cluster/host-port.ts'
-import type { Json, JsonObject } from '../../cluster/json.ts'
-import { isTruthy, parseReal, textForm } from '../../cluster/values.ts'
+import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, parseReal, textForm } from '../../cluster/text/values.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
 

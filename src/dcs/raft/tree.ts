@@ -1,6 +1,6 @@
-import { type StoredValue, type Version, version } from '../../cluster/stored.ts'
+import { type StoredValue, type Version, version } from '../../cluster/keys/stored.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { KEYS } from '../../cluster/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import { Session } from '../../raft/client/session.ts'

@@ -1,7 +1,8 @@
 // Both ends of fast failover's messages to a witness, which go through the Raft port.
-import type { JsonObject } from '../../cluster/json.ts'
-import { type PeerLeaseAnswer, type PeerLeaseRequest, parsePeerLeaseRequest } from '../../cluster/peer-lease.ts'
-import { shortForm } from '../../cluster/values.ts'
+
+import { type PeerLeaseAnswer, type PeerLeaseRequest, parsePeerLeaseRequest } from '../../cluster/keys/peer-lease.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { shortForm } from '../../cluster/text/values.ts'
 import type { SendPeerLease } from '../../ports/peer-lease.ts'
 import type { RaftNode } from '../../raft/node/node.ts'
 

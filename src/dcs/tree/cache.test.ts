@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { version } from '../../cluster/stored.ts'
+import { version } from '../../cluster/keys/stored.ts'
 import { Cache, type Change } from './cache.ts'
 import { eventOf } from './events.ts'
 

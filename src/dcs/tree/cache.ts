@@ -1,4 +1,4 @@
-import { type StoredValue, version } from '../../cluster/stored.ts'
+import { type StoredValue, version } from '../../cluster/keys/stored.ts'
 import { isNewer, newest } from './revision.ts'
 import type { Keys } from './tree.ts'
 

@@ -1,4 +1,4 @@
-import { KEYS } from '../../cluster/view.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import type { StoreEvent } from '../../ports/dcs.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { KEYS } from '../../cluster/view.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 
 /** Keys of a cluster that are one key each; the others are below `members/`. */
 export const SINGLE_KEYS: readonly string[] = Object.values(KEYS).filter((key) => key !== KEYS.members)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { budget, LogBook } from '../../../test/support/real.ts'
-import { type StoredValue, type Version, version } from '../../cluster/stored.ts'
+import { type StoredValue, type Version, version } from '../../cluster/keys/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import { holds } from './one-step.ts'

@@ -1,5 +1,5 @@
-import type { Version } from '../../cluster/stored.ts'
-import { type ClusterView, KEYS } from '../../cluster/view.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { DONE, type ElectionBasis, keysAsRead, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'

@@ -1,4 +1,4 @@
-import type { StoredValue } from '../../cluster/stored.ts'
+import type { StoredValue } from '../../cluster/keys/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming, StoreEvent } from '../../ports/dcs.ts'

@@ -9,10 +9,10 @@
  *   and the agent with the current data stays.
  * A key that is older than our last write is no rival's. It comes from a restored DCS.
  */
-import type { Member } from '../../cluster/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { type Addresses, authority, isElsewhere } from '../../cluster/namesake.ts'
-import type { Version } from '../../cluster/stored.ts'
-import { type ClusterView, lockOwner, memberNamed } from '../../cluster/view.ts'
 import { isNewer } from './revision.ts'
 
 export class NameClaim {

@@ -1,4 +1,4 @@
-import type { StoredValue } from '../../cluster/stored.ts'
+import type { StoredValue } from '../../cluster/keys/stored.ts'
 import type { Atomic, Condition, Keys } from './tree.ts'
 
 /** Whether a store can look at `other` in the same step in which it writes `key`. */

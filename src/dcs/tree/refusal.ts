@@ -1,4 +1,4 @@
-import type { StoredValue } from '../../cluster/stored.ts'
+import type { StoredValue } from '../../cluster/keys/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
 import { holds } from './one-step.ts'
 import type { Keys, Tree, Write, WriteOutcome } from './tree.ts'

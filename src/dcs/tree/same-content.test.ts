@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { sameContent } from './same-content.ts'
 
 test('1.9 documents say the same whatever the order of their keys and whether numbers are text', () => {

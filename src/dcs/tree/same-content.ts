@@ -1,4 +1,4 @@
-import { isObject, type Json } from '../../cluster/json.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
 
 /**
  * Whether two documents say the same, so that writing one over the other would change nothing (spec dcs.md 1.9):

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook } from '../../../test/support/real.ts'
-import { version } from '../../cluster/stored.ts'
+import { version } from '../../cluster/keys/stored.ts'
 import { SizeWatch } from './size.ts'
 
 const keys = (megabytes: number) =>

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { StoredValue, Version } from '../../cluster/stored.ts'
+import type { StoredValue, Version } from '../../cluster/keys/stored.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, Effort, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { StartOutcome } from './store.ts'

@@ -1,4 +1,4 @@
-import { withHint } from '../../cluster/connection-hints.ts'
+import { withHint } from '../../cluster/connections/connection-hints.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'

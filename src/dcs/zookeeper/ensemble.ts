@@ -1,5 +1,5 @@
-import { errorText } from '../../cluster/error-text.ts'
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import { createHttpClient, type HttpClient } from '../../http/client.ts'
 import { NameCache } from '../../http/lookup.ts'

@@ -1,5 +1,5 @@
-import { type StoredValue, version } from '../../cluster/stored.ts'
-import { KEYS } from '../../cluster/view.ts'
+import { type StoredValue, version } from '../../cluster/keys/stored.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Listing } from '../tree/cache.ts'
 import { SINGLE_KEYS } from '../tree/known-keys.ts'

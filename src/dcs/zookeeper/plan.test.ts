@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../../cluster/stored.ts'
+import { version } from '../../cluster/keys/stored.ts'
 import type { Condition, NewValue } from '../tree/tree.ts'
 import type { Node } from './nodes.ts'
 import { stepsFor } from './plan.ts'

@@ -1,4 +1,4 @@
-import { KEYS } from '../../cluster/view.ts'
+import { KEYS } from '../../cluster/keys/view.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 import { BLANK, isBlankable, type Node } from './nodes.ts'
 import { ANY_VERSION, type Right, type Step } from './wire/protocol.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { timeLeftMs } from '../../http/budget.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'

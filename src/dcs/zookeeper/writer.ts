@@ -1,4 +1,4 @@
-import { type Version, version } from '../../cluster/stored.ts'
+import { type Version, version } from '../../cluster/keys/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'

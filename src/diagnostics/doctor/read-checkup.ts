@@ -1,5 +1,5 @@
-import type { Json } from '../../cluster/json.ts'
-import { parseProblems } from '../../cluster/member-problem.ts'
+import { parseProblems } from '../../cluster/reports/member-problem.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
 import { Fields } from '../status/fields.ts'
 

@@ -1,4 +1,9 @@
-import { type DivergedWal, divergedCommitsText, parseDivergedWal, savedWalText } from '../../cluster/diverged-wal.ts'
+import {
+  type DivergedWal,
+  divergedCommitsText,
+  parseDivergedWal,
+  savedWalText,
+} from '../../cluster/wal/diverged-wal.ts'
 import { isStep, type JournalEvent } from './events.ts'
 import type { Story } from './story.ts'
 

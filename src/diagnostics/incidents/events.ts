@@ -1,5 +1,5 @@
-import type { JournalSteps, Position, Verdict } from '../../cluster/journal-event.ts'
-import { isObject, type Json } from '../../cluster/json.ts'
+import type { JournalSteps, Position, Verdict } from '../../cluster/reports/journal-event.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
 
 /** What one member's journal holds. */

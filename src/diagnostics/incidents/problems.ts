@@ -1,4 +1,4 @@
-import type { ProblemCode } from '../../cluster/member-problem.ts'
+import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
 import { causesOf } from './leader-changes.ts'
 import type { Story, StoryKind } from './story.ts'

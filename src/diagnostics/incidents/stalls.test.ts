@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { JournalEvent } from './events.ts'
 import { reasonWords } from './reasons.ts'
 import { findStories } from './stories.ts'

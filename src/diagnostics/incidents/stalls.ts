@@ -1,4 +1,4 @@
-import { namesText } from '../../cluster/quantities.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import { causeWords } from '../stall-words.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isStoreSilent } from './leader-changes.ts'

@@ -1,5 +1,5 @@
-import type { JournalSteps, Verdict } from '../../cluster/journal-event.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import type { JournalSteps, Verdict } from '../../cluster/reports/journal-event.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
 import { type JournalEvent, numberOf, type Told, textOf } from './events.ts'
 import { isNotable } from './notable.ts'

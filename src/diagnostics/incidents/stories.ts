@@ -1,4 +1,4 @@
-import type { Decided, Done, Seen } from '../../cluster/journal-event.ts'
+import type { Decided, Done, Seen } from '../../cluster/reports/journal-event.ts'
 import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'

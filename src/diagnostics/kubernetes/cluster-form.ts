@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
 /** What the form of `kubectl matriarch ui` asks for, as it was typed. A ticked box is `on`. */
 export type ClusterForm = Readonly<Record<keyof typeof FORM_FIELDS, string>>

@@ -1,4 +1,4 @@
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { Fields } from '../status/fields.ts'
 import { readMember } from '../status/read-state.ts'
 import type { MemberState } from '../status/state.ts'

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { namesText } from '../../cluster/quantities.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import { commandLine } from './command-line.ts'
 import type { ClusterState, MemberState } from './state.ts'
 

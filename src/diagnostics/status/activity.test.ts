@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import type { Session } from '../../ports/activity.ts'
 import { endCommand, readActivity, sessionWords, waitingOrder } from './activity.ts'
 

@@ -1,5 +1,5 @@
-import type { Json } from '../../cluster/json.ts'
-import { namesText, spanText } from '../../cluster/quantities.ts'
+import type { Json } from '../../cluster/text/json.ts'
+import { namesText, spanText } from '../../cluster/text/quantities.ts'
 import type { Activity, HostActivity, Session, SessionList } from '../../ports/activity.ts'
 import { Fields } from './fields.ts'
 import { type Placed, treesOf } from './trees.ts'

@@ -1,5 +1,5 @@
-import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts'
-import type { Problem } from '../../cluster/problem.ts'
+import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-problem.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
 import { remedyText } from '../remedy.ts'
 import { commandLine } from './command-line.ts'
 import type { ClusterFacts } from './facts.ts'

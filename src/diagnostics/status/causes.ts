@@ -2,9 +2,9 @@
  * Lists each problem beneath the one that it follows from. Invariant: every problem stays in the list exactly once, and a top-level
  * item is as severe as its worst consequence, so grouping never changes the exit code of `status`.
  */
-import type { ProblemCode } from '../../cluster/member-problem.ts'
-import type { Problem, Severity } from '../../cluster/problem.ts'
-import type { StallCause } from '../../cluster/progress.ts'
+import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
+import type { Problem, Severity } from '../../cluster/reports/problem.ts'
+import type { StallCause } from '../../cluster/reports/progress.ts'
 import { withoutAdvice } from './advice.ts'
 import { treesOf } from './trees.ts'
 

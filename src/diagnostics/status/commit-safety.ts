@@ -1,7 +1,7 @@
-import { isVersionBelow } from '../../cluster/member.ts'
-import { syncMode } from '../../cluster/settings.ts'
-import { parseStandbyNames } from '../../cluster/standby-names.ts'
-import { isVoter } from '../../cluster/sync-state.ts'
+import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
+import { isVersionBelow } from '../../cluster/keys/member.ts'
+import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
 import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { type ClusterFacts, type HeardMember, heardMembers } from './facts.ts'
 

@@ -1,5 +1,5 @@
-import type { ProblemCode } from '../../cluster/member-problem.ts'
-import { bytesText, spanText } from '../../cluster/quantities.ts'
+import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
+import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import type { Found, StatusCode } from './causes.ts'
 import type { DiskReport, MemberReport } from './report.ts'
 

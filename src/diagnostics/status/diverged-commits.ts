@@ -1,5 +1,5 @@
-import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
-import type { Problem } from '../../cluster/problem.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
+import { divergedCommitsText, savedWalText } from '../../cluster/wal/diverged-wal.ts'
 import { divergedWalIn, UNACKNOWLEDGED } from '../incidents/diverged-commits.ts'
 import { isStep } from '../incidents/events.ts'
 import type { Story } from '../incidents/story.ts'

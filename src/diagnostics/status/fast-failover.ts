@@ -1,6 +1,6 @@
-import { type FastFailoverState, parseFastFailoverState, votersText } from '../../cluster/peer-lease.ts'
-import { spanText } from '../../cluster/quantities.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { type FastFailoverState, parseFastFailoverState, votersText } from '../../cluster/keys/peer-lease.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { spanText } from '../../cluster/text/quantities.ts'
 import type { Found } from './causes.ts'
 import { type ClusterFacts, leaderOf } from './facts.ts'
 

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import { inOneLine } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 
 /** Longer texts are not from one of us. */
 const TEXT_MAX = 1_000

@@ -3,8 +3,9 @@
  * leads, and in strict mode that member has a standby. Who wins the election and who may be a standby is decided by the HA cycle's
  * rules, through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the answers with real losses.
  */
-import { namesText } from '../../cluster/quantities.ts'
-import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings.ts'
+
+import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings/settings.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import { majority } from '../../raft/core/membership.ts'
 
 /** A running cluster, or a planned one. A witness is a voter that is no server. */

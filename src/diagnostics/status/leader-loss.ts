@@ -1,8 +1,8 @@
 /** Applies forecast.ts to a running cluster, and says what it cannot know. */
-import { pending } from '../../cluster/failover-request.ts'
-import { bytesText, namesText } from '../../cluster/quantities.ts'
-import { syncMode } from '../../cluster/settings.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { pending } from '../../cluster/keys/failover-request.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { bytesText, namesText } from '../../cluster/text/quantities.ts'
 import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import {
   type ClusterFacts,

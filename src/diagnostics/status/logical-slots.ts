@@ -1,5 +1,5 @@
-import { isInterrupted, ofSlot, requiredSlots } from '../../cluster/logical-slots.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { isInterrupted, ofSlot, requiredSlots } from '../../cluster/keys/logical-slots.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
 import { divergedCommits } from './diverged-commits.ts'

@@ -1,5 +1,5 @@
-import type { MemberProblem, ProblemCode } from '../../cluster/member-problem.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
+import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { type ClusterFacts, heardMembers, type SeenMember } from './facts.ts'
 
 /** Every member reports these alike, and they concern the cluster. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { type ClusterSummary, readOverview, summaryOf, worstFirst } from './overview.ts'
 
 const cluster = (scope: string, code: ClusterSummary['code'], problems: readonly string[] = []): ClusterSummary => ({

@@ -1,4 +1,4 @@
-import type { Json } from '../../cluster/json.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { Fields } from './fields.ts'
 import type { ClusterState } from './state.ts'
 import { VERDICTS, type VerdictCode, verdictCode } from './verdict.ts'

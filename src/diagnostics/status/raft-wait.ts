@@ -1,5 +1,5 @@
-import type { Problem } from '../../cluster/problem.ts'
-import { namesText } from '../../cluster/quantities.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import { majority } from '../../raft/core/membership.ts'
 import type { ClusterState } from './state.ts'

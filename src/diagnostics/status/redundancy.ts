@@ -1,6 +1,6 @@
 /** The problems that the forecast raises: a cluster that should outlast the loss of one host is not green unless it would. */
 
-import type { Problem } from '../../cluster/problem.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
 import type { Found } from './causes.ts'
 import { type ClusterFacts, hearsStore, leaderOf, type SeenMember, successors } from './facts.ts'
 import { type Layout, singlePointsOfFailure } from './forecast.ts'

@@ -1,5 +1,5 @@
-import { type Stall, type StallCause, type StallFailover, writeStall } from '../../cluster/progress.ts'
-import { spanText } from '../../cluster/quantities.ts'
+import { type Stall, type StallCause, type StallFailover, writeStall } from '../../cluster/reports/progress.ts'
+import { spanText } from '../../cluster/text/quantities.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
 import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'

@@ -1,5 +1,5 @@
 /** The words for the forecast that `status` and the dashboard share. */
-import { namesText } from '../../cluster/quantities.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import type { Witness } from './raft-group.ts'
 import type { ClusterState, MemberState } from './state.ts'
 

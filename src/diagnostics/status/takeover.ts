@@ -1,5 +1,5 @@
-import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import { type ClusterFacts, dcsObstacle, slotWords, successors } from './facts.ts'

@@ -1,9 +1,9 @@
-import { NO_INODES } from '../../cluster/member-problem.ts'
-import { writeStall } from '../../cluster/progress.ts'
-import { namesText, spanText } from '../../cluster/quantities.ts'
-import { syncMode } from '../../cluster/settings.ts'
-import { epochMs, parseTimestamp } from '../../cluster/timestamp.ts'
-import { lockOwner } from '../../cluster/view.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { NO_INODES } from '../../cluster/reports/member-problem.ts'
+import { writeStall } from '../../cluster/reports/progress.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { namesText, spanText } from '../../cluster/text/quantities.ts'
+import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
 import { isDataDiskFull } from './disks.ts'
 import {
   type ClusterFacts,

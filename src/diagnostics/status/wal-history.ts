@@ -1,5 +1,5 @@
-import type { Json } from '../../cluster/json.ts'
-import type { Member } from '../../cluster/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { MemberLag, WalSample } from '../../ports/insight.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'

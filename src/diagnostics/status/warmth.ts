@@ -1,5 +1,5 @@
-import { mayBePromoted } from '../../cluster/member.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { mayBePromoted } from '../../cluster/keys/member.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Found } from './causes.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { printJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
-import { reinitialize } from '../reinitialize.ts'
+import { printJson } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { reinitialize } from '../requests/reinitialize.ts'
 import { Scene } from '../testing/scene.ts'
 
 const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }

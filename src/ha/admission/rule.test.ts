@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import { timeline } from '../../cluster/timeline.ts'
-import { EMPTY_VIEW } from '../../cluster/view.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
 
 const at = (name: string, position: number, on = 2) => ({ name, lsn: lsn(position), timeline: timeline(on) })

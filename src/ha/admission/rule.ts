@@ -5,12 +5,13 @@
  * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. That is why it ends whenever it could
  * keep a standby from returning, as one that needs a primary for its rewind.
  */
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { MemberData } from '../../cluster/member.ts'
-import { minimumSync, wantedSync } from '../../cluster/settings.ts'
-import { isSyncLeader, isVoter } from '../../cluster/sync-state.ts'
-import { isNosync } from '../../cluster/tags.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+
+import type { MemberData } from '../../cluster/keys/member.ts'
+import { isSyncLeader, isVoter } from '../../cluster/keys/sync-state.ts'
+import { isNosync } from '../../cluster/keys/tags.ts'
+import { minimumSync, wantedSync } from '../../cluster/settings/settings.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ClusterFacts, WalPosition } from '../leadership/facts.ts'
 import { isSyncActive } from '../sync/active.ts'

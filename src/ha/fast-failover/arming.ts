@@ -1,6 +1,6 @@
-import { type Member, mayBePromoted } from '../../cluster/member.ts'
-import { VOTERS_MAX } from '../../cluster/peer-lease.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
+import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
+import { VOTERS_MAX } from '../../cluster/keys/peer-lease.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 
 export interface ArmingFacts {
   readonly settings: Pick<ClusterSettings, 'peerLeaseMs' | 'paused' | 'standbyCluster' | 'ttlMs'>

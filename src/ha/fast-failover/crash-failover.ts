@@ -1,11 +1,11 @@
+import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { memberNamed } from '../../cluster/view.ts'
+import { failoverBarredForMs, stepDown } from '../demotion/step-down.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { judgeSuccession, successorsToAsk } from '../leadership/succession.ts'
 import type { SuccessorSearch } from '../leadership/successors.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { recordFailover } from '../status.ts'
-import { failoverBarredForMs, stepDown } from '../step-down.ts'
 import type { Cycle } from '../world.ts'
 import {
   CRASH_RECOVERY_MS,

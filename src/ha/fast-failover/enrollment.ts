@@ -1,5 +1,5 @@
-import { type Member, raftAddressOf } from '../../cluster/member.ts'
-import { type NonVoter, type Voter, witnessAddress, witnessUrl } from '../../cluster/peer-lease.ts'
+import { type Member, raftAddressOf } from '../../cluster/keys/member.ts'
+import { type NonVoter, type Voter, witnessAddress, witnessUrl } from '../../cluster/keys/peer-lease.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'

@@ -1,5 +1,5 @@
-import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/peer-lease.ts'
-import type { Version } from '../../cluster/stored.ts'
+import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/keys/peer-lease.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { inStore } from '../world.ts'

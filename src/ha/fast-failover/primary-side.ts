@@ -1,13 +1,13 @@
-import type { Member } from '../../cluster/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import {
   armedState,
   type FastFailoverState,
   type PeerLeaseAnswer,
   type Voter,
   votersText,
-} from '../../cluster/peer-lease.ts'
+} from '../../cluster/keys/peer-lease.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { forgetLease, isLeader } from '../lease.ts'
+import { forgetLease, isLeader } from '../lock/lease.ts'
 import { inStore, saw } from '../world.ts'
 import { armingObstacle, canTakeOver } from './arming.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'

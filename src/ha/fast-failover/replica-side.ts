@@ -1,6 +1,6 @@
-import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/peer-lease.ts'
+import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../cluster/keys/peer-lease.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { memberNamed } from '../../cluster/view.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'

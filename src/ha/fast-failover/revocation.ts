@@ -1,6 +1,6 @@
-import type { Version } from '../../cluster/stored.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
+import type { LeaderKey } from '../../cluster/keys/view.ts'
 import { type Instant, later } from '../../cluster/time.ts'
-import type { LeaderKey } from '../../cluster/view.ts'
 import type { Vote } from './vote.ts'
 
 /** The last leader key that this member and the other voters revoked. */

@@ -1,4 +1,4 @@
-import { memberNamed } from '../../cluster/view.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { addressesOf } from '../leadership/known-members.ts'

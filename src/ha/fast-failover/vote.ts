@@ -1,4 +1,4 @@
-import type { Heartbeat, VoterRequest } from '../../cluster/peer-lease.ts'
+import type { Heartbeat, VoterRequest } from '../../cluster/keys/peer-lease.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 
 /** What a voter knows of one epoch. It is kept in memory only: after a restart no ticket is valid, so nothing is granted. */

@@ -1,4 +1,4 @@
-import type { PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import type { PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/keys/peer-lease.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { judgeRequest, newVote, type Vote } from './vote.ts'
 

@@ -1,5 +1,5 @@
-import { isSyncMember } from '../../cluster/sync-state.ts'
-import { failoverPriority } from '../../cluster/tags.ts'
+import { isSyncMember } from '../../cluster/keys/sync-state.ts'
+import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { type Ballot, type Comparison, compare, isAhead, standing } from './comparison.ts'

@@ -1,6 +1,6 @@
-import { printLsn } from '../../cluster/lsn.ts'
-import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isSyncActive } from '../sync/active.ts'
 import { isAhead } from './comparison.ts'

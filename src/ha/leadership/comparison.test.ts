@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SyncState } from '../../cluster/sync-state.ts'
-import { timeline } from '../../cluster/timeline.ts'
-import { walEnd } from '../../cluster/wal-end.ts'
+import type { SyncState } from '../../cluster/keys/sync-state.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { type Ballot, compare, standing } from './comparison.ts'
 

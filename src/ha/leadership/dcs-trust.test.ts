@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { version } from '../../cluster/stored.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { viewFromKeys } from '../../cluster/keys/view.ts'
 import type { Instant } from '../../cluster/time.ts'
-import { viewFromKeys } from '../../cluster/view.ts'
 import { type DcsTrust, NO_TRUST, trustAfterFailedRead, trustAfterRead } from './dcs-trust.ts'
 
 /** A read at `second` of a cluster led by `a`, whose position and key versions are `revision`. */

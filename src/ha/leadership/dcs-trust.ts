@@ -1,8 +1,8 @@
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { Version } from '../../cluster/stored.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
-import { type ClusterView, leaderMember, lockOwner } from '../../cluster/view.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 
 /**

@@ -1,5 +1,5 @@
-import { isSyncMember } from '../../cluster/sync-state.ts'
-import { failoverPriority } from '../../cluster/tags.ts'
+import { isSyncMember } from '../../cluster/keys/sync-state.ts'
+import { failoverPriority } from '../../cluster/keys/tags.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { comparison } from './best-copy.ts'

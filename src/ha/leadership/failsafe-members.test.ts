@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
-import { printJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { printJson } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { Scene } from '../testing/scene.ts'
 

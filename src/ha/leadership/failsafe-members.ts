@@ -1,5 +1,5 @@
+import { failsafeMembers } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
-import { failsafeMembers } from '../../cluster/view.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { ClusterFacts, OwnFacts } from './facts.ts'
 

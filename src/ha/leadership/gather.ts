@@ -1,6 +1,6 @@
 import { isStarting } from '../../cluster/instance.ts'
-import { isVoter } from '../../cluster/sync-state.ts'
-import { failsafeMembers } from '../../cluster/view.ts'
+import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { failsafeMembers } from '../../cluster/keys/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isPrimary, observation, type ServerScope } from '../local-server.ts'
 import { doubtText } from '../recovery/wal-doubt.ts'

@@ -1,5 +1,5 @@
-import { unfitness, unfitnessWords } from '../../cluster/fitness.ts'
-import { failoverPriority } from '../../cluster/tags.ts'
+import { failoverPriority } from '../../cluster/keys/tags.ts'
+import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
 import { later } from '../../cluster/time.ts'
 import type { RaceFacts } from './facts.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'

@@ -1,4 +1,4 @@
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askMembers } from './ask-members.ts'

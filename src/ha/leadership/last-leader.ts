@@ -1,7 +1,7 @@
-import { type Member, memberDataFrom } from '../../cluster/member.ts'
-import { printLastLeader } from '../../cluster/status.ts'
+import { type Member, memberDataFrom } from '../../cluster/keys/member.ts'
+import { printLastLeader } from '../../cluster/keys/status.ts'
+import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { type Instant, later } from '../../cluster/time.ts'
-import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../cluster/view.ts'
 import type { DcsTrust } from './dcs-trust.ts'
 
 /**

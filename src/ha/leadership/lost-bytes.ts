@@ -1,6 +1,6 @@
-import { sharedWalEnd } from '../../cluster/history.ts'
-import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import { slotName } from '../../cluster/slot-name.ts'
+import { slotName } from '../../cluster/connections/slot-name.ts'
+import { sharedWalEnd } from '../../cluster/keys/history.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, WalPosition } from './facts.ts'
 

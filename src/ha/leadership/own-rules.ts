@@ -1,8 +1,8 @@
-import { actionName } from '../../cluster/failover-request.ts'
-import { clusterTimeline } from '../../cluster/history.ts'
-import { isNofailover } from '../../cluster/tags.ts'
+import { actionName } from '../../cluster/keys/failover-request.ts'
+import { clusterTimeline } from '../../cluster/keys/history.ts'
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import { isSystemIdentifier, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { isSystemIdentifier, memberNamed } from '../../cluster/view.ts'
 import type { OwnFacts } from './facts.ts'
 import type { Rule } from './rule.ts'
 

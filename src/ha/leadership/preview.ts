@@ -2,11 +2,12 @@
  * Runs the election and the choice of synchronous standbys without acting on them, for the forecast of `status`. It builds
  * the facts that each member would have, and asks the rules that the HA cycle asks.
  */
-import type { Verdict as MemberVerdict } from '../../cluster/journal-event.ts'
-import { isNostream, isNosync, replicatefrom } from '../../cluster/tags.ts'
+
+import { isNostream, isNosync, replicatefrom } from '../../cluster/keys/tags.ts'
+import { EMPTY_VIEW, memberNamed } from '../../cluster/keys/view.ts'
+import type { Verdict as MemberVerdict } from '../../cluster/reports/journal-event.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { EMPTY_VIEW, memberNamed } from '../../cluster/view.ts'
-import { walEnd } from '../../cluster/wal-end.ts'
+import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive } from '../sync/active.ts'

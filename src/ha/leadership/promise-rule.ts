@@ -6,8 +6,8 @@
  * A voter returns to it only after that member has taken the lock again.
  */
 
-import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/sync-state.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/keys/sync-state.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isAhead, isConfirming } from './comparison.ts'
 import type { WalPosition } from './facts.ts'

@@ -1,4 +1,4 @@
-import { isSyncLeader, isSyncMember } from '../../cluster/sync-state.ts'
+import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerStatus } from '../../ports/peers.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { printJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
+import { printJson } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 import { Scene } from '../testing/scene.ts'
 
 const UNKNOWN = { kind: 'unreachable', unproven: true, stopped: true, startsFrom: null } as const

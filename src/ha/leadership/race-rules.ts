@@ -1,6 +1,6 @@
-import { isSyncMember } from '../../cluster/sync-state.ts'
+import { isSyncMember } from '../../cluster/keys/sync-state.ts'
+import { failsafeMembers } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { failsafeMembers } from '../../cluster/view.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import type { RaceFacts, SignOfPrimary } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'

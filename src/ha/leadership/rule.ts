@@ -1,4 +1,4 @@
-import type { Verdict as MemberVerdict, Position } from '../../cluster/journal-event.ts'
+import type { Verdict as MemberVerdict, Position } from '../../cluster/reports/journal-event.ts'
 import type { Instant } from '../../cluster/time.ts'
 
 export interface Note {

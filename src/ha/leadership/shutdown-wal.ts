@@ -1,4 +1,4 @@
-import { printLsn } from '../../cluster/lsn.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, RaceFacts, WalPosition } from './facts.ts'
 import { bytesShortOf } from './lost-bytes.ts'

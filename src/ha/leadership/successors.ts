@@ -1,4 +1,4 @@
-import type { Lsn } from '../../cluster/lsn.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { type Cycle, considered } from '../world.ts'
 import { askMembers, askMembersUntil } from './ask-members.ts'

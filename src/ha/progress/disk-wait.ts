@@ -1,4 +1,4 @@
-import { longAction } from '../../cluster/long-action.ts'
+import { longAction } from '../../cluster/reports/long-action.ts'
 import { later } from '../../cluster/time.ts'
 import { aborted } from '../../ports/clock.ts'
 import type { Cycle } from '../world.ts'

@@ -1,4 +1,4 @@
-import type { StallCause } from '../../cluster/progress.ts'
+import type { StallCause } from '../../cluster/reports/progress.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'

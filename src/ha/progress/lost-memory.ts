@@ -1,7 +1,7 @@
 import { elapsedMs } from '../../cluster/time.ts'
+import { STALL_STEP_DOWN_INTERVAL_MS } from '../demotion/step-down.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { beginRestart, type RestartScope } from '../restart.ts'
-import { STALL_STEP_DOWN_INTERVAL_MS } from '../step-down.ts'
+import { beginRestart, type RestartScope } from '../requests/restart.ts'
 import type { Cycle } from '../world.ts'
 import { noteLoginRestart } from './watch.ts'
 

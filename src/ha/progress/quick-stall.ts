@@ -4,7 +4,7 @@
  * Invariant: it only moves the deadline of `disk_stalled`, and only while commits wait for a voter of the `sync` key. The witnesses,
  * the choice of the successor and the fencing are those of every stall. So a failover that comes too early loses no acknowledged commit.
  */
-import { isSyncLeader } from '../../cluster/sync-state.ts'
+import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { Ha } from '../world.ts'

@@ -1,5 +1,5 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
 import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
 

@@ -1,5 +1,5 @@
-import { STALL_CAUSES } from '../../cluster/progress.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
+import { STALL_CAUSES } from '../../cluster/reports/progress.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 import type { StallSign } from './findings.ts'
 

@@ -1,5 +1,5 @@
+import { leaderMember } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { leaderMember } from '../../cluster/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
 import type { Cycle, Ha } from '../world.ts'

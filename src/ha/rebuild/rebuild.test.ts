@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type JsonObject, parseJson } from '../../cluster/json.ts'
-import { lsn } from '../../cluster/lsn.ts'
-import type { RemovedWal } from '../../cluster/missing-wal.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import type { RemovedWal } from '../../cluster/wal/missing-wal.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource } from '../../ports/postgres-recovery.ts'
 import { Scene, SYSTEM_ID } from '../testing/scene.ts'
 

@@ -1,4 +1,4 @@
-import type { Member } from '../../cluster/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 
 /*
  * One member at a time, without a lock of its own in the DCS. A member writes a claim into its member key, and goes on only when one

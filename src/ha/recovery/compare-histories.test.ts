@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
-import { type TimelineSwitch, timeline } from '../../cluster/timeline.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { type TimelineSwitch, timeline } from '../../cluster/wal/timeline.ts'
 import type { LastChange } from '../../ports/postgres-recovery.ts'
 import { compareHistories, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
 

@@ -1,6 +1,6 @@
-import type { Lsn } from '../../cluster/lsn.ts'
-import { printLsn } from '../../cluster/lsn.ts'
-import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline, TimelineSwitch } from '../../cluster/wal/timeline.ts'
 import type { LastChange, LocalPosition } from '../../ports/postgres-recovery.ts'
 
 /** What the comparison found, in the words of the log. `switchpoint` is where the leader left the local timeline. */

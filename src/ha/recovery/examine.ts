@@ -1,6 +1,6 @@
-import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { isWalUnreadable } from '../../cluster/wal-end.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'

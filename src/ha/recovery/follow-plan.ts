@@ -1,5 +1,5 @@
 import type { Role } from '../../cluster/instance.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
 

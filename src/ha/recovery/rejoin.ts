@@ -11,12 +11,13 @@
  * A running standby takes steps 2 and 4 when it gets a new upstream (follow.ts).
  * The file operations of steps 4 and 5 are in src/postgres: `rewind` in rewind/server-recovery.ts and `prepareData` in lifecycle/start.ts.
  */
-import { longAction } from '../../cluster/long-action.ts'
-import { isVersionBelow, type Member } from '../../cluster/member.ts'
-import { syncMode } from '../../cluster/settings.ts'
+
+import { isVersionBelow, type Member } from '../../cluster/keys/member.ts'
+import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
+import { longAction } from '../../cluster/reports/long-action.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
 import { later } from '../../cluster/time.ts'
-import { isLocked, leaderMember } from '../../cluster/view.ts'
-import { isWalUnreadable } from '../../cluster/wal-end.ts'
+import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { type StandbyRole, type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'

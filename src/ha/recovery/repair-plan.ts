@@ -1,5 +1,5 @@
 import type { Instant } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { Divergence } from '../state/divergence.ts'
 import { staysOut } from './data-verdict.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** A former primary that went on after its leader had left its timeline at 900. */

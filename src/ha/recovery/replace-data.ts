@@ -1,9 +1,10 @@
 /* Each way in which a member gives its data up, and what is saved of them first (docs/data-safety.md). */
-import { divergedCommitsText, savedWalText } from '../../cluster/diverged-wal.ts'
-import { longAction } from '../../cluster/long-action.ts'
+
+import { leaderMember } from '../../cluster/keys/view.ts'
+import { longAction } from '../../cluster/reports/long-action.ts'
 import { later } from '../../cluster/time.ts'
-import { leaderMember } from '../../cluster/view.ts'
-import { isWalUnreadable } from '../../cluster/wal-end.ts'
+import { divergedCommitsText, savedWalText } from '../../cluster/wal/diverged-wal.ts'
+import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'

@@ -1,6 +1,7 @@
 /* A standby may be unable to open until it gets more WAL. So it has to follow a new leader, or be rewound, while it still starts. */
+
+import { leaderMember } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { leaderMember } from '../../cluster/view.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { noteStartChecked } from './divergence.ts'

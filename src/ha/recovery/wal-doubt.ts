@@ -1,6 +1,6 @@
+import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
-import { isLocked, leaderMember } from '../../cluster/view.ts'
-import type { WalDoubt } from '../../cluster/wal-end.ts'
+import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
 import { observation, type ServerScope, streamedTimeline, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isReliedOn } from './wal-check-plan.ts'

@@ -1,5 +1,5 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 
 /** What this member has promised a primary without a store, or has been promised as one. Written only by failsafe.ts. */
 export interface Consent {

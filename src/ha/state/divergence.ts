@@ -1,6 +1,6 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { Loss } from '../recovery/compare-histories.ts'
 import type { DataVerdict } from '../recovery/data-verdict.ts'
 

@@ -1,7 +1,7 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import type { Timing } from '../../cluster/settings.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
+import type { Timing } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { ClusterView } from '../../cluster/view.ts'
 import type { DcsTrust } from '../leadership/dcs-trust.ts'
 
 /** The cluster as the store showed it last, and what it is configured by. Written only by view-loading.ts. */

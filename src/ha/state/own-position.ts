@@ -1,6 +1,6 @@
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
-import type { WalProof } from '../../cluster/wal-end.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
+import type { WalProof } from '../../cluster/wal/wal-end.ts'
 
 /** How far this member is in the WAL, as it was last seen. Written only by local-server.ts. */
 export interface OwnPosition {

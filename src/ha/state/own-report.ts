@@ -1,7 +1,7 @@
-import type { Archiving } from '../../cluster/archiving.ts'
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { MemberProblem } from '../../cluster/member-problem.ts'
+import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
+import type { Archiving } from '../../cluster/wal/archiving.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 
 /** What this member has told of itself. Written only by member-key.ts. */
 export interface OwnReport {

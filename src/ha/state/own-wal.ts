@@ -1,4 +1,4 @@
-import type { WalDoubt } from '../../cluster/wal-end.ts'
+import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
 
 /** Whether this data directory may lack WAL that its member has confirmed. Written only by recovery/wal-doubt.ts. */
 export interface OwnWal {

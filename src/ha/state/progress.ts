@@ -1,4 +1,4 @@
-import type { FailoverBlocker } from '../../cluster/progress.ts'
+import type { FailoverBlocker } from '../../cluster/reports/progress.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Crashes } from '../progress/crashes.ts'
 import type { Signals } from '../progress/signals.ts'

@@ -1,6 +1,6 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 
 /** The way from the lock to a primary. Written only by promotion.ts. */
 export interface Promotion {

@@ -1,7 +1,7 @@
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { WalSearch } from '../../cluster/missing-wal.ts'
 import type { Instant } from '../../cluster/time.ts'
-import type { WalEnd } from '../../cluster/wal-end.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { WalSearch } from '../../cluster/wal/missing-wal.ts'
+import type { WalEnd } from '../../cluster/wal/wal-end.ts'
 import type { DataVerdict } from '../recovery/data-verdict.ts'
 
 /** What a standby knows of why it gets no WAL, and of its rebuild. Written only by rebuild/rebuild.ts. */

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 
 /** A restart that an operator has planned (spec ha.md 13.2). */
 export interface ScheduledRestart extends RestartConditions {

@@ -1,5 +1,5 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { NameUse } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 

@@ -1,4 +1,4 @@
-import { syncMode } from '../../cluster/settings.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
 import type { ClusterFacts } from '../leadership/facts.ts'
 
 /** Synchronous mode is on and somebody maintains the `sync` key. */

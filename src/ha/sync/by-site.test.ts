@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { CrossSiteMode } from '../../cluster/sites.ts'
+import type { CrossSiteMode } from '../../cluster/settings/sites.ts'
 import { orderBySite, votersBySite } from './by-site.ts'
 
 /** `a1` is in site `a`, `-1` in none; `!` marks a standby that has stalled. The primary is in site `a`. */

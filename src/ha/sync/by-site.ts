@@ -1,4 +1,4 @@
-import type { CrossSiteMode } from '../../cluster/sites.ts'
+import type { CrossSiteMode } from '../../cluster/settings/sites.ts'
 
 /** `synchronous_cross_site` as it applies to one primary. */
 export interface SitePolicy {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SlotStates } from '../../cluster/logical-slots.ts'
+import type { SlotStates } from '../../cluster/keys/logical-slots.ts'
 import { compareBySlots } from './by-slots.ts'
 
 const STATES: readonly (SlotStates | null)[] = [null, {}, { cdc: 'unverified' }, { cdc: 'ready' }]

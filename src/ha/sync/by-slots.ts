@@ -1,4 +1,4 @@
-import { type SlotStates, slotShortfall } from '../../cluster/logical-slots.ts'
+import { type SlotStates, slotShortfall } from '../../cluster/keys/logical-slots.ts'
 
 export interface SlottedStandby {
   /** `null`: it does not say, as Patroni, or as an agent that has just started. */

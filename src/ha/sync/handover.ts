@@ -1,5 +1,5 @@
+import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { parseStandbyNames } from '../../cluster/standby-names.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
 import { standbySamples } from './observe.ts'

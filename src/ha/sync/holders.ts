@@ -1,5 +1,5 @@
-import { ZERO_LSN } from '../../cluster/lsn.ts'
 import type { NameSet } from '../../cluster/name-set.ts'
+import { ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'

@@ -1,5 +1,5 @@
+import type { SyncState } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import type { SyncState } from '../../cluster/sync-state.ts'
 import type { SyncWrite } from '../../ports/dcs.ts'
 import { type Cycle, did, inStore } from '../world.ts'
 

@@ -1,6 +1,6 @@
-import { applicationName } from '../../cluster/application-name.ts'
+import { applicationName } from '../../cluster/connections/application-name.ts'
+import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { observation, type ServerScope, walPosition } from '../local-server.ts'

@@ -1,6 +1,6 @@
+import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { isSyncLeader } from '../../cluster/sync-state.ts'
-import { printNames } from '../../cluster/values.ts'
+import { printNames } from '../../cluster/text/values.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'

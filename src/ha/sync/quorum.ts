@@ -1,6 +1,6 @@
+import type { SyncState } from '../../cluster/keys/sync-state.ts'
 import type { NameSet } from '../../cluster/name-set.ts'
-import { wantedSync } from '../../cluster/settings.ts'
-import type { SyncState } from '../../cluster/sync-state.ts'
+import { wantedSync } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'

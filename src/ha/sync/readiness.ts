@@ -1,5 +1,5 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Memory } from '../memory.ts'
 import type { CatchUp, SyncReadiness } from '../state/sync-readiness.ts'
 import type { ReplicationProgress } from './standby-progress.ts'

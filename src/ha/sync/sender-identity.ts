@@ -1,7 +1,7 @@
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { Member } from '../../cluster/member.ts'
-import { slotName } from '../../cluster/slot-name.ts'
+import { slotName } from '../../cluster/connections/slot-name.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
 
 /*

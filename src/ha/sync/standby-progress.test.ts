@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 import { conditionOf, judgeStandbys, type ReplicationProgress } from './standby-progress.ts'
 
 /** @param samples each `second primary b c`, with `-` for a standby that is not connected; b is the synchronous one */

@@ -1,5 +1,5 @@
-import type { Lsn } from '../../cluster/lsn.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 
 /** A standby that has stalled is second choice for this long after it has caught up, whatever its `sync_priority`. */
 const PROBATION_MS = 60_000

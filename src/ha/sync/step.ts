@@ -1,6 +1,6 @@
+import { printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { minimumSync, syncMode } from '../../cluster/settings.ts'
-import { printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
 import { later } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import { observation } from '../local-server.ts'

@@ -1,6 +1,6 @@
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { minimumSync } from '../../cluster/settings.ts'
-import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { minimumSync } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import type { Cycle } from '../world.ts'

@@ -1,13 +1,13 @@
 /**
  * If the old primary's last record breaks off beyond the end of a segment, a standby that has its first part confirms the new
- * timeline from the next segment on, without the WAL after the fork (src/postgres/fork-gap.ts). PostgreSQL would count that.
+ * timeline from the next segment on, without the WAL after the fork (src/postgres/wal/fork-gap.ts). PostgreSQL would count that.
  *
  * Invariant: after such a promotion commits wait for the placeholder, until the agent has seen standbys stream without that gap.
  */
 
-import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { later } from '../../cluster/time.ts'
-import { LEAST_SEGMENT_BYTES } from '../../cluster/wal-segment.ts'
+import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { observation } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'

@@ -1,4 +1,4 @@
-import { BACKUP_TOOLS, type BackupToolName, parseBackupTool } from '../../cluster/backup-plan.ts'
+import { BACKUP_TOOLS, type BackupToolName, parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
 import { pgBackRestArchive } from './pgbackrest.ts'
 import type { Archive, ArchiveRequest } from './place.ts'

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util'
 import { backupFor } from '../../backup/core/restorable.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
-import { parseBackupTool } from '../../cluster/backup-plan.ts'
+import { parseBackupTool } from '../../cluster/settings/backup-plan.ts'
 import { roomObstacle } from '../../pg-tools/copy.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'

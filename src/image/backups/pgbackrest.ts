@@ -1,4 +1,4 @@
-import { isStanza } from '../../cluster/backup-plan.ts'
+import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
 import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
 

@@ -1,4 +1,4 @@
-import type { BackupToolName } from '../../cluster/backup-plan.ts'
+import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
 import type { WrittenFile } from '../certificates.ts'
 import type { ImageFacts, Places } from '../facts.ts'
 import type { Variables } from '../variables.ts'

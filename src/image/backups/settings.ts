@@ -1,5 +1,5 @@
-import { parseSchedule, SCHEDULE_FORMS } from '../../cluster/backup-plan.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import { parseSchedule, SCHEDULE_FORMS } from '../../cluster/settings/backup-plan.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Variables } from '../variables.ts'
 import { readArchive } from './archive.ts'
 import type { Archive, Container } from './place.ts'

@@ -1,4 +1,4 @@
-import { parseJson } from '../../cluster/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import type { WrittenFile } from '../certificates.ts'
 import { type Environment, Variables } from '../variables.ts'
 

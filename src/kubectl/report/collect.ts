@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../../operator/core/fields.ts'
 import { poolerName } from '../../operator/core/names.ts'
 import { BACKUPS, CLUSTERS, type Kubectl } from '../kubectl.ts'

@@ -1,7 +1,7 @@
 // A secret stays out of a report in three ways. Fields in which users write what they like are hidden unless they are known to be
 // harmless. Each hidden value, and each value of a Secret, is then replaced wherever else it appears. Last, all text loses what looks
 // like a secret. So `learn` must have seen every object before the first call of `object` or `text`.
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { mapAt, textAt } from '../../operator/core/fields.ts'
 import { plainText } from '../../operator/core/manifest/reader.ts'
 import { isSecretName, KnownValues, STARS } from './secret-text.ts'

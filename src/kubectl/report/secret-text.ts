@@ -1,5 +1,5 @@
-import { isObject, type Json, parseJson } from '../../cluster/json.ts'
-import { withoutPasswords } from '../../cluster/without-passwords.ts'
+import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { withoutPasswords } from '../../cluster/text/without-passwords.ts'
 
 export const STARS = '***'
 

@@ -1,5 +1,5 @@
-import { errorText } from '../../cluster/error-text.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf, type Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { type KubernetesApi, type Reference, referenceOf } from '../api.ts'

@@ -1,5 +1,5 @@
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
-import { isObject, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
 import { isObserved, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { agentsSecret } from '../core/names.ts'

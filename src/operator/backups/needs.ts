@@ -1,4 +1,4 @@
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { whyUnusable } from '../core/backups/section.ts'
 import { textAt } from '../core/fields.ts'
 import type { SecretKey } from '../core/manifest/manifest.ts'

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type ApiOutcome, referenceOf } from '../api.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
 import { hasExpired, isOpen, nextBackupStep, phaseOf } from '../core/backups/progress.ts'

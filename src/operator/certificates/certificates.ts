@@ -1,4 +1,4 @@
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
 import { troubleOf } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'

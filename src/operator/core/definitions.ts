@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { backupDefinitions } from './backups/kinds.ts'
 import { clusterDefinition } from './manifest/definition.ts'
 import { plainDefinition } from './plain-definition.ts'

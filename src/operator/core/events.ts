@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from './fields.ts'
 import { healthNews } from './health.ts'
 import { labelsOf } from './names.ts'

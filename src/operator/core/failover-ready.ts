@@ -1,6 +1,6 @@
 /** The condition that repeats the agents' forecast: would writes go on after the loss of any one member? */
-import type { Json, JsonObject } from '../../cluster/json.ts'
-import { namesText } from '../../cluster/quantities.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import { listAt, textAt } from './fields.ts'
 import type { Condition } from './health.ts'
 

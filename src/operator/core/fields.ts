@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
 /** What stands at a path in an object of the API; `undefined` where a part of the path is missing. */
 export function valueAt(object: Json | undefined, ...path: readonly string[]): Json | undefined {

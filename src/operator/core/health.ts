@@ -1,6 +1,7 @@
 /** The conditions for what goes wrong while all members run: archiving, backups, and whatever else an agent reports. */
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
-import type { MemberProblem } from '../../cluster/member-problem.ts'
+
+import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from './fields.ts'
 
 export interface Condition {

@@ -1,4 +1,4 @@
-import { type Json, parseJson } from '../../cluster/json.ts'
+import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { textAt } from './fields.ts'
 
 /** What the agent in this pod has published about its member. */

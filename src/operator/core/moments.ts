@@ -1,4 +1,4 @@
-import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../../cluster/timestamp.ts'
+import { epochMs, parseTimestamp, printTimestamp, utcTimestamp } from '../../cluster/text/timestamp.ts'
 
 /** As Kubernetes writes a time: `2026-12-17T17:21:30Z`. Such texts sort as their times do. */
 export function printMoment(wallMs: number): string {

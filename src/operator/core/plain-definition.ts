@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { API_GROUP } from './manifest/manifest.ts'
 
 /** The CRD of a namespaced kind without subresources or printer columns. */

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { parseBool, parseInteger, shortForm } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { parseBool, parseInteger, shortForm } from '../../cluster/text/values.ts'
 import { type FieldProblem, plainText } from './manifest/reader.ts'
 import { WINDOW } from './manifest/windows.ts'
 

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { listAt, textAt } from './fields.ts'
 import { type Condition, firstComplaint, type HealthFacts, healthConditions } from './health.ts'
 import type { Manifest } from './manifest/manifest.ts'

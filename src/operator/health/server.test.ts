@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { systemClock } from '../../system/clock.ts'
 import type { ApiOutcome } from '../api.ts'

@@ -1,5 +1,5 @@
-import { errorText } from '../../cluster/error-text.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { findLeader } from '../backups/leader.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
 import { phaseOf } from '../core/backups/progress.ts'

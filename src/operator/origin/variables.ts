@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { KubernetesApi } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { troubleOf } from '../api.ts'
 import { keepRestCertificate } from '../certificates/certificates.ts'
 import { type AppliedPasswords, lacksNextRouter } from '../core/databases/applied-passwords.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json } from '../../cluster/json.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
 import { DYNAMIC, keysBelow } from '../../config/keys/all.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 

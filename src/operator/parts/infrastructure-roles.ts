@@ -1,4 +1,4 @@
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import {
   type InfrastructureRole,
   infrastructureRoles,

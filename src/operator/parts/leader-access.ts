@@ -1,5 +1,5 @@
 import type { Client, ClientConfig } from 'pg'
-import { sessionOptions } from '../../cluster/session-settings.ts'
+import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import type { ClientOptions } from '../../pg-client/client.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { certificateSecret } from '../core/names.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { referenceOf, troubleOf } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'

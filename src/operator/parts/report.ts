@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { type Reference, referenceOf } from '../api.ts'
 import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'

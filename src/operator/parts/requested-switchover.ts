@@ -1,5 +1,5 @@
 import { RefusedError } from '../../client/client.ts'
-import { inOneLine } from '../../cluster/values.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { KubernetesApi } from '../api.ts'
 import { API_VERSION, type Manifest } from '../core/manifest/manifest.ts'

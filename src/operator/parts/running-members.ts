@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { parseBool } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { parseBool } from '../../cluster/text/values.ts'
 import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
 import { referenceOf } from '../api.ts'
 import { stepEvent } from '../core/events.ts'

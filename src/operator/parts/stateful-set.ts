@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type JsonObject, parseJson } from '../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
 import { isObserved, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { DATA_MOUNT } from '../core/manifest/manifest.ts'

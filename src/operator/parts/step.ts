@@ -1,4 +1,4 @@
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { troubleOf } from '../api.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Client } from 'pg'
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import {
   type AppliedPasswords,
   appliedAfter,

@@ -1,5 +1,5 @@
-import type { Json } from '../../cluster/json.ts'
-import { parseYaml } from '../../config/yaml.ts'
+import type { Json } from '../../cluster/text/json.ts'
+import { parseYaml } from '../../config/yaml/yaml.ts'
 
 /** @returns `undefined`: the text is neither YAML nor JSON */
 export function yamlValue(text: string): Json | undefined {

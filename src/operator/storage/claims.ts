@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Reference, referenceOf, troubleOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { labelsOf } from '../core/names.ts'

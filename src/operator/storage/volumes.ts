@@ -1,5 +1,5 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
-import { bytesText } from '../../cluster/quantities.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { bytesText } from '../../cluster/text/quantities.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { mapAt, textAt } from '../core/fields.ts'
 import { amountOf } from '../core/manifest/quantity.ts'

@@ -1,5 +1,5 @@
-import { errorText } from '../../cluster/error-text.ts'
-import type { JsonObject } from '../../cluster/json.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { VERSION } from '../../cluster/version.ts'
 import { createHttpClient, type HttpClient } from '../../http/client.ts'

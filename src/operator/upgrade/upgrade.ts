@@ -1,5 +1,5 @@
-import { errorText } from '../../cluster/error-text.ts'
-import { isTruthy } from '../../cluster/values.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
+import { isTruthy } from '../../cluster/text/values.ts'
 import {
   generationInForce,
   type InPlaceRecord,

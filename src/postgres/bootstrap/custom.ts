@@ -1,5 +1,5 @@
-import { isObject, type JsonObject } from '../../cluster/json.ts'
-import { isTruthy, textForm } from '../../cluster/values.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { CustomBootstrap } from '../configuration/main-file.ts'
 import { parametersFrom } from '../configuration/parameters.ts'

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Commands } from '../command-runner.ts'
-import { toolArguments } from '../tool-options.ts'
+import type { Commands } from '../tools/command-runner.ts'
+import { toolArguments } from '../tools/tool-options.ts'
 
 /**
  * Makes a new, empty cluster (spec postgres.md 4.1). The superuser's password goes through a file that only we can read

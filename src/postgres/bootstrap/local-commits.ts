@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os'
 import type { ServerConfiguration } from '../../ports/postgres-settings.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import type { SqlSessions } from '../sql-sessions.ts'
 
 const POLL_MS = 250
 const WAITING = `SELECT pid FROM pg_catalog.pg_stat_activity WHERE wait_event = 'SyncRep'

@@ -1,6 +1,6 @@
-import { dollarQuoted, quoteIdentifier, quoteLiteral } from '../../cluster/sql.ts'
+import { dollarQuoted, quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Config, PgUser } from '../../config/types.ts'
-import { isSameUser } from '../credentials.ts'
+import { isSameUser } from '../connection/credentials.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 
 /** The rewind user may read what pg_rewind reads, nothing else (spec postgres.md 4.4). */

@@ -1,8 +1,8 @@
 import type { NodeRow, NodeStep, NodeTable } from '../../ports/citus.ts'
 import { budgetOf } from '../../ports/clock.ts'
+import { failureText, type SqlConnection, textColumn } from '../connection/sql.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { failureText, type SqlConnection, textColumn } from '../sql.ts'
-import type { SqlSessions } from '../sql-sessions.ts'
 
 /** Connections to other servers that Citus would keep may have ended when they are needed, and it takes that for an error. */
 const OPTIONS = '-c citus.max_cached_conns_per_worker=0'

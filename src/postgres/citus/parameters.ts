@@ -1,8 +1,8 @@
-import { parseInteger } from '../../cluster/values.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import { type Parameters, valueOf } from '../configuration/parameters.ts'
 import { librariesIn, printLibraries } from '../configuration/preload-libraries.ts'
-import { listeningBy, localAddress } from '../local-address.ts'
+import { listeningBy, localAddress } from '../connection/local-address.ts'
 
 /** What Citus needs, whatever is configured (spec postgres.md 10.2). */
 export function citusParameters(parameters: Parameters, config: Config): Record<string, string> {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
-import type { ConnectionKeywords } from '../conninfo.ts'
-import type { SqlOutcome } from '../sql.ts'
+import type { ConnectionKeywords } from '../connection/conninfo.ts'
+import type { SqlOutcome } from '../connection/sql.ts'
 import { setUpCitus } from './setup.ts'
 
 const DONE: SqlOutcome = { kind: 'rows', rows: [] }

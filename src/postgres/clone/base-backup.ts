@@ -1,8 +1,8 @@
-import type { RunOptions } from '../command-runner.ts'
-import type { ConnectionKeywords } from '../conninfo.ts'
+import type { ConnectionKeywords } from '../connection/conninfo.ts'
 import type { Context } from '../context.ts'
-import { runSourceTool } from '../source-tool.ts'
-import { complaintOf } from '../tool-complaint.ts'
+import type { RunOptions } from '../tools/command-runner.ts'
+import { runSourceTool } from '../tools/source-tool.ts'
+import { complaintOf } from '../tools/tool-complaint.ts'
 import type { ServerVersion } from '../version.ts'
 
 interface BaseBackup extends RunOptions {

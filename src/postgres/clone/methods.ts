@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { isTruthy, textForm } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import type { CopyRequest } from '../../ports/postgres-data.ts'
 

@@ -1,6 +1,6 @@
 import { readdir, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { bytesText } from '../../cluster/quantities.ts'
+import { bytesText } from '../../cluster/text/quantities.ts'
 import { directorySize } from '../../pg-tools/directory-size.ts'
 import type { Log } from '../../ports/log.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
@@ -14,7 +14,7 @@ import {
 } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
 import { noteWalLink } from '../data-change/wal-link.ts'
-import { processIds } from '../process-table.ts'
+import { processIds } from '../processes/process-table.ts'
 import { readSpace } from '../wal-space/wal-disk.ts'
 
 /*

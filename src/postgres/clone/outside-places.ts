@@ -4,14 +4,14 @@ import { join, normalize } from 'node:path'
 import type { PostgresqlConfig } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { askUpstream } from '../ask-upstream.ts'
+import { askUpstream } from '../connection/ask-upstream.ts'
 import type { Context } from '../context.ts'
 import { renameAside } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
 import { notedTarget } from '../data-change/wal-link.ts'
 import { entriesOf, errorText } from '../files.ts'
-import { processIds } from '../process-table.ts'
-import { newWalPlace } from '../wal-place.ts'
+import { processIds } from '../processes/process-table.ts'
+import { newWalPlace } from '../wal/wal-place.ts'
 
 /*
  * pg_basebackup writes tablespaces first, to the paths that they have at the source, and the links to them last. One that is cut

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parseBaseBackupLine } from '../../cluster/reports/work-progress.ts'
 import type { Instant } from '../../cluster/time.ts'
-import { parseBaseBackupLine } from '../../cluster/work-progress.ts'
 import { BackupProgress } from './progress.ts'
 
 test('5.3 lines of pg_basebackup --progress are understood, others are not', () => {

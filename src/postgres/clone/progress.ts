@@ -1,11 +1,11 @@
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import {
   type Amount,
   ProgressMeter,
   parseBaseBackupLine,
   progressText,
   type RunningWork,
-} from '../../cluster/work-progress.ts'
+} from '../../cluster/reports/work-progress.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import type { Config } from '../../config/types.ts'
+import type { LocalAddress } from '../connection/local-address.ts'
 import { fileModeFor, readText, updateFile } from '../files.ts'
-import type { LocalAddress } from '../local-address.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
 /** The files whose lines are configured (spec postgres.md 2.6). */

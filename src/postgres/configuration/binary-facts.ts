@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises'
 import type { Config } from '../../config/types.ts'
-import type { Commands, RunOptions } from '../command-runner.ts'
+import type { Commands, RunOptions } from '../tools/command-runner.ts'
 import { binaryVersion, type ServerVersion } from '../version.ts'
 import { mainFilePath } from './main-file.ts'
 

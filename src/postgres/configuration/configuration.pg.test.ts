@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
-import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { later } from '../../cluster/time.ts'
 
 const never = new AbortController().signal

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemberProblems } from '../../cluster/member-problem.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import type { SqlRow } from '../sql.ts'
+import { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import type { SqlRow } from '../connection/sql.ts'
 import { Configuration } from './configuration.ts'
 import { parametersFrom } from './parameters.ts'
 

@@ -1,4 +1,4 @@
-import { splitHostPort } from '../../cluster/host-port.ts'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Config } from '../../config/types.ts'
 
 /** What is said elsewhere in the file than among the parameters. */

@@ -4,7 +4,7 @@
  * it holds by now. synchronous_standby_names, on which commits depend, is also compared with the server in each cycle.
  */
 import { basename } from 'node:path'
-import { syncMode } from '../../cluster/settings.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'

@@ -1,4 +1,4 @@
-import { parseBool, parseInteger } from '../../cluster/values.ts'
+import { parseBool, parseInteger } from '../../cluster/text/values.ts'
 import { CONTROL_FILE_MINIMA } from './control-file-minima.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 import { isRecoverySetting } from './recovery-names.ts'

@@ -7,8 +7,8 @@ import { Authority } from '../../../test/support/certificates.ts'
 import { Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import { systemClock as clock } from '../../system/clock.ts'
-import { sqlConnector } from '../connection.ts'
-import { askOnce, failureText } from '../sql.ts'
+import { sqlConnector } from '../connection/connection.ts'
+import { askOnce, failureText } from '../connection/sql.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()

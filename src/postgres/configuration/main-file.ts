@@ -1,6 +1,6 @@
 import { readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../files.ts'

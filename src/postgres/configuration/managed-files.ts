@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, readText, replaceFile } from '../files.ts'
-import type { WatchedServer } from '../watched-server.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
 import { HEADER } from './layout.ts'
 
 type ManagedParts = Pick<Context, 'log'> & {

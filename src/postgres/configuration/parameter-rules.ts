@@ -1,4 +1,4 @@
-import { parseBool, parseInteger, parseReal } from '../../cluster/values.ts'
+import { parseBool, parseInteger, parseReal } from '../../cluster/text/values.ts'
 import { parseVersion, type ServerVersion } from '../version.ts'
 import { SERVER_PARAMETERS } from './parameter-table.ts'
 import { type Parameter, type Parameters, sortedParameters } from './parameters.ts'

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 
 /** One server parameter: its name as last spelled, and its value as text. */
 export interface Parameter {

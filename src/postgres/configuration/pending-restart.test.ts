@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Config } from '../../config/types.ts'
-import type { Commands } from '../command-runner.ts'
-import type { SqlSessions } from '../sql-sessions.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { Commands } from '../tools/command-runner.ts'
 import { askPendingRestart } from './pending-restart.ts'
 
 const OWN = '/data/postgresql.conf'

@@ -1,5 +1,5 @@
-import type { SqlRow } from '../sql.ts'
-import { textColumn } from '../sql.ts'
+import type { SqlRow } from '../connection/sql.ts'
+import { textColumn } from '../connection/sql.ts'
 
 /** Parameters that name libraries. Where one is missing, PostgreSQL does not start, or lets nobody in any more. */
 export const PRELOAD_PARAMETERS = [

@@ -1,6 +1,6 @@
-import { inOneLine } from '../../cluster/values.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
 import { errorText, readText, replaceFile } from '../files.ts'
-import { nullableText, type SqlRow, textColumn } from '../sql.ts'
 import { type AccessFile, acceptedPath, accessFilesOf, accessPath, lastAccepted, managedLines } from './access-files.ts'
 import type { RunningParts } from './configuration-files.ts'
 import { HEADER } from './layout.ts'

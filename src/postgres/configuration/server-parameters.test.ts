@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import type { Role } from '../../cluster/instance.ts'
-import type { JsonObject } from '../../cluster/json.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import { STRICT_PLACEHOLDER } from '../../cluster/standby-names.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
 import { parametersFrom, valueOf } from './parameters.ts'
 import {

@@ -1,4 +1,4 @@
-import { parseInteger } from '../../cluster/values.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 import { isRecoverySetting } from './recovery-names.ts'

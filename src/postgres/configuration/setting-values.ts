@@ -1,4 +1,4 @@
-import { parseBool, parseInteger, parseReal } from '../../cluster/values.ts'
+import { parseBool, parseInteger, parseReal } from '../../cluster/text/values.ts'
 
 /**
  * Whether a live `pg_settings.setting` says the same as a configured value (spec postgres.md 2.14): `1GB` is `131072`

@@ -1,8 +1,8 @@
 import { dirname } from 'node:path'
-import { parseBool } from '../../cluster/values.ts'
+import { parseBool } from '../../cluster/text/values.ts'
 import type { Context } from '../context.ts'
 import { errorCode, syncDirectory } from '../files.ts'
-import { complaintOf } from '../tool-complaint.ts'
+import { complaintOf } from '../tools/tool-complaint.ts'
 import { directoriesOf } from './move-aside.ts'
 
 /** Syncs a data directory with its WAL and tablespaces, whatever program has written them. @throws where that fails */

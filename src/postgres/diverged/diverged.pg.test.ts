@@ -5,8 +5,8 @@ import { after, before, test } from 'node:test'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
-import type { DivergedWal } from '../../cluster/diverged-wal.ts'
-import { parseLsn } from '../../cluster/lsn.ts'
+import type { DivergedWal } from '../../cluster/wal/diverged-wal.ts'
+import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { exists } from '../files.ts'
 
 const never = new AbortController().signal

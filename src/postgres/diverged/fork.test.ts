@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { type Ancestry, forkPoint } from './fork.ts'
 
 function on(own: number, ends: Readonly<Record<number, number>> = {}): Ancestry {

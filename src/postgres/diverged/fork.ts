@@ -1,5 +1,5 @@
-import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import type { Timeline, TimelineSwitch } from '../../cluster/timeline.ts'
+import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import type { Timeline, TimelineSwitch } from '../../cluster/wal/timeline.ts'
 
 /** A server's timeline and how it came to it. */
 export interface Ancestry {

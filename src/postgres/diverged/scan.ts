@@ -1,10 +1,10 @@
-import { type Lsn, maxLsn, printLsn } from '../../cluster/lsn.ts'
+import { type Lsn, maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { isSegmentSwitch, parseEndOfWal, recordEnd } from '../../pg-tools/wal-record.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { lastLine } from '../rewind/pg-rewind.ts'
-import type { SegmentRun } from '../waldump.ts'
-import { readWal, type WalQuery } from '../waldump.ts'
+import type { SegmentRun } from '../wal/waldump.ts'
+import { readWal, type WalQuery } from '../wal/waldump.ts'
 import type { LocalWal } from './local-wal.ts'
 import { CommitTally } from './tally.ts'
 

@@ -1,8 +1,8 @@
-import type { DivergedTable } from '../../cluster/diverged-wal.ts'
+import type { DivergedTable } from '../../cluster/wal/diverged-wal.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { askUpstream, type UpstreamContext } from '../ask-upstream.ts'
-import { textColumn } from '../sql.ts'
+import { askUpstream, type UpstreamContext } from '../connection/ask-upstream.ts'
+import { textColumn } from '../connection/sql.ts'
 import type { CommitTally, RelationFile } from './tally.ts'
 
 const LOOKUP_LIMIT_MS = 10_000

@@ -1,4 +1,4 @@
-import type { Lsn } from '../../cluster/lsn.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { SEGMENT_HEADER_BYTES, transactionEndMs, type WalRecord } from '../../pg-tools/wal-record.ts'
 
 /** A relation as WAL names it: `tablespace/database/filenode`. */

@@ -8,8 +8,8 @@ import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
-import { Commands } from '../command-runner.ts'
 import { exists } from '../files.ts'
+import { Commands } from '../tools/command-runner.ts'
 import { examineFormerPrimary, isUnprepared } from './prepare-standby.ts'
 
 const never = new AbortController().signal

@@ -9,7 +9,7 @@
 import { readdir, stat } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import type { ControlData } from '../../ports/postgres-data.ts'
-import { nextOidInWal } from '../measure-wal.ts'
+import { nextOidInWal } from '../wal/measure-wal.ts'
 import { readCatalog } from './catalog-on-disk.ts'
 import type { ReplayParts } from './replay.ts'
 

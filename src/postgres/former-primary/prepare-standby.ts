@@ -6,7 +6,7 @@
  */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../files.ts'
 import { findLeftovers } from './leftover-files.ts'
 import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'

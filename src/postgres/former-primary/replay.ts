@@ -12,13 +12,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { printLsn } from '../../cluster/lsn.ts'
 import { elapsedMs } from '../../cluster/time.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
-import { lastWalRecord } from '../measure-wal.ts'
-import { children, processActivity, titleOf } from '../process-table.ts'
+import { children, processActivity, titleOf } from '../processes/process-table.ts'
+import { lastWalRecord } from '../wal/measure-wal.ts'
 
 export interface ReplayParts extends Pick<Context, 'commands' | 'config' | 'clock' | 'log'> {
   readonly dataDirectory: LocalDataDirectory

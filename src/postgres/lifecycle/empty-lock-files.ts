@@ -1,10 +1,10 @@
 import { realpath, unlink } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { readOwn } from '../../files/own-file.ts'
+import type { Listening } from '../connection/local-address.ts'
 import type { Context } from '../context.ts'
 import { readText } from '../files.ts'
-import type { Listening } from '../local-address.ts'
-import { executableOf, processIds, workingDirectoryOf } from '../process-table.ts'
+import { executableOf, processIds, workingDirectoryOf } from '../processes/process-table.ts'
 
 /** A server that is starting fills its lock file at once. */
 const SECOND_LOOK_MS = 500

@@ -6,8 +6,8 @@ import type { TestMember } from '../../../test/support/member.ts'
 import { Herd } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
-import { Commands } from '../command-runner.ts'
 import { exists, readText } from '../files.ts'
+import { Commands } from '../tools/command-runner.ts'
 import { removeEmptyLockFiles } from './empty-lock-files.ts'
 
 const never = new AbortController().signal

@@ -1,4 +1,4 @@
-import { inOneLine } from '../../cluster/values.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { HARMLESS_TRANSLATED, SEVERITY } from './translated-log.ts'
 
 const LINE_MAX = 240

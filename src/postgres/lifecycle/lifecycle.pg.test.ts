@@ -8,9 +8,9 @@ import { after, before, test } from 'node:test'
 import { expiredLimitsMs } from '../../../test/support/clocks.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
 import { serverOf, type TestServer } from '../../../test/support/server.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { systemClock } from '../../system/clock.ts'
-import { processIds, processStat, signalProcess } from '../process-table.ts'
+import { processIds, processStat, signalProcess } from '../processes/process-table.ts'
 import { singleUserRecovery } from '../rewind/single-user.ts'
 
 const never = new AbortController().signal

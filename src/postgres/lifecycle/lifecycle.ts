@@ -1,5 +1,5 @@
 import { isStarting, type Role } from '../../cluster/instance.ts'
-import type { Timeline } from '../../cluster/timeline.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type {
   FollowRequest,
   LaunchRequest,
@@ -10,7 +10,7 @@ import type {
 } from '../../ports/postgres.ts'
 import type { StandbyRole } from '../../ports/upstream.ts'
 import { errorText } from '../files.ts'
-import { signalProcess } from '../process-table.ts'
+import { signalProcess } from '../processes/process-table.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'

@@ -1,4 +1,4 @@
-import { parseInteger } from '../../cluster/values.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { CONTROL_FILE_MINIMA } from '../configuration/control-file-minima.ts'
 import type { LifecycleParts } from './start.ts'

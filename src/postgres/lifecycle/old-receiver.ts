@@ -1,5 +1,5 @@
-import { parseConninfo } from '../conninfo.ts'
-import { processStat, signalProcess } from '../process-table.ts'
+import { parseConninfo } from '../connection/conninfo.ts'
+import { processStat, signalProcess } from '../processes/process-table.ts'
 import type { LifecycleParts } from './start.ts'
 
 const RECEIVER = `SELECT pid, conninfo, pg_catalog.current_setting('primary_conninfo') AS configured

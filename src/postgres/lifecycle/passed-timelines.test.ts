@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { timeline } from '../../cluster/timeline.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { forgetPassedTimelines, passTimelines } from './passed-timelines.ts'
 
 async function directory(t: TestContext, ...real: readonly string[]) {

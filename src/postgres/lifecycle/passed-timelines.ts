@@ -1,6 +1,6 @@
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { MOST_PASSED_OVER, type Timeline, timelineHex } from '../../cluster/timeline.ts'
+import { MOST_PASSED_OVER, type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
 import { walDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'

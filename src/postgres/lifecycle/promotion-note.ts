@@ -1,7 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { dataDirectoryModes, readText } from '../files.ts'
-import { identityText, type ProcessIdentity } from '../process-table.ts'
+import { identityText, type ProcessIdentity } from '../processes/process-table.ts'
 
 /**
  * That a server was told to become a primary, for the next agent: PostgreSQL does not show it while the promotion is

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { withBudget } from '../../ports/clock.ts'
 import type { ClusterState } from '../control-data.ts'
-import { children, processUse, titleOf } from '../process-table.ts'
-import { isUserBackend, type Postmaster } from '../watched-server.ts'
+import { children, processUse, titleOf } from '../processes/process-table.ts'
+import { isUserBackend, type Postmaster } from '../processes/watched-server.ts'
 import type { LifecycleParts } from './start.ts'
 import type { Sender, StopFacts, StopPhase } from './stop-plan.ts'
 

@@ -6,7 +6,7 @@ import {
   nameOf,
   type ProcessIdentity,
   titleOf,
-} from '../process-table.ts'
+} from '../processes/process-table.ts'
 import { RETRY_PAUSE, wrappedFile } from './wrapper.ts'
 
 /** A running `restore_command`. */

@@ -5,7 +5,7 @@
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/timeline.ts'
+import { parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
@@ -14,8 +14,8 @@ import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import { passedOverFiles } from '../lifecycle/passed-timelines.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
 import { markOf } from '../rewind/archive.ts'
-import type { WatchedServer } from '../watched-server.ts'
 import { type FetchParts, fetchFromArchive } from './fetch.ts'
 
 export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'log' | 'problems'> {

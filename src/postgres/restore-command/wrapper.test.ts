@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { MARK } from '../lifecycle/passed-timelines.ts'
 import { notePromotion } from '../lifecycle/promotion-note.ts'
-import { processStat } from '../process-table.ts'
+import { processStat } from '../processes/process-table.ts'
 import { endCall, programOf, restoreCall } from './calls.ts'
 import { LIMIT_FILE, SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
 

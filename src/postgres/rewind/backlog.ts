@@ -8,9 +8,9 @@
  */
 import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { inheritedSegments, type WalBacklog } from '../../cluster/archiving.ts'
-import { isObject } from '../../cluster/json.ts'
-import { clusterSettings } from '../../cluster/settings.ts'
+import { clusterSettings } from '../../cluster/settings/settings.ts'
+import { isObject } from '../../cluster/text/json.ts'
+import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
 import { pollUntil, withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'

@@ -1,7 +1,7 @@
 import type { WalRecord } from '../../pg-tools/wal-record.ts'
 import type { LastChange, LocalPosition } from '../../ports/postgres-recovery.ts'
-import type { Commands } from '../command-runner.ts'
-import { readWalRecord } from '../waldump.ts'
+import type { Commands } from '../tools/command-runner.ts'
+import { readWalRecord } from '../wal/waldump.ts'
 
 /**
  * What a server writes by itself when it ends and when it recovers from a crash. With archiving it ends the segment as well, so that up

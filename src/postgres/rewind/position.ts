@@ -1,11 +1,11 @@
-import { type Lsn, ZERO_LSN } from '../../cluster/lsn.ts'
+import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { parseEndOfWal, recordEnd, type WalRecord } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
 import type { Context } from '../context.ts'
 import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
-import { readWal } from '../waldump.ts'
+import { readWal } from '../wal/waldump.ts'
 
 /** Where a stopped server stands, by its control file (spec postgres.md 6.3 step 1); `null`: that cannot be told. */
 export function stoppedPosition(control: ControlData | null): LocalPosition | null {

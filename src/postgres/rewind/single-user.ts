@@ -1,10 +1,10 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { singleUserSettings } from '../../cluster/session-settings.ts'
+import { singleUserSettings } from '../../cluster/connections/session-settings.ts'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
-import { splitShellWords } from '../shell-words.ts'
+import { splitShellWords } from '../tools/shell-words.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
 
 /**

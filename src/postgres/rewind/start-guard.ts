@@ -5,7 +5,7 @@ import type { Context } from '../context.ts'
 import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
 import { removeDataDirectory } from '../data-change/remove.ts'
 import { errorText, exists } from '../files.ts'
-import { signalProcess } from '../process-table.ts'
+import { signalProcess } from '../processes/process-table.ts'
 import { orphanedTools, rewindState } from '../unfinished-work.ts'
 
 /** How long a half-rewound directory waits for a second rewind before it is given up in favour of a copy. */

@@ -1,8 +1,8 @@
-import { type Lsn, maxLsn, printLsn } from '../../cluster/lsn.ts'
+import { type Lsn, maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { budgetOf } from '../../ports/clock.ts'
+import { failureText, type SqlConnection } from '../connection/sql.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { failureText, type SqlConnection } from '../sql.ts'
-import type { SqlSessions } from '../sql-sessions.ts'
 
 type AdvanceParts = Pick<Context, 'clock' | 'log'> & { readonly sql: SqlSessions }
 

@@ -3,12 +3,12 @@ import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
-import type { JsonObject } from '../../cluster/json.ts'
-import type { SlotRecords } from '../../cluster/logical-slots.ts'
-import { printLsn } from '../../cluster/lsn.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import { NO_STATUS, withSlotRecords } from '../../cluster/status.ts'
-import { EMPTY_VIEW } from '../../cluster/view.ts'
+import type { SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import { NO_STATUS, withSlotRecords } from '../../cluster/keys/status.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()

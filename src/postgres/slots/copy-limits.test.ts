@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../cluster/lsn.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
 import { CopyPauses, copyObstacle, oldestWal, walFilesIn } from './copy-limits.ts'
 
 test('a slot is copied only where the WAL from its restart_lsn on is', () => {

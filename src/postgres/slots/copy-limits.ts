@@ -1,6 +1,6 @@
-import { type Lsn, printLsn } from '../../cluster/lsn.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { SEGMENT_NAME, segmentStart } from '../../cluster/wal-segment.ts'
+import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 
 /** A slot on the primary, as far as a copy depends on it. */
 export interface Original {

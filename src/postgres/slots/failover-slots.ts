@@ -1,5 +1,5 @@
-import { isInterrupted, ofSlot, type SlotRecord } from '../../cluster/logical-slots.ts'
-import { type ClusterView, leaderMember } from '../../cluster/view.ts'
+import { isInterrupted, ofSlot, type SlotRecord } from '../../cluster/keys/logical-slots.ts'
+import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isAcknowledged } from './gaps.ts'
 import type { SlotSituation } from './wanted.ts'

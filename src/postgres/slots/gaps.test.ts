@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
-import { parseSlotRecords, printSlotRecords, type SlotRecord, type SlotStates } from '../../cluster/logical-slots.ts'
-import { lsn } from '../../cluster/lsn.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings.ts'
-import { timeline } from '../../cluster/timeline.ts'
+import {
+  parseSlotRecords,
+  printSlotRecords,
+  type SlotRecord,
+  type SlotStates,
+} from '../../cluster/keys/logical-slots.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import { gapText, slotRecords } from './gaps.ts'
 

@@ -1,5 +1,3 @@
-import { isObject } from '../../cluster/json.ts'
-import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import {
   type GapCause,
   isInterrupted,
@@ -8,9 +6,11 @@ import {
   type SlotRecord,
   type SlotRecords,
   type SlotStates,
-} from '../../cluster/logical-slots.ts'
-import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
+} from '../../cluster/keys/logical-slots.ts'
+import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { isObject } from '../../cluster/text/json.ts'
+import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 
 export interface GapFacts {

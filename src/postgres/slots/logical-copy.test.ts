@@ -3,9 +3,9 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { Member } from '../../cluster/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
-import type { SqlOutcome, SqlRow } from '../sql.ts'
 import { readSlots, writeSlots } from './logical-copy.ts'
 
 const never = new AbortController().signal

@@ -1,8 +1,8 @@
 import { mkdir, open, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { budgetOf, type Clock } from '../../ports/clock.ts'
+import { failureText, type SqlConnection, type SqlRow, textColumn } from '../connection/sql.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
-import { failureText, type SqlConnection, type SqlRow, textColumn } from '../sql.ts'
 import { oldestWal, type WalRange, walFilesIn } from './copy-limits.ts'
 
 /** In these forms the rewind user may call them. */

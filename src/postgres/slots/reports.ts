@@ -1,4 +1,4 @@
-import { spanText } from '../../cluster/quantities.ts'
+import { spanText } from '../../cluster/text/quantities.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'

@@ -4,11 +4,11 @@ import {
   type SlotRecord,
   type SlotRecords,
   type UnrecordedSlots,
-} from '../../cluster/logical-slots.ts'
-import { lsn } from '../../cluster/lsn.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
-import { timeline } from '../../cluster/timeline.ts'
-import type { ClusterView } from '../../cluster/view.ts'
+} from '../../cluster/keys/logical-slots.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { type GapFacts, isAcknowledged } from './gaps.ts'
 import { type SlotSituation, wantedSlots } from './wanted.ts'
 

@@ -1,6 +1,6 @@
-import { ofSlot, type SlotRecords } from '../../cluster/logical-slots.ts'
-import type { Lsn } from '../../cluster/lsn.ts'
-import type { ClusterSettings } from '../../cluster/settings.ts'
+import { ofSlot, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isAcknowledged } from '../slots/gaps.ts'
 

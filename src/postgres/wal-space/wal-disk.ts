@@ -1,6 +1,6 @@
 import { readdir, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import { SEGMENT_NAME, segmentStart } from '../../cluster/wal-segment.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 
 /** `pg_wal` and its file system. Needs no running server. */
 export interface WalDisk {

@@ -1,7 +1,7 @@
-import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/lsn.ts'
-import { slotName } from '../../cluster/slot-name.ts'
-import { parseStandbyNames } from '../../cluster/standby-names.ts'
-import { type SqlRow, textColumn } from '../sql.ts'
+import { slotName } from '../../cluster/connections/slot-name.ts'
+import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
+import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { type SqlRow, textColumn } from '../connection/sql.ts'
 
 export interface RetainingSlot {
   readonly name: string

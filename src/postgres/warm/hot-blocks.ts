@@ -1,4 +1,4 @@
-import { isCount, isObject, type Json, parseJson } from '../../cluster/json.ts'
+import { isCount, isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 
 /*
  * The primary's hot blocks by relation file, the most used file first. Each file has entries of two big-endian 32-bit integers, in

@@ -1,6 +1,6 @@
 import { open, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { bytesText } from '../../cluster/quantities.ts'
+import { bytesText } from '../../cluster/text/quantities.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Warmth } from '../../ports/warming.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Command } from '../kv/command.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from '../node/access.ts'

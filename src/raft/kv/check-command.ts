@@ -1,4 +1,4 @@
-import { isCount, isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isCount, isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import type { Branch, Change, Command, Condition } from './command.ts'
 
 /** Reads a request from the network: what is wrong here would be wrong in the log of every member, for ever. */

@@ -1,4 +1,4 @@
-import { isCount, isObject, isTexts, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isCount, isObject, isTexts, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 import type { Refounding } from '../replica/refounding.ts'
 

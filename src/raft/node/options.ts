@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { RaftHost } from '../../ports/raft-host.ts'

@@ -1,5 +1,5 @@
-import { isObject, isTexts, type Json, type JsonObject } from '../../cluster/json.ts'
-import type { PeerLeaseRequest } from '../../cluster/peer-lease.ts'
+import type { PeerLeaseRequest } from '../../cluster/keys/peer-lease.ts'
+import { isObject, isTexts, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import type { CertificateChange } from '../../ports/certificates.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 import { parseCommand } from '../kv/check-command.ts'

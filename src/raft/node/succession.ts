@@ -5,7 +5,7 @@
  * Invariant: from the moment that a member has heard of a successor it exchanges no Raft message with its old group, also after
  * a restart. It tells the others, so one contact with the new group ends an old majority for good.
  */
-import { type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'

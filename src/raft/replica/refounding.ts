@@ -5,7 +5,7 @@
  * Invariant: the snapshot's index lies beyond every index that a replaced group can reach. So no entry of an old log ever matches
  * one of the new log, and a member that is taken over gets the whole snapshot.
  */
-import { parseJson } from '../../cluster/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import type { NodeId, Snapshot } from '../core/types.ts'
 import { KeyValues } from '../kv/key-values.ts'
 import { GROUP_KEY } from './group.ts'

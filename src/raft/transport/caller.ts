@@ -1,4 +1,4 @@
-import { splitHostPort } from '../../cluster/host-port.ts'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Link, LinkOptions } from './link.ts'

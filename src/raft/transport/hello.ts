@@ -1,4 +1,4 @@
-import { isObject, parseJson } from '../../cluster/json.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
 /** Who is at the other end. A client asks and gets answers; it is no part of the group. */

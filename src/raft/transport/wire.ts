@@ -1,4 +1,4 @@
-import { isCount, isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isCount, isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import {
   type Body,
   type Entry,

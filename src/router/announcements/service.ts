@@ -1,7 +1,7 @@
 import { timingSafeEqual } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
-import { isObject, parseJson } from '../../cluster/json.ts'
-import type { HoldOutcome } from '../../cluster/routing.ts'
+import type { HoldOutcome } from '../../cluster/reports/routing.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 
 /** Of one cluster that is led here. */
 export interface Announcing {

@@ -1,4 +1,4 @@
-import type { Handover, RoutingPicture } from '../../cluster/routing.ts'
+import type { Handover, RoutingPicture } from '../../cluster/reports/routing.ts'
 import type { Instant } from '../../cluster/time.ts'
 
 /** Where the clients of a pooler are led. */

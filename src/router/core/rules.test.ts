@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Handover, RoutingPicture } from '../../cluster/routing.ts'
+import type { Handover, RoutingPicture } from '../../cluster/reports/routing.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Facts, MemberSeen, Route, Target } from './route.ts'
 import { RULES } from './rules.ts'

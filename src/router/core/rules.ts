@@ -1,4 +1,4 @@
-import type { RoutingPicture } from '../../cluster/routing.ts'
+import type { RoutingPicture } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Action, Facts, Target } from './route.ts'
 

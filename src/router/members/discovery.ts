@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises'
-import { joinHostPort } from '../../cluster/host-port.ts'
+import { joinHostPort } from '../../cluster/text/host-port.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Members } from './members.ts'
 

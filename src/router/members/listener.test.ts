@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
-import { printRoutingPicture, type RoutingPicture } from '../../cluster/routing.ts'
+import { printRoutingPicture, type RoutingPicture } from '../../cluster/reports/routing.ts'
 import type { HttpClient } from '../../http/client.ts'
 import { MemberListener } from './listener.ts'
 

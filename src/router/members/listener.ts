@@ -1,11 +1,11 @@
-import { type JsonObject, parseJson } from '../../cluster/json.ts'
 import {
   type Arrival,
   type HoldAnswer,
   parseRoutingPicture,
   printHoldAnswer,
   type RoutingPicture,
-} from '../../cluster/routing.ts'
+} from '../../cluster/reports/routing.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import type { HttpClient, HttpFailure, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'

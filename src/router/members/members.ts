@@ -1,4 +1,4 @@
-import type { Arrival, HoldAnswer } from '../../cluster/routing.ts'
+import type { Arrival, HoldAnswer } from '../../cluster/reports/routing.ts'
 import type { MemberSeen } from '../core/route.ts'
 import { type ListenerParts, MemberListener } from './listener.ts'
 

@@ -1,4 +1,4 @@
-import type { Handover, HoldAnswer, RoutingPicture } from '../../cluster/routing.ts'
+import type { Handover, HoldAnswer, RoutingPicture } from '../../cluster/reports/routing.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { HttpClient, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'

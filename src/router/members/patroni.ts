@@ -1,12 +1,12 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
+import { isNoloadbalance } from '../../cluster/keys/tags.ts'
 import {
   type Handover,
   parseRoutingPicture,
   printRoutingPicture,
   type RoutingPicture,
   type ServerSeen,
-} from '../../cluster/routing.ts'
-import { isNoloadbalance } from '../../cluster/tags.ts'
+} from '../../cluster/reports/routing.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 
 /** What a Patroni says about itself: `GET /patroni`, which is also its answer to requests that it does not know. */
 export interface PatroniStatus {

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
-import { errorText } from '../../cluster/error-text.ts'
-import type { Problem } from '../../cluster/problem.ts'
+import type { Problem } from '../../cluster/reports/problem.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import type { Target } from '../core/route.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { readIniFiles } from './ini-files.ts'

@@ -1,6 +1,6 @@
 import { basename, dirname } from 'node:path'
 import type { Client } from 'pg'
-import { errorText } from '../../cluster/error-text.ts'
+import { errorText } from '../../cluster/text/error-text.ts'
 import { createClient } from '../../pg-client/client.ts'
 
 /** One row of the console; every value is text there. */

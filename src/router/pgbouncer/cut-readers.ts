@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises'
-import { quoteIdentifier } from '../../cluster/sql.ts'
+import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Console } from './console.ts'
 

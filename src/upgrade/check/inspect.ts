@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { ORIGINS } from '../core/capacity.ts'
 import type { Capacity, DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
 import { type Server, ServerRefused } from '../server.ts'

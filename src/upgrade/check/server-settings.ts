@@ -1,8 +1,8 @@
 // Temporary servers work on the data of the cluster: those of the schema trial, of pg_upgrade and of the copy. They need its libraries and
 // its limits, and must not do its work.
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { ORIGINS } from '../core/capacity.ts'
 import { DDL_SETTING } from '../following/guard.ts'

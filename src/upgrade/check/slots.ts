@@ -1,4 +1,4 @@
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { SlotFacts } from '../core/facts.ts'
 import { SLOTS_CARRIED_FROM } from '../core/slots.ts'
 import { type Server, ServerRefused, versionOf } from '../server.ts'

@@ -1,7 +1,7 @@
 import { appendFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { type Amount, parseBaseBackupLine } from '../../cluster/reports/work-progress.ts'
 import { later } from '../../cluster/time.ts'
-import { type Amount, parseBaseBackupLine } from '../../cluster/work-progress.ts'
 import type { CopyPlace } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { escapeSetting } from '../../pg-tools/recovery-settings.ts'

@@ -1,7 +1,7 @@
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
-import { inOneLine } from '../../cluster/values.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 
 const MESSAGE_MAX = 400
 /** Not the dumps beside them, which hold the hashes of passwords. */

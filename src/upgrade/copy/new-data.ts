@@ -1,7 +1,7 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import type { ReportProgress } from '../../cluster/work-progress.ts'
 import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'

@@ -4,7 +4,12 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { ManualClock } from '../../../test/support/clocks.ts'
-import { ProgressMeter, parseWorkProgress, progressDocument, progressText } from '../../cluster/work-progress.ts'
+import {
+  ProgressMeter,
+  parseWorkProgress,
+  progressDocument,
+  progressText,
+} from '../../cluster/reports/work-progress.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
 test('the schema restore is measured in relation files and the linking in bytes, each with rate and time left', async (t) => {

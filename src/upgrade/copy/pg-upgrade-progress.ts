@@ -1,8 +1,8 @@
 // pg_upgrade prints no amounts, and ends the line of a step only when that is done. Its long steps show in the new data directory.
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { inOneLine } from '../../cluster/values.ts'
-import type { Amount, ReportProgress } from '../../cluster/work-progress.ts'
+import type { Amount, ReportProgress } from '../../cluster/reports/work-progress.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
 import { directorySize } from '../../pg-tools/directory-size.ts'
 
 const STEP_MAX = 60

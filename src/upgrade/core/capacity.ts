@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { parseInteger } from '../../cluster/values.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
 import { count, type Finding, stops } from './finding.ts'
 

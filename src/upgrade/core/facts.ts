@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 
 /** A table from which changed rows cannot be told apart: nothing says which row an `UPDATE` means. */
 export interface TableWithoutKey {

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/json.ts'
-import { sectionOf } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { sectionOf } from '../../cluster/text/json.ts'
 
 /** How one cluster is set up, as far as `upgrade member` does not carry it. */
 export interface Setup {

@@ -1,6 +1,6 @@
-import type { Json, JsonObject } from '../../cluster/json.ts'
-import { sectionOf } from '../../cluster/json.ts'
-import { textForm } from '../../cluster/values.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { sectionOf } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import { ORIGINS, ORIGINS_FROM, originsFor } from './capacity.ts'
 import { slotSection } from './settings.ts'
 

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
 /** `old`: the cluster that is left, `new`: the one of the new major version. */
 export type Side = 'old' | 'new'

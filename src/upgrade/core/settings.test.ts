@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseUpgradeRecord } from './record.ts'
 import { withoutUpgradeSettings, withUpgrade } from './settings.ts'
 

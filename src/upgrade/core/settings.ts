@@ -1,4 +1,4 @@
-import { type JsonObject, sectionOf } from '../../cluster/json.ts'
+import { type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { printUpgradeRecord, type UpgradeRecord } from './record.ts'
 
 /** The apply workers of PostgreSQL wait for the WAL writer: it makes the difference of 0.4 s to a switch. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseJson } from '../../cluster/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { newVerification, parseVerification, replaces, verificationText, withVerdict } from './verification.ts'
 
 const PASSED = withVerdict(newVerification(0), 'a', { kind: 'equal', rows: 2 })

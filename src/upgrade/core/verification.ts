@@ -1,5 +1,5 @@
-import { isObject, type Json } from '../../cluster/json.ts'
-import { printUtcSeconds } from '../../cluster/timestamp.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
+import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { Named } from './facts.ts'
 import { count, named } from './finding.ts'
 

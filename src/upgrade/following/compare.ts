@@ -1,4 +1,4 @@
-import { type Json, parseJson } from '../../cluster/json.ts'
+import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
 import { SAME_TEXT, type Server, versionOf } from '../server.ts'

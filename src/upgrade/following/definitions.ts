@@ -1,4 +1,4 @@
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
 // Each query gives a line for each object. A line with SQL that the server has printed comes with these pieces of SQL, and with a

@@ -1,4 +1,4 @@
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'

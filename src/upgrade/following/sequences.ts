@@ -1,4 +1,4 @@
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Server } from '../server.ts'
 import { unlessOver } from './side.ts'
 

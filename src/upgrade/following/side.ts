@@ -1,5 +1,5 @@
-import { isObject, parseJson } from '../../cluster/json.ts'
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Server } from '../server.ts'
 

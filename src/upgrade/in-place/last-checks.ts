@@ -1,5 +1,5 @@
 // What the leader checks before it stops the primary. The command has checked on another host, perhaps long ago; the operator not at all.
-import type { JsonObject } from '../../cluster/json.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { inspectSource } from '../check/inspect.ts'
 import type { Login } from '../check/schema-trial.ts'
 import { carriedSlots } from '../check/slots.ts'

@@ -1,4 +1,4 @@
-import type { ClusterView, DynamicConfig } from '../../cluster/view.ts'
+import type { ClusterView, DynamicConfig } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Dcs, StoreOutcome } from '../../ports/dcs.ts'
 import { parseUpgradeRecord, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'

@@ -1,4 +1,4 @@
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Verdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
 import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'

@@ -1,5 +1,5 @@
-import { parseJson } from '../../cluster/json.ts'
-import { quoteLiteral } from '../../cluster/sql.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { parseVerification, type Verification } from '../core/verification.ts'
 import { clearLocalWrites } from '../following/local-writes.ts'

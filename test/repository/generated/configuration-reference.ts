@@ -1,8 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../../../src/cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../src/cluster/text/json.ts'
 import { variableFor } from '../../../src/config/environment.ts'
 import { DYNAMIC, KEYS } from '../../../src/config/keys/all.ts'
 import type { Key } from '../../../src/config/keys/key.ts'
-import { configurationSchema } from '../../../src/config/schema.ts'
+import { configurationSchema } from '../../../src/config/validation/schema.ts'
 
 /** Title, the section whose keys it has, and what is to be said of them all. */
 const CHAPTERS: readonly (readonly [title: string, section: string, about: string])[] = [

@@ -18,7 +18,7 @@ interface GeneratedFile {
 
 /** Everything after this line is made. */
 const MARK =
-  '<!-- Made from the sources: `npm run generate`. Change src/config/keys/ or src/cluster/setting-table.ts instead. -->\n'
+  '<!-- Made from the sources: `npm run generate`. Change src/config/keys/ or src/cluster/settings/setting-table.ts instead. -->\n'
 
 const PAGE_MARK = '<!-- Made from the sources: `npm run generate`. -->\n'
 

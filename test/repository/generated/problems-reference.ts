@@ -1,4 +1,4 @@
-import { PROBLEMS } from '../../../src/cluster/member-problem.ts'
+import { PROBLEMS } from '../../../src/cluster/reports/member-problem.ts'
 import { code, table } from './markdown.ts'
 
 export function problemsReference(): string {

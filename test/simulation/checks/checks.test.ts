@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { timeline } from '../../../src/cluster/timeline.ts'
+import { timeline } from '../../../src/cluster/wal/timeline.ts'
 import { Scheduler } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
 import type { Branch } from '../pg/wal.ts'

@@ -1,4 +1,4 @@
-import type { JournalEvent } from '../../../src/cluster/journal-event.ts'
+import type { JournalEvent } from '../../../src/cluster/reports/journal-event.ts'
 import { RULES, type RuleId } from '../../../src/ha/messages.ts'
 import type { CycleRecord } from '../../../src/ports/journal.ts'
 

@@ -1,4 +1,4 @@
-import type { Lsn } from '../../../src/cluster/lsn.ts'
+import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { PgServer } from '../pg/server.ts'
 import { type Branch, sharedUpTo } from '../pg/wal.ts'
 import type { Exemptions } from './exemptions.ts'

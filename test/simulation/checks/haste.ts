@@ -1,5 +1,5 @@
-import type { JournalEvent } from '../../../src/cluster/journal-event.ts'
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
+import type { JournalEvent } from '../../../src/cluster/reports/journal-event.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import type { StoreTree } from '../store/tree.ts'
 import type { World } from '../world/world.ts'

@@ -1,5 +1,5 @@
-import { replicatefrom } from '../../../src/cluster/tags.ts'
-import { KEYS } from '../../../src/cluster/view.ts'
+import { replicatefrom } from '../../../src/cluster/keys/tags.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Postmaster } from '../pg/postmaster.ts'
 import type { WalReceiver } from '../pg/receiver.ts'
 import type { Host } from '../world/host.ts'

@@ -1,4 +1,4 @@
-import type { JournalEvent } from '../../../src/cluster/journal-event.ts'
+import type { JournalEvent } from '../../../src/cluster/reports/journal-event.ts'
 import type { PgServer } from '../pg/server.ts'
 import type { Durability } from './durability.ts'
 

@@ -4,11 +4,11 @@
  *
  * Whether a safe leader exists is judged from the disks and the keys, not by the election rules under test.
  */
-import { clusterTimeline } from '../../../src/cluster/history.ts'
-import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings.ts'
-import { isSyncLeader, isSyncMember } from '../../../src/cluster/sync-state.ts'
-import { isNofailover, isNosync, replicatefrom } from '../../../src/cluster/tags.ts'
-import { failsafeMembers, memberNamed, viewFromKeys } from '../../../src/cluster/view.ts'
+import { clusterTimeline } from '../../../src/cluster/keys/history.ts'
+import { isSyncLeader, isSyncMember } from '../../../src/cluster/keys/sync-state.ts'
+import { isNofailover, isNosync, replicatefrom } from '../../../src/cluster/keys/tags.ts'
+import { failsafeMembers, memberNamed, viewFromKeys } from '../../../src/cluster/keys/view.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
 import { commonPoint } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { USUAL_TEMPO } from '../pg/surroundings.ts'
 import type { Stage } from '../scenario.ts'
 import { cutFrom, type Incident, playArmed, replicaNames } from './incidents.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS, viewFromKeys } from '../../../src/cluster/view.ts'
+import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { Rng } from '../engine/random.ts'
 import { bootHost, crashHost, killAgent } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../src/cluster/json.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { sharedStorageHangs } from '../faults/stalls.ts'
 import { USUAL_TEMPO } from '../pg/surroundings.ts'
 import type { Stage } from '../scenario.ts'

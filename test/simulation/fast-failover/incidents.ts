@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../src/cluster/json.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { isolate } from '../faults/wires.ts'
 import { perform, type Scenario, type Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Heartbeat } from '../../../src/cluster/peer-lease.ts'
+import type { Heartbeat } from '../../../src/cluster/keys/peer-lease.ts'
 import { Rng } from '../engine/random.ts'
 import { crashHost } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'

@@ -55,7 +55,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   [
     'two consents of four revoke',
     'majority',
-    ['src/cluster/peer-lease.js', 'acknowledgements + 1', 'acknowledgements'],
+    ['src/cluster/keys/peer-lease.js', 'acknowledgements + 1', 'acknowledgements'],
   ],
   [
     'silent voters are dropped without a new epoch',

@@ -1,7 +1,7 @@
 // Whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Stage } from '../scenario.ts'

@@ -1,4 +1,4 @@
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Rng } from '../engine/random.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'

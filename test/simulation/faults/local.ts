@@ -1,5 +1,5 @@
-import { isVoter } from '../../../src/cluster/sync-state.ts'
-import { viewFromKeys } from '../../../src/cluster/view.ts'
+import { isVoter } from '../../../src/cluster/keys/sync-state.ts'
+import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import type { PgServer } from '../pg/server.ts'
 import { includes } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'

@@ -1,4 +1,4 @@
-import { lsn } from '../../../src/cluster/lsn.ts'
+import { lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 import { type Fault, primaryOf, type Scene, victim } from './fault.ts'

@@ -1,4 +1,4 @@
-import { CROSS_SITE_MODES } from '../../../src/cluster/sites.ts'
+import { CROSS_SITE_MODES } from '../../../src/cluster/settings/sites.ts'
 import { Rng } from '../engine/random.ts'
 import type { WorldOptions } from '../world/options.ts'
 

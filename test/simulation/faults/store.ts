@@ -1,4 +1,4 @@
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Exempted } from '../checks/exemptions.ts'
 import { illness } from '../checks/health.ts'
 import type { StoreTrouble } from '../store/service.ts'

@@ -1,6 +1,6 @@
 import type { Role } from '../../../src/cluster/instance.ts'
-import { ServerStatus } from '../../../src/cluster/server-status.ts'
-import { memberNamed } from '../../../src/cluster/view.ts'
+import { memberNamed } from '../../../src/cluster/keys/view.ts'
+import { ServerStatus } from '../../../src/cluster/reports/server-status.ts'
 import type { Callbacks, LocalServer, PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { ServerConfiguration } from '../../../src/ports/postgres-settings.ts'
 import { wantedSlots } from '../../../src/postgres/slots/wanted.ts'

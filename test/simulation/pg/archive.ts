@@ -1,5 +1,5 @@
-import type { Lsn } from '../../../src/cluster/lsn.ts'
-import type { Timeline } from '../../../src/cluster/timeline.ts'
+import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
+import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
 import { type Branch, branchAt, includes, type WalPosition } from './wal.ts'
 
 /** `archive_timeout`: a primary ends a segment and archives it this often. */

@@ -1,4 +1,4 @@
-import { type Lsn, lsn } from '../../../src/cluster/lsn.ts'
+import { type Lsn, lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { Postmaster } from './postmaster.ts'
 import { confirmedLsn, parseSyncRule, type Standby, type SyncRule, syncStates } from './sync-names.ts'
 

@@ -1,5 +1,5 @@
-import { lsn } from '../../../src/cluster/lsn.ts'
-import { timeline } from '../../../src/cluster/timeline.ts'
+import { lsn } from '../../../src/cluster/wal/lsn.ts'
+import { timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { RewindOutcome } from '../../../src/ports/postgres-recovery.ts'
 import { callWorld } from '../engine/call.ts'
 import type { Local } from './context.ts'

@@ -1,4 +1,4 @@
-import type { Timeline } from '../../../src/cluster/timeline.ts'
+import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
 import type {
   ControlData,
   DataDirectory,

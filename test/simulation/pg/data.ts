@@ -1,6 +1,6 @@
-import { type Lsn, ZERO_LSN } from '../../../src/cluster/lsn.ts'
-import type { Timeline } from '../../../src/cluster/timeline.ts'
-import type { WalDoubt } from '../../../src/cluster/wal-end.ts'
+import { type Lsn, ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
+import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
+import type { WalDoubt } from '../../../src/cluster/wal/wal-end.ts'
 import type { ControlData } from '../../../src/ports/postgres-data.ts'
 import { type Branch, FIRST_LSN, type WalPosition } from './wal.ts'
 

@@ -1,6 +1,6 @@
 import { isStarting, type Role } from '../../../src/cluster/instance.ts'
 import { elapsedMs, type Instant } from '../../../src/cluster/time.ts'
-import { type Timeline, UNKNOWN_TIMELINE } from '../../../src/cluster/timeline.ts'
+import { type Timeline, UNKNOWN_TIMELINE } from '../../../src/cluster/wal/timeline.ts'
 import type {
   FollowRequest,
   LaunchRequest,

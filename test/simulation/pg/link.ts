@@ -1,4 +1,4 @@
-import type { Lsn } from '../../../src/cluster/lsn.ts'
+import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { Postmaster } from './postmaster.ts'
 import { branchAt } from './wal.ts'
 

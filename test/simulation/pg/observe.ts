@@ -1,7 +1,7 @@
-import { maxLsn, ZERO_LSN } from '../../../src/cluster/lsn.ts'
-import { slotName } from '../../../src/cluster/slot-name.ts'
+import { slotName } from '../../../src/cluster/connections/slot-name.ts'
 import type { Instant } from '../../../src/cluster/time.ts'
-import { UNKNOWN_TIMELINE } from '../../../src/cluster/timeline.ts'
+import { maxLsn, ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
+import { UNKNOWN_TIMELINE } from '../../../src/cluster/wal/timeline.ts'
 import type { Observation, WalSender } from '../../../src/ports/postgres-sql.ts'
 import type { Postmaster } from './postmaster.ts'
 

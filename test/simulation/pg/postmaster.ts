@@ -1,5 +1,5 @@
-import { type Lsn, lsn, maxLsn } from '../../../src/cluster/lsn.ts'
-import { timeline } from '../../../src/cluster/timeline.ts'
+import { type Lsn, lsn, maxLsn } from '../../../src/cluster/wal/lsn.ts'
+import { timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { StopMode } from '../../../src/ports/postgres.ts'
 import { EPOCH_MS } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'

@@ -1,5 +1,5 @@
-import { ZERO_LSN } from '../../../src/cluster/lsn.ts'
-import { walEnd } from '../../../src/cluster/wal-end.ts'
+import { ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
+import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import type { LocalPosition, Recovery } from '../../../src/ports/postgres-recovery.ts'
 import { askServer, type Local, limit, pause, readFile, serverOf } from './context.ts'
 import { canReach, recoverAlone, rewindTo } from './copying.ts'

@@ -1,5 +1,5 @@
 import { later } from '../../../src/cluster/time.ts'
-import { type Timeline, timeline } from '../../../src/cluster/timeline.ts'
+import { type Timeline, timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { StartOutcome, StopRequest } from '../../../src/ports/postgres.ts'
 import type { ShutdownPositions } from '../../../src/ports/postgres-data.ts'
 import { askServer, type Local, pause, waitUntil } from './context.ts'

@@ -1,4 +1,4 @@
-import type { Timeline } from '../../../src/cluster/timeline.ts'
+import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { ObservationOutcome, ServerSql } from '../../../src/ports/postgres-sql.ts'
 import type { SimLocalServer } from './adapter.ts'
 import { askServer, type Local, limit } from './context.ts'

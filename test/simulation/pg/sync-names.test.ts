@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../../src/cluster/lsn.ts'
+import { lsn } from '../../../src/cluster/wal/lsn.ts'
 import { confirmedLsn, parseSyncRule, type Standby, syncStates } from './sync-names.ts'
 
 const at = (name: string, position: number): Standby => ({ name, streaming: true, flushLsn: lsn(position) })

@@ -1,4 +1,4 @@
-import type { Lsn } from '../../../src/cluster/lsn.ts'
+import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
 
 /** What `synchronous_standby_names` asks for. */
 export interface SyncRule {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lsn } from '../../../src/cluster/lsn.ts'
-import { timeline } from '../../../src/cluster/timeline.ts'
+import { lsn } from '../../../src/cluster/wal/lsn.ts'
+import { timeline } from '../../../src/cluster/wal/timeline.ts'
 import { type Branch, branchAt, commonPoint, historyOf, includes } from './wal.ts'
 
 function branch(number: number, owner: string, parent: Branch | null, fork: number, end: number): Branch {

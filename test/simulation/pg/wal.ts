@@ -1,5 +1,5 @@
-import { type Lsn, lsn } from '../../../src/cluster/lsn.ts'
-import type { Timeline, TimelineSwitch } from '../../../src/cluster/timeline.ts'
+import { type Lsn, lsn } from '../../../src/cluster/wal/lsn.ts'
+import type { Timeline, TimelineSwitch } from '../../../src/cluster/wal/timeline.ts'
 
 /**
  * The WAL that one primary wrote between its promotion and the next: a timeline as it really is, whatever number it

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../src/cluster/json.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { cutReplication, setPause } from '../faults/operator.ts'
 import { killAgent } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'

@@ -1,4 +1,4 @@
-import { type ClusterView, failsafeMembers } from '../../../src/cluster/view.ts'
+import { type ClusterView, failsafeMembers } from '../../../src/cluster/keys/view.ts'
 import { orderFailover, requestSwitchover } from '../faults/operator.ts'
 import { freezeHost, killAgent, release } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'

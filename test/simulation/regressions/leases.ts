@@ -1,6 +1,6 @@
+import { EMPTY_VIEW } from '../../../src/cluster/keys/view.ts'
 import { later } from '../../../src/cluster/time.ts'
-import { EMPTY_VIEW } from '../../../src/cluster/view.ts'
-import { beginRestart } from '../../../src/ha/restart.ts'
+import { beginRestart } from '../../../src/ha/requests/restart.ts'
 import { bootHost, crashHost, freezeHost, killAgent } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'
 import type { Scenario } from '../scenario.ts'

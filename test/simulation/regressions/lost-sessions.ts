@@ -1,4 +1,4 @@
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { bootHost, crashHost, killAgent } from '../faults/processes.ts'
 import { sessionLost } from '../faults/store.ts'
 import { isolate } from '../faults/wires.ts'

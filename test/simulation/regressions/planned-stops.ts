@@ -1,4 +1,4 @@
-import { walEnd } from '../../../src/cluster/wal-end.ts'
+import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { cutReplication, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, release } from '../faults/processes.ts'
 import type { Scenario } from '../scenario.ts'

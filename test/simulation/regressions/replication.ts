@@ -1,5 +1,5 @@
-import { type ClusterView, KEYS, viewFromKeys } from '../../../src/cluster/view.ts'
-import { walEnd } from '../../../src/cluster/wal-end.ts'
+import { type ClusterView, KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
+import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { unmount } from '../faults/local.ts'
 import { requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'

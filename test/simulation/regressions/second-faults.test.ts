@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../src/cluster/json.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { addressesOf } from '../../../src/ha/leadership/known-members.ts'
 import { previewSuccession } from '../../../src/ha/leadership/preview.ts'
 import { budgetOf } from '../../../src/ports/clock.ts'

@@ -1,4 +1,4 @@
-import { viewFromKeys } from '../../../src/cluster/view.ts'
+import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { orderFailover, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'

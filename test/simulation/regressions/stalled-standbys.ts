@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../src/cluster/json.ts'
-import { walEnd } from '../../../src/cluster/wal-end.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
+import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { killAgent } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import { mishearing, overriding } from '../world/filters.ts'

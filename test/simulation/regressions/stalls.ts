@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../src/cluster/json.ts'
-import type { StallCause } from '../../../src/cluster/progress.ts'
+import type { StallCause } from '../../../src/cluster/reports/progress.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { progressVerdict } from '../../../src/ha/progress/watch.ts'
 import type { ObservationOutcome } from '../../../src/ports/postgres-sql.ts'
 import { sharedStorageHangs } from '../faults/stalls.ts'

@@ -1,5 +1,5 @@
-import type { ClusterView } from '../../../src/cluster/view.ts'
-import { KEYS } from '../../../src/cluster/view.ts'
+import type { ClusterView } from '../../../src/cluster/keys/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Dcs } from '../../../src/ports/dcs.ts'
 import { requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost } from '../faults/processes.ts'

@@ -1,6 +1,6 @@
-import type { StoredValue, Version } from '../../../src/cluster/stored.ts'
+import type { StoredValue, Version } from '../../../src/cluster/keys/stored.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { later } from '../../../src/cluster/time.ts'
-import { KEYS } from '../../../src/cluster/view.ts'
 import { holds } from '../../../src/dcs/tree/one-step.ts'
 import type { StartOutcome } from '../../../src/dcs/tree/store.ts'
 import type {

@@ -1,6 +1,6 @@
-import type { StoredValue, Version } from '../../../src/cluster/stored.ts'
+import type { StoredValue, Version } from '../../../src/cluster/keys/stored.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { type Instant, later } from '../../../src/cluster/time.ts'
-import { KEYS } from '../../../src/cluster/view.ts'
 import type { HostClock } from '../engine/clock.ts'
 import type { Process } from '../engine/process.ts'
 import type { Keys } from './tree.ts'

@@ -1,4 +1,4 @@
-import { KEYS } from '../../../src/cluster/view.ts'
+import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Atomic } from '../../../src/dcs/tree/tree.ts'
 
 /** What members can rely on, and what not. */

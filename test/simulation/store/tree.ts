@@ -1,4 +1,4 @@
-import { type StoredValue, type Version, version } from '../../../src/cluster/stored.ts'
+import { type StoredValue, type Version, version } from '../../../src/cluster/keys/stored.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 
 export type Keys = ReadonlyMap<string, StoredValue>

@@ -1,4 +1,4 @@
-import type { Handover, HoldAnswer, RoutingPicture } from '../../../src/cluster/routing.ts'
+import type { Handover, HoldAnswer, RoutingPicture } from '../../../src/cluster/reports/routing.ts'
 import type { Instant } from '../../../src/cluster/time.ts'
 import type { Action, MemberSeen, Route } from '../../../src/router/core/route.ts'
 import { step } from '../../../src/router/core/step.ts'

@@ -1,4 +1,4 @@
-import type { ClusterView } from '../../../src/cluster/view.ts'
+import type { ClusterView } from '../../../src/cluster/keys/view.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Dcs } from '../../../src/ports/dcs.ts'
 import type { PeerStatus, Peers } from '../../../src/ports/peers.ts'

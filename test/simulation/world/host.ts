@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../src/cluster/json.ts'
-import type { Tags } from '../../../src/cluster/tags.ts'
+import type { Tags } from '../../../src/cluster/keys/tags.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { HostClock } from '../engine/clock.ts'
 import type { Rng } from '../engine/random.ts'
 import { PgServer } from '../pg/server.ts'

@@ -1,6 +1,6 @@
-import type { JsonObject } from '../../../src/cluster/json.ts'
-import type { Timing } from '../../../src/cluster/settings.ts'
-import type { Tags } from '../../../src/cluster/tags.ts'
+import type { Tags } from '../../../src/cluster/keys/tags.ts'
+import type { Timing } from '../../../src/cluster/settings/settings.ts'
+import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import type { PgTempo } from '../pg/surroundings.ts'
 import type { StoreStyle } from '../store/styles.ts'
 

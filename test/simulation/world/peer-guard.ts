@@ -1,4 +1,4 @@
-import type { LeaseTerms } from '../../../src/cluster/peer-lease.ts'
+import type { LeaseTerms } from '../../../src/cluster/keys/peer-lease.ts'
 import { type Instant, LONG_AGO } from '../../../src/cluster/time.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { PeerGuard } from '../../../src/ports/peer-lease.ts'

@@ -1,4 +1,4 @@
-import { timeline } from '../../../src/cluster/timeline.ts'
+import { timeline } from '../../../src/cluster/wal/timeline.ts'
 import { type DataFiles, newDataFiles } from '../pg/data.ts'
 import { PgServer } from '../pg/server.ts'
 import type { PgSurroundings } from '../pg/surroundings.ts'

@@ -1,4 +1,4 @@
-import type { Handover, HandoverReason, HoldAnswer } from '../../../src/cluster/routing.ts'
+import type { Handover, HandoverReason, HoldAnswer } from '../../../src/cluster/reports/routing.ts'
 import { later } from '../../../src/cluster/time.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Routers } from '../../../src/ports/routers.ts'

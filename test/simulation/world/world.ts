@@ -1,5 +1,5 @@
-import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings.ts'
-import { viewFromKeys } from '../../../src/cluster/view.ts'
+import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
 import { Coverage } from '../checks/coverage.ts'
 import { Durability } from '../checks/durability.ts'
 import { type Exempted, Exemptions } from '../checks/exemptions.ts'

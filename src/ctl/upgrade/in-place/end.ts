@@ -1,4 +1,4 @@
-import { lockOwner, memberNamed } from '../../../cluster/view.ts'
+import { lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradeRecord } from '../../../upgrade/core/record.ts'
 import { CtlError } from '../../errors.ts'

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../../cluster/json.ts'
+import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { amountOf } from '../manifest/quantity.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { withinPolicy } from '../manifest/policy.ts'

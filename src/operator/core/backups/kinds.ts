@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 
 const GROUP = 'operator.matriarch'
 export const BACKUP = { apiVersion: `${GROUP}/v1`, kind: 'Backup' } as const

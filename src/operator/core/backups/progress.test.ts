@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { printMoment } from '../moments.ts'
 import { hasExpired, nextBackupStep } from './progress.ts'
 import { backupSummary, parseReport, type Report } from './report.ts'

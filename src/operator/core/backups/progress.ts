@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt, valueAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
 import type { Report, ReportOutcome } from './report.ts'

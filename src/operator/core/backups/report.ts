@@ -1,6 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
-import { gapText, isoMoment, parseWindow, type RecoveryWindow } from '../../../cluster/recovery-window.ts'
-import { inOneLine } from '../../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+import { inOneLine } from '../../../cluster/text/values.ts'
+import { gapText, isoMoment, parseWindow, type RecoveryWindow } from '../../../cluster/wal/recovery-window.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 
 /** What the agent of the leader says of its repository. Times are by its clock, as `printMoment` writes them; empty: there is none. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
 import { SCHEDULE_LABEL } from './kinds.ts'

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../cluster/json.ts'
-import { shortForm } from '../../../cluster/values.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import { shortForm } from '../../../cluster/text/values.ts'
 import { mapAt, textAt, valueAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
 import { BACKUP, SCHEDULE_LABEL } from './kinds.ts'

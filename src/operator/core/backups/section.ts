@@ -1,7 +1,7 @@
 /** `spec.backup`. It becomes the variables and volumes that the image reads, so clones and Backups find the repository as for any cluster. */
-import { BACKUP_TOOLS, parseSchedule, SCHEDULE_FORMS } from '../../../cluster/backup-plan.ts'
-import { isObject, type JsonObject } from '../../../cluster/json.ts'
-import { shortForm } from '../../../cluster/values.ts'
+import { BACKUP_TOOLS, parseSchedule, SCHEDULE_FORMS } from '../../../cluster/settings/backup-plan.ts'
+import { isObject, type JsonObject } from '../../../cluster/text/json.ts'
+import { shortForm } from '../../../cluster/text/values.ts'
 import { mapAt, textAt } from '../fields.ts'
 import type { BackupNeeds, ClusterSpec, SecretKey } from '../manifest/manifest.ts'
 import type { FieldReader } from '../manifest/reader.ts'

@@ -1,4 +1,4 @@
-import { lastDueMs, nextDueMs, parseSchedule } from '../../../cluster/backup-plan.ts'
+import { lastDueMs, nextDueMs, parseSchedule } from '../../../cluster/settings/backup-plan.ts'
 
 /** The times of a schedule around now, in milliseconds since 1970: `lastMs <= now < nextMs`. */
 export interface DueTimes {

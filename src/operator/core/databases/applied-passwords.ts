@@ -1,4 +1,4 @@
-import { type JsonObject, parseJson } from '../../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, textAt } from '../fields.ts'
 
 /** The passwords that pods read when they start. Empty: the cluster has no such user. */

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../../cluster/json.ts'
+import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt } from '../fields.ts'
 import { type Manifest, ROLE_FLAGS, type RoleFlag, type RoleGrants } from '../manifest/manifest.ts'
 import { plainText } from '../manifest/reader.ts'

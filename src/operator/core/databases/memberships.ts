@@ -1,4 +1,4 @@
-import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import { listOf, type Settings } from '../settings.ts'

@@ -1,4 +1,4 @@
-import { quoteIdentifier } from '../../../cluster/sql.ts'
+import { quoteIdentifier } from '../../../cluster/text/sql.ts'
 import type { PoolerSpec } from '../manifest/manifest.ts'
 import { type Provision, roleOid } from './provision.ts'
 

@@ -1,4 +1,4 @@
-import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import { type PreparedDatabase, type PreparedRole, preparedRoles } from './prepared.ts'
 import { type Provision, roleOid } from './provision.ts'
 

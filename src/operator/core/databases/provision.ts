@@ -1,4 +1,4 @@
-import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 
 /** Something that a database has to have. `isThere` returns a row if it has; else `make` runs, as one transaction. */
 export interface Provision {

@@ -1,4 +1,4 @@
-import { quoteIdentifier } from '../../../cluster/sql.ts'
+import { quoteIdentifier } from '../../../cluster/text/sql.ts'
 import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import { preparedRoles } from './prepared.ts'

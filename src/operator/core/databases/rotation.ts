@@ -1,4 +1,4 @@
-import { quoteIdentifier, quoteLiteral } from '../../../cluster/sql.ts'
+import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import type { ClusterSpec, RotationWay } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import type { Settings } from '../settings.ts'

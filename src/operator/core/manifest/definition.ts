@@ -1,5 +1,5 @@
-import { BACKUP_TOOLS } from '../../../cluster/backup-plan.ts'
-import type { JsonObject } from '../../../cluster/json.ts'
+import { BACKUP_TOOLS } from '../../../cluster/settings/backup-plan.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { BACKUP_FORMS, KEEP_FULL } from '../backups/section.ts'
 import { GROW_AT_PERCENT } from '../storage/spec.ts'
 import { API_GROUP } from './manifest.ts'

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../../cluster/json.ts'
+import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import type { PreparedDatabase } from '../databases/prepared.ts'
 import type { CloneSpec } from '../origin/clone.ts'
 import type { ClaimSpec } from '../storage/spec.ts'

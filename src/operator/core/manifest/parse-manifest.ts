@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
-import { textForm } from '../../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+import { textForm } from '../../../cluster/text/values.ts'
 import { withBackupSection } from '../backups/section.ts'
 import { preparedRoles, readPreparedDatabases } from '../databases/prepared.ts'
 import { ROTATED_NAME_MAX } from '../databases/rotation.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt } from '../fields.ts'
 import { listOf, type Settings } from '../settings.ts'
 import type { FieldReader } from './reader.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { rightsOf, usersOf } from '../databases/roles.ts'
 import { rotationWay } from '../databases/rotation.ts'
 import { mapAt, textAt } from '../fields.ts'

@@ -1,5 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
-import { shortForm } from '../../../cluster/values.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+import { shortForm } from '../../../cluster/text/values.ts'
 
 /** What is wrong with one field of an object that somebody wrote: `key` as `spec.volume.size`. */
 export interface FieldProblem {

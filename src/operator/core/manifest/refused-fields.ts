@@ -1,4 +1,4 @@
-import type { MemberProblem } from '../../../cluster/member-problem.ts'
+import type { MemberProblem } from '../../../cluster/reports/member-problem.ts'
 import type { Manifest } from './manifest.ts'
 
 /**

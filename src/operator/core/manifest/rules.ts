@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { STORAGE_FIELDS } from '../backups/section.ts'
 import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
 

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { accountOf, labelsOf } from '../names.ts'
 import type { Settings } from '../settings.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt } from '../fields.ts'
 import type { Settings } from '../settings.ts'
 

@@ -1,4 +1,4 @@
-import { type Json, type JsonObject, parseJson } from '../../../cluster/json.ts'
+import { type Json, type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 import type { ClusterSpec, Manifest } from '../manifest/manifest.ts'
 import { authoritySecret, certificateSecret, restSecret } from '../names.ts'

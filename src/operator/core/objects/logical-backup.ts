@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { withPodOptions } from '../manifest/pod-options.ts'
 import { accountOf, labelsOf, secretOf } from '../names.ts'

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { API_VERSION, type Manifest } from '../manifest/manifest.ts'
 import { inherited } from '../names.ts'

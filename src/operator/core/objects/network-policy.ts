@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, valueAt } from '../fields.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { labelsOf, poolerName } from '../names.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { type JsonObject, parseJson } from '../../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { withinPolicy } from '../manifest/policy.ts'

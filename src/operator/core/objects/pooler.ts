@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { type AppliedPasswords, passwordAnnotation } from '../databases/applied-passwords.ts'
 import { mapAt } from '../fields.ts'
 import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'

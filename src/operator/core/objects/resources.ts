@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import type { Settings } from '../settings.ts'

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { podsService, restSecret } from '../names.ts'
 

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, valueAt } from '../fields.ts'
 import type { PodSpec } from '../manifest/manifest.ts'
 

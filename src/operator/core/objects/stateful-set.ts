@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { passwordAnnotation } from '../databases/applied-passwords.ts'
 import { listAt, mapAt, textAt } from '../fields.ts'
 import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'

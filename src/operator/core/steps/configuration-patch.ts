@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { valueAt } from '../fields.ts'
 
 /** Paths of the values that the operator has set, as JSON texts of lists of keys: `["postgresql","parameters","work_mem"]`. */

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 import { listOf, type Settings } from '../settings.ts'
 

@@ -1,4 +1,4 @@
-import type { Json } from '../../../cluster/json.ts'
+import type { Json } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 import { isLowering, type WaitingMember } from './restart-order.ts'
 

@@ -1,4 +1,4 @@
-import { type JsonObject, parseJson } from '../../../cluster/json.ts'
+import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { isObserved, listAt, mapAt, textAt } from '../fields.ts'
 
 /** On the StatefulSet: the digest of its template without images, and the earlier revisions that had the same. */

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../../cluster/json.ts'
+import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 
 const TEXT_MAX = 300

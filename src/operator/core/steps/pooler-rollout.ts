@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from './pod-trouble.ts'
 import type { Wait } from './rollout.ts'

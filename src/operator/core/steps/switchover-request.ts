@@ -1,4 +1,4 @@
-import { parseJson } from '../../../cluster/json.ts'
+import { parseJson } from '../../../cluster/text/json.ts'
 import { textAt, valueAt } from '../fields.ts'
 
 /** Annotations of a manifest. The operator replaces the request by its answer. */

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../cluster/json.ts'
-import { namesText } from '../../../cluster/quantities.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import { namesText } from '../../../cluster/text/quantities.ts'
 import { listAt, textAt } from '../fields.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { ordinalOf } from '../names.ts'

@@ -4,9 +4,10 @@
  *
  * Providers ration expansions (EBS asks for six hours between two), so the steps are few and large.
  */
-import type { Json } from '../../../cluster/json.ts'
-import { parseProblems } from '../../../cluster/member-problem.ts'
-import { bytesText, spanText } from '../../../cluster/quantities.ts'
+
+import { parseProblems } from '../../../cluster/reports/member-problem.ts'
+import type { Json } from '../../../cluster/text/json.ts'
+import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { type Claim, sizeInForce } from './claims.ts'

@@ -1,4 +1,4 @@
-import type { Json } from '../../../cluster/json.ts'
+import type { Json } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { type FieldReader, MEMORY } from '../manifest/reader.ts'

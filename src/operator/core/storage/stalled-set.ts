@@ -2,7 +2,7 @@
  * The StatefulSet controller tries to add a new claim template to the running pods. The API server refuses that, and the controller
  * gives up at that pod: it neither creates nor removes one with a higher ordinal. Until the last old pod is replaced, the operator does it.
  */
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { ordinalOf } from '../names.ts'
 

@@ -1,4 +1,4 @@
-import type { JsonObject } from '../../../cluster/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt } from '../fields.ts'
 import { API_VERSION } from '../manifest/manifest.ts'
 import { plainDefinition } from '../plain-definition.ts'

@@ -1,4 +1,4 @@
-import { quoteIdentifier as quoted } from '../../../cluster/sql.ts'
+import { quoteIdentifier as quoted } from '../../../cluster/text/sql.ts'
 import { isReserved } from '../databases/infrastructure-roles.ts'
 import { usersOf } from '../databases/roles.ts'
 import { isLoginOf } from '../databases/rotation.ts'

@@ -1,4 +1,4 @@
-import { isObject, parseJson } from '../../../cluster/json.ts'
+import { isObject, parseJson } from '../../../cluster/text/json.ts'
 import type { Team } from './mappings.ts'
 
 /** What the Teams API says of one team. */

@@ -1,7 +1,7 @@
 import { agentKind } from '../../../cluster/agent-kind.ts'
-import type { ClusterSettings } from '../../../cluster/settings.ts'
-import { isNofailover } from '../../../cluster/tags.ts'
-import { type ClusterView, lockOwner } from '../../../cluster/view.ts'
+import { isNofailover } from '../../../cluster/keys/tags.ts'
+import { type ClusterView, lockOwner } from '../../../cluster/keys/view.ts'
+import type { ClusterSettings } from '../../../cluster/settings/settings.ts'
 import { parseUpgradePointer } from '../record.ts'
 
 export type InPlacePlan =

@@ -1,4 +1,4 @@
-import { isObject, type Json, type JsonObject } from '../../../cluster/json.ts'
+import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 
 /** The key of the record in the dynamic configuration. */
 export const IN_PLACE_SECTION = 'upgrade_in_place'

@@ -1,0 +1,130 @@
+import { isObject, type Json, type JsonObject, parseJson } from '../text/json.ts'
+import { type Lsn, parseLsn } from '../wal/lsn.ts'
+import { parseTimeline, type Timeline } from '../wal/timeline.ts'
+
+/**
+ * Why a consumer cannot get every change. `missing`: a primary was promoted without the slot. `lost`: PostgreSQL invalidated
+ * it. `ahead`: the consumer had confirmed WAL that the promoted standby never had. `demoted`: the cluster became a standby cluster.
+ * `dropped`: somebody dropped a configured slot. `unmanaged`: the agent dropped a slot that was not configured and not in use.
+ * `expendable`: the agent gave the slot up before the disk was full. Only for this cause a physical slot has a record too.
+ */
+export const GAP_CAUSES = ['missing', 'lost', 'ahead', 'demoted', 'dropped', 'unmanaged', 'expendable'] as const
+export type GapCause = (typeof GAP_CAUSES)[number]
+
+/** A permanent logical slot or a failover slot, as the last primary that had it saw it. Each leader carries it along. */
+export interface SlotRecord {
+  /** What the consumer had confirmed. It stands still during a gap, and is what an acknowledgement names. */
+  readonly lsn: Lsn
+  /** Of the primary that wrote this. */
+  readonly timeline: Timeline
+  readonly database: string
+  readonly plugin: string
+  /** PostgreSQL synchronizes it to the standbys (17 and later). */
+  readonly failover: boolean
+  /** Of a failover slot: the member on which it was created. Tells it from a namesake that a consumer created elsewhere. */
+  readonly origin?: string
+  /** No primary has seen it: the last one may have had it just before it failed. */
+  readonly presumed?: true
+  /** `at`: the primary's position when the gap opened. A slot that was created later stands beyond it. */
+  readonly gap?: { readonly cause: GapCause; readonly at: Lsn }
+}
+
+export type SlotRecords = Readonly<Record<string, SlotRecord>>
+
+/** `unverified`: the primary may have vacuumed catalog rows that the copy needs. */
+export type SlotState = 'ready' | 'unverified'
+
+/** The usable logical slots of one member. */
+export type SlotStates = Readonly<Record<string, SlotState>>
+
+/** The positions of failover slots that a former primary had, and that never reached the DCS. */
+export type UnrecordedSlots = Readonly<Record<string, Lsn>>
+
+export const SLOT_NAME = /^[a-z0-9_]{1,63}$/
+
+/** An upgrade watches its own slots, and says itself when one is lost. */
+export function isUpgradeSlot(name: string): boolean {
+  return /^matriarch_upgrade_\d+$/.test(name)
+}
+
+/** Slots may be called `constructor`. */
+export function ofSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined, name: string): T | undefined {
+  return bySlot && Object.hasOwn(bySlot, name) ? bySlot[name] : undefined
+}
+
+/** The primary has no slot that continues the stream: copies on other members are the last ones. */
+export function isInterrupted(record: SlotRecord | undefined): boolean {
+  return record?.gap !== undefined && record.gap.cause !== 'ahead'
+}
+
+/** The slots that a successor must have. */
+export function requiredSlots(records: SlotRecords | undefined): readonly string[] {
+  return Object.entries(records ?? {}).flatMap(([name, record]) => (isInterrupted(record) ? [] : [name]))
+}
+
+export interface SlotShortfall {
+  readonly missing: readonly string[]
+  readonly unverified: readonly string[]
+}
+
+/** @param states `null`: the member does not say, as Patroni; then nothing is held against it */
+export function slotShortfall(required: readonly string[], states: SlotStates | null): SlotShortfall {
+  const inState = (state: SlotState | undefined): readonly string[] =>
+    states === null ? [] : required.filter((name) => ofSlot(states, name) === state)
+  return { missing: inState(undefined), unverified: inState('unverified') }
+}
+
+/** Goes on after the member's name; `null`: it has all. */
+export function shortfallWords({ missing, unverified }: SlotShortfall): string | null {
+  const named = (names: readonly string[]): string => `logical slot${names.length > 1 ? 's' : ''} ${names.join(', ')}`
+  if (missing.length > 0) return `lacks ${named(missing)}`
+  return unverified.length > 0 ? `has not yet verified its copy of ${named(unverified)}` : null
+}
+
+function bySlot<T>(value: JsonObject, read: (one: Json) => T | null): Record<string, T> {
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, one]) => {
+      const parsed = SLOT_NAME.test(name) ? read(one) : null
+      return parsed === null ? [] : [[name, parsed] as const]
+    }),
+  )
+}
+
+export function parseSlotStates(value: Json | undefined): SlotStates | null {
+  return isObject(value) ? bySlot<SlotState>(value, (one) => (one === 'ready' ? one : 'unverified')) : null
+}
+
+/** A position for each slot, as in `acknowledged_slot_gaps`. */
+export function parseSlotPositions(value: Json | undefined): Readonly<Record<string, Lsn>> {
+  return isObject(value) ? bySlot(value, parseLsn) : {}
+}
+
+/** @param value Kubernetes keeps it as JSON text */
+export function parseSlotRecords(value: Json | undefined): SlotRecords {
+  const records = typeof value === 'string' ? parseJson(value) : value
+  return isObject(records) ? bySlot(records, parseSlotRecord) : {}
+}
+
+function parseSlotRecord(value: Json): SlotRecord | null {
+  if (!isObject(value)) return null
+  const { database, plugin, origin } = value
+  const lsn = parseLsn(value['lsn'])
+  const timeline = parseTimeline(value['timeline'])
+  if (lsn === null || timeline === null || typeof database !== 'string' || typeof plugin !== 'string') return null
+  const cause = value['gap'] === undefined ? null : (GAP_CAUSES.find((one) => one === value['gap']) ?? 'missing')
+  const gap = cause && { gap: { cause, at: parseLsn(value['gap_at']) ?? lsn } }
+  const more = {
+    ...(typeof origin === 'string' ? { origin } : {}),
+    ...(value['presumed'] === true ? { presumed: true as const } : {}),
+  }
+  return { lsn, timeline, database, plugin, failover: value['failover'] === true, ...more, ...gap }
+}
+
+export function printSlotRecords(records: SlotRecords): JsonObject {
+  return Object.fromEntries(
+    Object.entries(records).map(([name, { failover, gap, ...plain }]) => [
+      name,
+      { ...plain, ...(failover ? { failover } : {}), ...(gap ? { gap: gap.cause, gap_at: gap.at } : {}) },
+    ]),
+  )
+}

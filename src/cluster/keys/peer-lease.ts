@@ -1,0 +1,143 @@
+import { isCount, isObject, type Json, type JsonObject } from '../text/json.ts'
+import { inOneLine, shortForm, textItems } from '../text/values.ts'
+import { type Version, version } from './stored.ts'
+
+/** The messages of fast failover (docs/fast-failover.md). */
+
+const TIMEOUT_MS = { min: 1000, max: 10_000 }
+const TEXT_MAX = 500
+export const VOTERS_MAX = 16
+
+export const isPeerLeaseMs = (ms: number): boolean => ms >= TIMEOUT_MS.min && ms <= TIMEOUT_MS.max
+
+/** `ticket`: chosen by the voter for one epoch, and known only to the agent process that chose it. */
+export type Voter = { readonly name: string; readonly url: string; readonly ticket: string }
+
+const WITNESS_SCHEME = 'raft://'
+
+/** A witness has no REST API, and votes through its Raft port. */
+export const witnessUrl = (raftAddress: string): string => `${WITNESS_SCHEME}${raftAddress}`
+
+/** @returns `null`: it is the URL of a REST API */
+export const witnessAddress = (url: string): string | null =>
+  url.startsWith(WITNESS_SCHEME) ? url.slice(WITNESS_SCHEME.length) : null
+
+export type Heartbeat = {
+  readonly kind: 'heartbeat'
+  readonly ticket: string
+  readonly sequence: number
+  /** The version of the leader key that the voters may delete if enough of them consent. */
+  readonly lock: Version
+  readonly voters: readonly Voter[]
+  /** How many are enough. A primary of an earlier release names no number, and relies on all of them. */
+  readonly consents?: number
+}
+
+/**
+ * Invariant: `acknowledgements + consents > voters`, so one voter is in both sets. Its promise has run out before a revocation, and
+ * it cannot both release and consent. The primary and the acknowledging voters are a majority of the members.
+ */
+export function leaseQuorums(voters: number): { readonly acknowledgements: number; readonly consents: number } {
+  const acknowledgements = Math.max(1, Math.ceil(voters / 2))
+  return { acknowledgements, consents: voters - acknowledgements + 1 }
+}
+
+/** What a voter is asked. */
+export type VoterRequest =
+  | { readonly kind: 'enroll'; readonly leader: string; readonly timeout_ms: number }
+  | Heartbeat
+  | { readonly kind: 'release' | 'consent' | 'revoked'; readonly ticket: string }
+
+/** `leaving`: a voter tells the primary that its agent is about to end. Granted once no epoch counts on that ticket. */
+export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
+
+export type PeerLeaseAnswer =
+  | { readonly kind: 'granted'; readonly ticket: string }
+  | { readonly kind: 'refused'; readonly reason: string }
+
+const isText = (value: Json | undefined): value is string =>
+  typeof value === 'string' && value !== '' && value.length <= TEXT_MAX
+
+/** @returns what is wrong with it, as text */
+export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | string {
+  const wrong = (key: string, expected: string): string =>
+    `${key}: ${shortForm(body[key] ?? null)} is not usable; expected: ${expected}`
+  const { kind, leader, timeout_ms: timeoutMs, ticket, sequence, lock } = body
+  if (kind === 'enroll') {
+    if (!isText(leader)) return wrong('leader', 'a member name')
+    if (typeof timeoutMs !== 'number' || !isPeerLeaseMs(timeoutMs))
+      return wrong('timeout_ms', `a number from ${TIMEOUT_MS.min} to ${TIMEOUT_MS.max}`)
+    return { kind, leader, timeout_ms: timeoutMs }
+  }
+  if (kind !== 'heartbeat' && kind !== 'release' && kind !== 'consent' && kind !== 'revoked' && kind !== 'leaving')
+    return wrong('kind', 'enroll, heartbeat, release, consent, revoked or leaving')
+  if (!isText(ticket)) return wrong('ticket', 'a string')
+  if (kind !== 'heartbeat') return { kind, ticket }
+  if (typeof sequence !== 'number' || !Number.isSafeInteger(sequence)) return wrong('sequence', 'a whole number')
+  if (!isText(lock)) return wrong('lock', 'the version of the leader key')
+  const voters = parseVoters(body['voters'])
+  if (!voters?.some((voter) => voter.ticket === ticket))
+    return wrong('voters', `up to ${VOTERS_MAX} objects with name, url and ticket, the receiver among them`)
+  const { consents } = body
+  if (consents !== undefined && !(isCount(consents) && consents >= 1 && consents <= voters.length))
+    return wrong('consents', 'a number from 1 to that of the voters')
+  return { kind, ticket, sequence, lock: version(lock), voters, ...(consents !== undefined && { consents }) }
+}
+
+/** A member that the DCS lists, and that does not vote in this epoch. It can take over all the same. */
+export type NonVoter = Omit<Voter, 'ticket'>
+
+/** What the primary's next agent has to know of an epoch, to ask for a release and to look for a successor. */
+export type LeaseTerms = {
+  readonly voters: readonly Voter[]
+  readonly nonVoters: readonly NonVoter[]
+  readonly timeoutMs: number
+}
+
+export function parseLeaseTerms(value: Json | undefined): LeaseTerms | null {
+  if (!isObject(value)) return null
+  const { nonVoters, timeoutMs } = value
+  const voters = parseVoters(value['voters'])
+  if (!voters || typeof timeoutMs !== 'number' || !isPeerLeaseMs(timeoutMs)) return null
+  return { voters, nonVoters: Array.isArray(nonVoters) ? nonVoters.filter(isNonVoter) : [], timeoutMs }
+}
+
+const isNonVoter = (one: Json): one is NonVoter => isObject(one) && isText(one['name']) && isText(one['url'])
+
+/** All or none: a voter that was skipped would not be asked for its consent. */
+function parseVoters(value: Json | undefined): readonly Voter[] | null {
+  if (!Array.isArray(value) || value.length > VOTERS_MAX) return null
+  const voters: Voter[] = []
+  for (const one of value as readonly Json[]) {
+    if (!isObject(one)) return null
+    const { name, url, ticket } = one
+    if (!isText(name) || !isText(url) || !isText(ticket)) return null
+    voters.push({ name, url, ticket })
+  }
+  return voters
+}
+
+/** `fast_failover` in the member key of each member that has the setting on. Only the leader's is ever armed. */
+export type FastFailoverState = ArmedState | { readonly armed: false; readonly reason: string }
+
+/** `voters`: the replicas. `witness`: the Raft address of a witness that votes too. */
+type ArmedState = { readonly armed: true; readonly voters: readonly string[]; readonly witness?: string }
+
+export function armedState(all: readonly Voter[]): ArmedState {
+  const [witness] = all.flatMap(({ url }) => witnessAddress(url) ?? [])
+  const voters = all.filter(({ url }) => witnessAddress(url) === null).map(({ name }) => name)
+  return { armed: true, voters, ...(witness !== undefined && { witness }) }
+}
+
+export function votersText({ voters, witness }: ArmedState): string {
+  return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}`
+}
+
+export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
+  if (!isObject(value)) return null
+  const { armed, voters, witness, reason } = value
+  if (armed !== true) return { armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
+  const names = Array.isArray(voters) ? textItems(voters).slice(0, VOTERS_MAX) : []
+  const shown = names.map((name) => inOneLine(name, TEXT_MAX))
+  return { armed, voters: shown, ...(typeof witness === 'string' && { witness: inOneLine(witness, TEXT_MAX) }) }
+}

@@ -1,0 +1,157 @@
+import { isObject, type Json, type JsonObject, parseJson } from '../text/json.ts'
+import { type Lsn, parseLsn, ZERO_LSN } from '../wal/lsn.ts'
+import { parseTimeline, type Timeline } from '../wal/timeline.ts'
+import { SEGMENT_NAME } from '../wal/wal-segment.ts'
+import { parseSlotRecords, printSlotRecords, type SlotRecords } from './logical-slots.ts'
+import type { StoredValue, Version } from './stored.ts'
+
+/** What the leader publishes about its WAL: the `status` key (spec dcs.md 2.7). */
+export interface Status {
+  readonly lastLsn: Lsn
+  /** Equal to `lastLsn` where the last primary was shut down cleanly there. Patroni neither writes nor reads it. */
+  readonly shutdownLsn?: Lsn
+  /** Slot name to position; `null` where none were published. */
+  readonly slots: Readonly<Record<string, Lsn>> | null
+  /** Missing where there are none. Patroni drops it. */
+  readonly logicalSlots?: SlotRecords
+  /** Names of slots to keep for members that are away, sorted. */
+  readonly retainSlots: readonly string[]
+  /** The site of the last leader. */
+  readonly currentSite?: string
+  /**
+   * The highest timeline that any leader has begun or was about to begin: written before each promotion, so that no two
+   * promotions take the same number. Ours alone: others neither write nor read it.
+   */
+  readonly timeline?: Timeline
+  /** When a stalled primary last gave up the lock, in seconds since 1970. Each leader carries it along; Patroni drops it. */
+  readonly stallFailoverAt?: number
+  /** The same for a crashed primary that gave it up rather than recover. */
+  readonly crashFailoverAt?: number
+  /** Ours alone too, and written before each promotion. */
+  readonly leader?: LastLeader
+}
+
+/** Where the last leader can be asked after its session, and with it its member key, has ended. */
+export interface LastLeader {
+  readonly name: string
+  readonly connUrl: string
+  readonly apiUrl: string
+  readonly agentVersion: string
+  /** In pause no lease guard stops its server. */
+  readonly paused: boolean
+  /** How long it counts on the lock after a renewal. */
+  readonly leaseMs: number
+  /** Changes with each renewal. Only on a DCS that loses sessions, because it costs an idle leader a write per cycle. */
+  readonly renewal?: number
+  /** The oldest WAL segment that it has not archived. Missing where it archives nothing. */
+  readonly unarchived?: string
+}
+
+export interface StoredStatus extends Status {
+  /** `null` when the key does not exist. Kept for malformed values too. */
+  readonly version: Version | null
+}
+
+export const NO_STATUS: StoredStatus = { version: null, lastLsn: ZERO_LSN, slots: null, retainSlots: [] }
+
+/** @param legacy text of the key `optime/leader`, consulted only where `status` is missing */
+export function parseStatus(stored: StoredValue | undefined, legacy: string | undefined): StoredStatus {
+  if (!stored) return legacy === undefined ? NO_STATUS : { ...NO_STATUS, lastLsn: parseLsn(legacy) ?? ZERO_LSN }
+  const { version } = stored
+  const parsed = parseJson(stored.text)
+  if (typeof parsed === 'number') return { ...NO_STATUS, version, lastLsn: parseLsn(parsed) ?? ZERO_LSN }
+  if (!isObject(parsed)) return { ...NO_STATUS, version }
+  const lastLsn = parseLsn(parsed['optime']) ?? ZERO_LSN
+  const timeline = parseTimeline(parsed['timeline'])
+  const leader = parseLastLeader(parsed['last_leader'])
+  const site = parsed['current_site']
+  return {
+    version,
+    lastLsn,
+    // In Kubernetes a leader that does not know the annotation leaves an old one in place.
+    ...(parseLsn(parsed['shutdown_lsn']) === lastLsn ? { shutdownLsn: lastLsn } : {}),
+    slots: parseSlots(parsed['slots']),
+    retainSlots: parseNames(parsed['retain_slots']),
+    ...(typeof site === 'string' && site !== '' ? { currentSite: site } : {}),
+    ...withSlotRecords(parseSlotRecords(parsed['logical_slots'])),
+    ...(timeline === null ? {} : { timeline }),
+    ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
+    ...(typeof parsed['crash_failover_at'] === 'number' ? { crashFailoverAt: parsed['crash_failover_at'] } : {}),
+    ...(leader === null ? {} : { leader }),
+  }
+}
+
+export function withSlotRecords(logicalSlots: SlotRecords = {}): Pick<Status, 'logicalSlots'> {
+  return Object.keys(logicalSlots).length > 0 ? { logicalSlots } : {}
+}
+
+/** Kubernetes keeps the two structures as JSON text inside strings. */
+function unwrapped(value: Json | undefined): Json | undefined {
+  return typeof value === 'string' ? parseJson(value) : value
+}
+
+function parseSlots(value: Json | undefined): Record<string, Lsn> | null {
+  const slots = unwrapped(value)
+  if (!isObject(slots)) return null
+  const positions: Record<string, Lsn> = {}
+  for (const [name, text] of Object.entries(slots)) {
+    const position = parseLsn(text)
+    if (position !== null) positions[name] = position
+  }
+  return positions
+}
+
+function parseNames(value: Json | undefined): string[] {
+  const names = unwrapped(value)
+  return Array.isArray(names) ? names.filter((name): name is string => typeof name === 'string') : []
+}
+
+function parseLastLeader(value: Json | undefined): LastLeader | null {
+  if (!isObject(value)) return null
+  const { name, conn_url: connUrl, api_url: apiUrl, version: agentVersion, lease_ms: leaseMs } = value
+  if (typeof name !== 'string' || name === '' || typeof connUrl !== 'string' || typeof apiUrl !== 'string') return null
+  if (typeof agentVersion !== 'string' || typeof leaseMs !== 'number') return null
+  const renewal = typeof value['renewal'] === 'number' ? { renewal: value['renewal'] } : {}
+  const { unarchived } = value
+  const backlog = typeof unarchived === 'string' && SEGMENT_NAME.test(unarchived) ? { unarchived } : {}
+  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs, ...renewal, ...backlog }
+}
+
+/** With the field names of a member key. */
+export function printLastLeader({
+  name,
+  connUrl,
+  apiUrl,
+  agentVersion,
+  paused,
+  leaseMs,
+  renewal,
+  unarchived,
+}: LastLeader): JsonObject {
+  const pause = paused ? { pause: true } : {}
+  return {
+    name,
+    conn_url: connUrl,
+    api_url: apiUrl,
+    version: agentVersion,
+    lease_ms: leaseMs,
+    ...pause,
+    ...(renewal === undefined ? {} : { renewal }),
+    ...(unarchived === undefined ? {} : { unarchived }),
+  }
+}
+
+export function printStatus(status: Status): JsonObject {
+  return {
+    optime: status.lastLsn,
+    ...(status.shutdownLsn === undefined ? {} : { shutdown_lsn: status.shutdownLsn }),
+    ...(status.slots && Object.keys(status.slots).length > 0 ? { slots: status.slots } : {}),
+    ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
+    ...(status.currentSite === undefined ? {} : { current_site: status.currentSite }),
+    ...(status.logicalSlots === undefined ? {} : { logical_slots: printSlotRecords(status.logicalSlots) }),
+    ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
+    ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
+    ...(status.crashFailoverAt === undefined ? {} : { crash_failover_at: status.crashFailoverAt }),
+    ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),
+  }
+}

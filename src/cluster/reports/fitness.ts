@@ -1,0 +1,53 @@
+import { isVersionBelow } from '../keys/member.ts'
+import { type ClusterView, leaderMember, memberNamed } from '../keys/view.ts'
+import type { MemberProblem, ProblemCode } from './member-problem.ts'
+
+/** Problems that a standby lives with, and that break queries once it is the primary. */
+const DEFECTS: Readonly<Partial<Record<ProblemCode, string>>> = {
+  library_missing: 'lacks a library',
+  collation_mismatch: 'has other collation versions',
+}
+
+const CHECKS_SINCE = [5, 1, 0]
+
+export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
+  return code in DEFECTS
+}
+
+/** The defects that would be new to clients if this member took over. One that the leader has too changes nothing for them. */
+export function unfitness(view: ClusterView, name: string): readonly MemberProblem[] {
+  const leader = leaderMember(view)?.data
+  // The silence of a leader that makes no such checks says nothing about it.
+  if (leader && isVersionBelow(leader.agentVersion, CHECKS_SINCE)) return []
+  const own = memberNamed(view, name)?.data.problems ?? []
+  return own.filter((problem) => isDefect(problem) && !leader?.problems.some((other) => covers(other, problem)))
+}
+
+/** Members check at different times, so their texts may differ by a database that was created or dropped in between. */
+function covers(leader: MemberProblem, own: MemberProblem): boolean {
+  if (leader.code !== own.code) return false
+  const [theirs, ours] = [causesOf(leader), causesOf(own)]
+  const mayHideMore = ours.isCut && ours.count > theirs.count
+  return !mayHideMore && ours.causes.every((cause) => theirs.causes.includes(cause))
+}
+
+/** Reads `what (count): item, item`. The cause of an item is the library, or a collation's versions, which stand in parentheses. */
+function causesOf({ code, text }: MemberProblem): {
+  readonly causes: readonly string[]
+  readonly count: number
+  readonly isCut: boolean
+} {
+  const [, count = '1', list = text] = /\((\d+)\): (.*)$/.exec(text) ?? []
+  const isCut = list.endsWith('…')
+  const causes =
+    code === 'collation_mismatch'
+      ? (list.match(/\([^()]*\)/g) ?? [])
+      : list.split(', ').slice(0, isCut ? -1 : undefined)
+  return { causes: causes.length > 0 ? causes : [list], count: Number(count), isCut }
+}
+
+/** After the member's name; `null`: nothing is known against it. */
+export function unfitnessWords(view: ClusterView, name: string): string | null {
+  const words = unfitness(view, name).map(({ code }) => DEFECTS[code])
+  return words.length === 0 ? null : words.join(' and ')
+}

@@ -1,0 +1,47 @@
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { type Lsn, parseLsn } from '../wal/lsn.ts'
+import { parseTimeline, type Timeline } from '../wal/timeline.ts'
+
+export interface WalPlace {
+  readonly timeline: Timeline
+  readonly lsn: Lsn
+}
+
+/** What an agent tells `matriarchctl recover` of its data. It goes by Raft's port: without a DCS an agent may serve no REST API. */
+export interface HostReport {
+  readonly name: string
+  /** `null`: its data directory holds no database. */
+  readonly systemIdentifier: string | null
+  readonly isPrimary: boolean
+  /** `null`: it cannot be read. */
+  readonly walEnd: WalPlace | null
+  /** Why its data directory may lack WAL that it has confirmed. */
+  readonly doubt: string | null
+  /** Of the last transaction that a running standby has replayed. */
+  readonly lastCommitAt: string | null
+  readonly isNofailover: boolean
+  /** The dynamic configuration that it has in force. */
+  readonly dynamic: JsonObject
+}
+
+/** The answer of an agent that is still reading its WAL. */
+export const MEASURING = 'measuring'
+
+export function parseHostReport(value: Json): HostReport | null {
+  if (!isObject(value)) return null
+  const text = (key: string): string | null => (typeof value[key] === 'string' ? value[key] : null)
+  const { walEnd, dynamic } = value
+  const name = text('name')
+  if (name === null || !isObject(dynamic)) return null
+  const [timeline, lsn] = isObject(walEnd) ? [parseTimeline(walEnd['timeline']), parseLsn(walEnd['lsn'])] : [null, null]
+  return {
+    name,
+    systemIdentifier: text('systemIdentifier'),
+    isPrimary: value['isPrimary'] === true,
+    walEnd: timeline === null || lsn === null ? null : { timeline, lsn },
+    doubt: text('doubt'),
+    lastCommitAt: text('lastCommitAt'),
+    isNofailover: value['isNofailover'] === true,
+    dynamic,
+  }
+}

@@ -1,0 +1,240 @@
+import type { DivergedWal } from '../wal/diverged-wal.ts'
+import type { LongActionKind } from './long-action.ts'
+import type { FailoverBlocker, StallCause } from './progress.ts'
+import type { HandoverReason } from './routing.ts'
+
+/**
+ * The steps of a cycle that the journal keeps, by kind and name, each with its details.
+ *
+ * Names and details are stored in files, given by `GET /journal`, and read there by other versions: `matriarchctl why`
+ * shows a step that it does not know as it is. So add names and details, and do not change the meaning of old ones.
+ * Positions are bytes of WAL, as numbers; times that end in `Ms` are milliseconds.
+ */
+
+/** What the agent noticed. `null` instead of details: the name says it all. */
+export type Seen = {
+  /** The leader key changed hands, as this member saw it. `null`: no member holds the key. `wasShutDown`: the old leader stopped PostgreSQL cleanly. */
+  readonly leader: {
+    readonly from: string | null
+    readonly to: string | null
+    readonly ttlMs: number
+    readonly wasShutDown?: true
+  }
+  /** Of a primary in a synchronous mode, whenever it has changed. `doWait`: by every setting that the agent can see. */
+  readonly 'commits wait for a standby': { readonly timeline: number; readonly doWait: boolean }
+  /** `stalledMs` counts from the first cycle that saw it, up to `loop_wait` after the fault. */
+  readonly 'synchronous standby stalled': {
+    readonly member: string
+    readonly stalledMs: number
+    readonly lagBytes: number
+  }
+  readonly 'standby caught up': { readonly member: string }
+  readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
+  /** Only after a promotion that outlasted its action. */
+  readonly 'promotion finished': null
+  readonly 'store unreachable': { readonly reason: string }
+  readonly 'PostgreSQL is not running': {
+    readonly role: string
+    readonly state: string
+    readonly holdsLock: boolean
+  }
+  /** `at`: when it struck, in milliseconds since 1970; found out later. */
+  readonly 'lease guard struck': { readonly at: number; readonly pid: number }
+  /** The guard had suspended PostgreSQL. `lost`: it was then killed, because the leader key was gone; else it was resumed. */
+  readonly 'peer lease expired': { readonly because: string; readonly lost: boolean }
+  /** The `failover` key as it is stored: `member` is the candidate. */
+  readonly 'failover request': {
+    readonly leader?: string
+    readonly member?: string
+    readonly scheduled_at?: string
+    readonly recovery?: boolean
+  }
+  /** Somebody wants something changed. `by`: the user whose password was given; `from`: the address. */
+  readonly 'REST request': {
+    readonly request: string
+    readonly by: string | null
+    readonly from: string
+    /** The work that a restart is part of. */
+    readonly for?: RestartPurpose
+  }
+  /** What a person has to mend at this member, whenever that has changed; empty: nothing any more. */
+  readonly problems: { readonly texts: readonly string[]; readonly codes?: readonly string[] }
+  /** `forMs`: how long the stall had lasted when the agent recognized it. */
+  readonly 'stall began': StallDetail
+  /** `forMs`: how long it lasted in total. */
+  readonly 'stall ended': Omit<StallDetail, 'detail'>
+  readonly 'no initialize key, yet there may be data': { readonly member: string | null }
+}
+
+type StallDetail = { readonly cause: StallCause; readonly forMs: number; readonly detail: string }
+
+/** Values of `for` in the query of `POST /restart`. */
+export const RESTART_PURPOSES = ['restore', 'failed-restore'] as const
+export type RestartPurpose = (typeof RESTART_PURPOSES)[number]
+
+/** What the agent asked of the store. */
+export type Asked = {
+  readonly 'acquire lock': StoreAnswer
+  /** By the member that has just made the cluster. */
+  readonly 'take lock': StoreAnswer
+  readonly 'renew lock': StoreAnswer
+}
+
+/** `asSynchronous`: the `sync` key named this candidate, and no operator's request for a failover was pending. */
+type StoreAnswer =
+  | { readonly answer: 'done'; readonly tookMs: number; readonly asSynchronous?: true }
+  | { readonly answer: 'refused' | 'unknown'; readonly reason: string }
+
+/** What the agent decided, apart from the rule that ended its cycle. */
+export type Decided = {
+  /** `rule`: of those who may lead (src/ha/leadership). */
+  readonly 'stand back': { readonly because: string; readonly rule: string }
+  /** `leader`, `candidate`: as the operator named them. */
+  readonly 'refuse request': {
+    readonly because: string
+    readonly leader: string | null
+    readonly candidate: string | null
+  }
+  readonly 'fail over stalled primary': StallDetail
+  readonly 'keep stalled primary': { readonly cause: StallCause; readonly blockedBy: FailoverBlocker }
+  readonly 'history diverged': HistoryComparison
+  readonly 'history is a prefix of the leader': HistoryComparison
+}
+
+type HistoryComparison = {
+  readonly because: string
+  readonly localTimeline: number
+  readonly localLsn: number | null
+  readonly leaderTimeline: number
+  readonly switchpoint: number | null
+}
+
+/** What the agent did, or began to do. */
+export type Done = {
+  readonly 'start agent': { readonly version: string }
+  readonly 'begin action': ActionDetail
+  readonly 'end action': ActionDetail & { readonly tookMs: number; readonly failed?: true }
+  readonly 'accept request': { readonly action: string; readonly candidate: string | null }
+  /** `because: null`: its time is over. */
+  readonly 'dismiss request': { readonly because: string | null }
+  readonly demote: { readonly mode: string }
+  /** `routers`: how many were asked; `held`: at so many no transaction was left; `open`: those that had not ended. */
+  readonly 'let clients wait': {
+    readonly because: HandoverReason
+    readonly routers: number
+    readonly held: number
+    readonly open: number
+    readonly tookMs: number
+  }
+  readonly 'stop PostgreSQL': { readonly mode: string; readonly outcome: string; readonly tookMs: number }
+  readonly 'stop PostgreSQL for shutdown': { readonly outcome: string; readonly releasedEarly: boolean }
+  /** Fast failover. `voters`: those that consented. `silentMs`: since the last heartbeat of `leader`. */
+  readonly 'revoke leader key': {
+    readonly leader: string
+    readonly voters: readonly string[]
+    readonly silentMs: number
+  }
+  readonly 'delete leader key': { readonly outcome: string }
+  readonly 'archive the shutdown checkpoint': { readonly archived: boolean }
+  readonly restart: null
+  readonly promote: { readonly outcome: string; readonly timeline: number }
+  readonly 'terminate sessions blocking replay': { readonly pids: readonly number[] }
+  readonly 'undo ALTER SYSTEM': { readonly parameter: string; readonly value: string }
+  readonly 'reserve timeline': { readonly timeline: number; readonly outcome: string }
+  readonly 'win initialize': null
+  readonly 'open new cluster': { readonly systemIdentifier: string; readonly leader: string }
+  readonly clone: { readonly source: string; readonly cloned: boolean }
+  readonly pg_rewind: { readonly source: string; readonly outcome: string; readonly reason?: string }
+  readonly 'save diverged WAL': DivergedWal
+  readonly 'throw away WAL': {
+    readonly timeline: number
+    readonly from: number | null
+    readonly to: number
+    readonly bytes: number | null
+    readonly by: string
+  }
+  /** `from`, `to`: the old and the new major version. `because`: why it was called off. */
+  readonly 'upgrade in place': {
+    readonly phase: 'upgraded' | 'returned' | 'called off'
+    readonly from: number
+    readonly to: number
+    readonly because: string | null
+  }
+  /** This cluster is one of the two of an upgrade, and was opened or closed. */
+  readonly 'admit clients': { readonly isOpen: boolean }
+  readonly 'keep the data': { readonly because: string }
+  readonly 'ask failsafe': { readonly asked: readonly string[]; readonly accepted: readonly string[] }
+  readonly 'write sync key': {
+    readonly leader: string | null
+    readonly voters: readonly string[]
+    readonly quorum: number
+    readonly outcome: string
+  }
+  readonly 'set synchronous_standby_names': { readonly text: string | null }
+}
+
+/** `text`: the words of the log. */
+type ActionDetail = { readonly action: LongActionKind; readonly text: string }
+
+/** How a member stands that might take over. */
+export type Verdict =
+  | 'fit'
+  | 'unreachable'
+  | 'primary'
+  | 'passed-over'
+  | 'ahead'
+  | 'behind'
+  | 'equal'
+  | 'equal-with-priority'
+  | 'equal-in-preferred-site'
+  | 'not-allowed'
+  | 'watchdog-failed'
+  | 'not-synchronous'
+  | 'too-few-votes'
+  | 'too-far-behind'
+  | 'old-timeline'
+
+/** Where a member that was considered stands, and where the one stands that considered it. */
+export type Position = {
+  readonly lsn?: number
+  readonly ownLsn?: number
+  readonly timeline?: number | null
+}
+
+/** Every named step, by its kind. */
+export interface JournalSteps {
+  readonly saw: Seen
+  readonly asked: Asked
+  readonly decided: Decided
+  readonly did: Done
+}
+
+type Step<K extends keyof JournalSteps> = {
+  readonly [W in keyof JournalSteps[K]]: {
+    readonly kind: K
+    readonly what: W
+    readonly detail: JournalSteps[K][W]
+  }
+}[keyof JournalSteps[K]]
+
+/** How far another member is, as it answered. */
+interface MemberAsked {
+  readonly kind: 'asked'
+  readonly what: `status of ${string}`
+  readonly detail:
+    | { readonly answer: 'unreachable' }
+    | { readonly lsn: number; readonly inRecovery: boolean; readonly timeline: number | null }
+}
+
+/** `what` is the member that might take over. */
+interface MemberConsidered {
+  readonly kind: 'considered'
+  readonly what: string
+  readonly detail: { readonly verdict: Verdict } & Position
+}
+
+/** One step as the decisions write it down. */
+export type JournalEvent = Step<'saw'> | Step<'asked'> | Step<'decided'> | Step<'did'> | MemberAsked | MemberConsidered
+
+/** The rest of a call that writes a step down: its details, or nothing where it has none. */
+export type Details<T> = T extends null ? readonly [] : readonly [detail: T]

@@ -1,0 +1,373 @@
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { inOneLine } from '../text/values.ts'
+import type { Problem } from './problem.ts'
+
+/** A row of docs/problems.md (`npm run generate`), in Markdown. */
+interface ManualRow {
+  readonly meaning: string
+  /** Advises nothing destructive without saying what proves it safe. */
+  readonly remedy: string
+}
+
+/**
+ * What can be wrong with a member so that a person has to mend it. Published in the member key and by `GET /patroni`, as
+ * `problems`; each code has one part of the agent that reports and clears it.
+ */
+export const PROBLEMS = {
+  dynamic_configuration: {
+    meaning: 'A value in the dynamic configuration is invalid, so the agent does not use it.',
+    remedy: 'Correct the named key with `matriarchctl edit-config`.',
+  },
+  access_file_refused: {
+    meaning: 'PostgreSQL rejects lines of `pg_hba.conf` or `pg_ident.conf`.',
+    remedy: 'Correct the named line in `postgresql.pg_hba` or `postgresql.pg_ident`.',
+  },
+  parameter_refused: {
+    meaning: 'PostgreSQL rejects the value of a parameter.',
+    remedy: 'Correct the named parameter with `matriarchctl edit-config`, or in the file that sets it.',
+  },
+  parameters_reverted: {
+    meaning:
+      'PostgreSQL did not start with changed parameters, and runs with their [last good values](operations.md#change-settings).',
+    remedy:
+      "The text has PostgreSQL's reason. Correct the parameters with `matriarchctl edit-config`, or correct the host and restart that member.",
+  },
+  parameter_overridden: {
+    meaning: '`postgresql.auto.conf` overrides synchronous mode or the configured access rules.',
+    remedy: 'On that member, run `ALTER SYSTEM RESET` for the named parameters and reload.',
+  },
+  configuration_differs: {
+    meaning: 'Another program has changed a configuration file that the agent writes, and it is not repaired yet.',
+    remedy:
+      'Remove the cause that the text names, or end the pause. Put your own settings into `postgresql.base.conf`.',
+  },
+  cannot_log_in: {
+    meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',
+    remedy:
+      'The text has the error. For a refused login or a TLS error, check `postgresql.authentication.superuser`, the certificates and `pg_hba.conf` on that member.',
+  },
+  cannot_query: {
+    meaning:
+      "PostgreSQL answers the agent's monitoring query with an error. Health checks fail, and the member cannot take over.",
+    remedy:
+      "The text has PostgreSQL's error. Correct what it names, and check that `postgresql.authentication.superuser` is a superuser.",
+  },
+  clients_not_admitted: {
+    meaning:
+      'The leader [stays read-only](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',
+    remedy: 'Start or repair a standby. To go on with one copy, set `synchronous_mode_strict` to `false`.',
+  },
+  cannot_reach_leader: {
+    meaning: 'The replica receives no WAL although the leader runs.',
+    remedy:
+      "Read the replica's PostgreSQL log. Repair the network, `pg_hba.conf` or the replication password. Only if the log says that the WAL was removed, and no archive has it, [reinitialize](#before-you-reinitialize) the replica.",
+  },
+  cannot_rewind: {
+    meaning: 'The member cannot follow the leader, and `pg_rewind` failed or is not possible.',
+    remedy:
+      'Remove the obstacle that the text names. A diverged member may hold [commits that the leader lacks](diverged-wal.md), so copy its data directory before you [reinitialize](#before-you-reinitialize) it.',
+  },
+  cannot_copy: {
+    meaning: 'The agent cannot clone a new replica.',
+    remedy:
+      "The text has the error of the last replica method. Check the leader's `pg_hba.conf`, the replication password and free disk space. The agent retries.",
+  },
+  cannot_start: {
+    meaning: 'PostgreSQL does not start.',
+    remedy:
+      'Correct what the text or the PostgreSQL log names. The agent retries. A failed start alone does not show that the data are damaged.',
+  },
+  foreign_data: {
+    meaning: 'The data directory has another system identifier than the cluster. The agent exits and deletes nothing.',
+    remedy:
+      'This member may hold the real data. [Find out which cluster is the right one](raft.md#another-system-identifier) before you remove anything.',
+  },
+  raft_waits: {
+    meaning:
+      'The agent has started, and waits for its Raft group. It starts no PostgreSQL, and its health checks answer 503.',
+    remedy: 'Run `matriarchctl status` on its host. It names the hosts to start, or [another cause](raft.md).',
+  },
+  raft_outsider: {
+    meaning: 'The member at the named address has the log of another Raft group and stays out.',
+    remedy:
+      'It may hold the real data. See [what lets it join](raft.md#another-groups-log), or [take it back](disaster-recovery.md#most-hosts-are-lost) after a recovery.',
+  },
+  raft_replaced: {
+    meaning: '`matriarchctl recover` on another host has left this member out. It runs no PostgreSQL.',
+    remedy:
+      'It may hold commits that the cluster lacks. Copy its data directory, then [take it back](disaster-recovery.md#most-hosts-are-lost).',
+  },
+  strict_mode_suspended: {
+    meaning: 'After a disaster recovery the primary commits without a standby, although strict mode is configured.',
+    remedy: '[Replace the lost hosts](disaster-recovery.md#most-hosts-are-lost). It ends when a standby has caught up.',
+  },
+  bootstrap_waits: {
+    meaning:
+      'The DCS has no cluster, and this empty member creates none because another member is absent or may have data.',
+    remedy:
+      'Start the named members. If none of them has data, [`matriarchctl bootstrap`](raft.md#creating-the-cluster) creates the cluster without them.',
+  },
+  data_unusable: {
+    meaning: 'The data directory is unreadable, or `pg_controldata` finds no database in it.',
+    remedy:
+      'Check the mount, the permissions, `postgresql.bin_dir` and the kernel log. [Reinitialize](#before-you-reinitialize) only if the data are damaged.',
+  },
+  archive_fails: {
+    meaning: 'WAL archiving fails, so `pg_wal` grows and PITR cannot reach recent commits.',
+    remedy:
+      'The text or the PostgreSQL log has the error of `archive_command`. Repair the archive or the access to it.',
+  },
+  wal_not_archived: {
+    meaning:
+      'The archive lacks, or may lack, WAL [from before a change of primary](backups.md#the-archive-after-a-change-of-primary). PITR cannot pass such a gap.',
+    remedy:
+      'Repair the archive, or start the former primary. If the problem stays, take a new backup. Only then delete the directory that the text names.',
+  },
+  restore_hangs: {
+    meaning: '`restore_command` hangs, or keeps failing with an exit code above 125.',
+    remedy:
+      'Repair the archive or the access to it. The text says whether PostgreSQL [went on without it](failover-timing.md#an-unreachable-archive).',
+  },
+  foreign_timeline: {
+    meaning: 'The archive has a later timeline than the cluster. A restore to the latest timeline would follow it.',
+    remedy:
+      "Stop the other server's archiving, and move the backups, WAL and history file of that timeline out of the archive.",
+  },
+  timeline_collision: {
+    meaning:
+      "The archive has another server's history under this primary's timeline ID. A restore or a replica may replay that server's WAL.",
+    remedy:
+      "Stop the other server's archiving, and move its files of that timeline out of the archive. Archive this primary's history file, and take a new backup.",
+  },
+  disk_full: {
+    meaning:
+      'The disk of the data, the WAL or the Raft log is full or nearly full, in bytes or inodes. PostgreSQL stops when it is full.',
+    remedy:
+      'Enlarge the volume or move other files away. Look for failing archiving and inactive replication slots. Never delete files in `pg_wal`.',
+  },
+  wal_retained: {
+    meaning: 'Retained WAL is filling the disk. The text names the slot, the archiver or the setting that retains it.',
+    remedy: 'Follow the text; `status` shows the time left. See [WAL and disk space](disk-space.md).',
+  },
+  wal_dir_unused: {
+    meaning: '`pg_wal` could not be moved to `postgresql.wal_dir`. PostgreSQL runs with its WAL where it was.',
+    remedy:
+      'Mount or enlarge [that disk](disk-space.md#a-separate-disk-for-the-wal), or correct what else the text names. Then restart PostgreSQL on that member.',
+  },
+  wal_threshold_refused: {
+    meaning: "`min_free_wal_space` cannot work on this member's disk, so the default is in force there.",
+    remedy: 'Set a value in the range that the text gives, or remove the setting.',
+  },
+  slot_given_up: {
+    meaning: 'The leader [gave up the WAL of a slot](disk-space.md) to keep its disk from filling up.',
+    remedy:
+      'Bring the member back. It catches up from the archive, or needs a [new copy](#before-you-reinitialize). The problem ends when it streams, or its slot expires.',
+  },
+  raft_storage: {
+    meaning: 'The built-in Raft cannot write its log, so this member neither votes nor holds the lock.',
+    remedy:
+      'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself. After another error, repair the disk and restart the agent.',
+  },
+  certificate_unusable: {
+    meaning:
+      'A TLS certificate has expired, lacks a name or does not match its key, so new connections to this member fail.',
+    remedy: '[Renew it](hosts.md#expired-certificates), or replace the file and reload the agent.',
+  },
+  certificate_expires: {
+    meaning: 'A TLS certificate of this member, or its CA, expires within 30 days or has expired.',
+    remedy: '[Renew it](hosts.md#renew-the-certificates), or replace the file and reload the agent.',
+  },
+  ca_rotation_unfinished: {
+    meaning: '`certificates rotate-ca` has not finished: this member still trusts both the old and the new CA.',
+    remedy: 'When the clients trust the new CA, run `matriarchctl certificates rotate-ca` again with the same `--ca`.',
+  },
+  backup_unconfigured: {
+    meaning:
+      'This member lacks the repository settings of `matriarchctl backups --setup`, or cannot use them. As a primary it would archive no WAL.',
+    remedy:
+      'The text has the reason: install pgBackRest, or mount the shared directory. The agent retries. If no member has the settings, [run the command again](backups.md#set-up).',
+  },
+  archive_gap: {
+    meaning:
+      'WAL is missing or damaged in the backup repository, and PITR cannot reach the moments in that [gap](backups.md#the-recovery-window). It is reported until 24 hours after a backup has ended the gap.',
+    remedy:
+      'The leader takes a backup by itself: check `matriarchctl backups`. If a former primary still has the WAL, start it. Otherwise find out why the archive lost it.',
+  },
+  backup_fails: {
+    meaning: 'A backup, its restore test or the expiry of old backups failed.',
+    remedy:
+      "The text has the tool's error. Correct that, then take a new [backup](backups.md). Keep the older backups until it succeeds.",
+  },
+  library_missing: {
+    meaning:
+      "The library of a C function, such as an extension's, or the output plugin of a logical slot is not installed on this member. Its users fail there.",
+    remedy:
+      'Install the package of the extension on that host, or drop functions that are left over. Then `matriarchctl doctor` checks again.',
+  },
+  collation_mismatch: {
+    meaning:
+      "This member's ICU or glibc has another version of a collation than the catalog records, so indexes on text can give wrong results there.",
+    remedy:
+      'Install the same ICU and glibc on all hosts, and restart PostgreSQL. To [keep the new version](doctor.md#unfit-members), `REINDEX` on a primary that has it, then refresh the recorded version.',
+  },
+  citus_nodes: {
+    meaning: 'The Citus coordinator cannot update its list of nodes.',
+    remedy: "The text has the reason. Check that the coordinator can log in to that [group's](citus.md) primary.",
+  },
+  no_lease_guard: {
+    meaning:
+      'The lease guard does not run, so nothing would stop this primary if its agent were killed. That risks split-brain.',
+    remedy: 'Correct what the text names, or configure a [watchdog](failover-timing.md).',
+  },
+  way_back: {
+    meaning:
+      'After an in-place upgrade, this member keeps the old data for a rollback. Its PostgreSQL is stopped, and it is no failover candidate.',
+    remedy:
+      'Test the new version. Then `matriarchctl upgrade finish` ends the [upgrade](upgrade.md), after which no rollback is possible.',
+  },
+  upgrade_stuck: {
+    meaning: 'A step of an in-place upgrade keeps failing.',
+    remedy:
+      "The text has the step's error. Correct that, and the agent retries. Delete neither data directory during the [upgrade](upgrade.md).",
+  },
+  upgrade_unfollowed: {
+    meaning: 'The other cluster of a major version upgrade does not replicate, and its slots retain WAL here.',
+    remedy:
+      'Start or repair the other cluster, and watch the free disk space until the [upgrade](upgrade.md) continues.',
+  },
+  router_fails: {
+    meaning:
+      'The last router has gone, or a router cannot control its PgBouncer. Clients may see errors in a switchover.',
+    remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
+  },
+  shutdown_waits: {
+    meaning: 'A shutdown of PostgreSQL is taking long.',
+    remedy:
+      'The text says [what it waits for](operations.md). Repair that rather than kill PostgreSQL, whose last WAL may not have reached a replica yet.',
+  },
+  processes_hang: {
+    meaning:
+      'Killed PostgreSQL processes hang in I/O (state D). The agent does not start or rewind PostgreSQL until they exit.',
+    remedy: 'Check the storage and the kernel log, or reboot the host.',
+  },
+  wal_incomplete: {
+    meaning:
+      'The data directory may lack WAL that this member has confirmed: it is a new copy, its disk was reverted, or part of `pg_wal` is unreadable. The member neither votes nor leads.',
+    remedy:
+      'It ends once the member has streamed from a primary. Without a primary, start the other members, or put the unreadable WAL file back and restart PostgreSQL. A manual failover to this member loses what it lacks.',
+  },
+  dcs_outdated: {
+    meaning:
+      'The DCS is older than the data, as after a restore from a snapshot, so this member does not take the leader lock.',
+    remedy:
+      'Start all members, so that they can compare their WAL. A [manual failover](dcs-failures.md) loses the commits that only an absent member has.',
+  },
+  dcs_write_fails: {
+    meaning: 'The DCS answers reads but fails writes, so no failover is possible.',
+    remedy: "The text has the DCS's error. Check its [quota, disk and permissions](dcs-failures.md).",
+  },
+  slot_gap: {
+    meaning: 'The consumer of a logical replication slot cannot get every change.',
+    remedy:
+      'Run `matriarchctl status`. If it names a member with an intact copy of the slot, switch over to it. Otherwise [acknowledge the gap](cdc.md) and resynchronize the consumer.',
+  },
+  slot_unusable: {
+    meaning:
+      'A configured replication slot cannot be created, or the agent keeps an unconfigured slot because it is the last copy.',
+    remedy:
+      'Correct the entry in `slots`, or switch over to the member that has the slot. Drop a [logical slot](cdc.md) only if no consumer needs it.',
+  },
+  slot_not_ready: {
+    meaning: 'For minutes, this standby has had no usable copy of a logical slot. A failover to it may leave a gap.',
+    remedy:
+      'Check that the [consumer](cdc.md) runs and that `hot_standby_feedback` is on. A failover slot also needs `sync_replication_slots`.',
+  },
+  slot_unmanaged: {
+    meaning:
+      'The primary has a logical slot that is not in `slots`. It does not survive a failover, and the agent drops it when it has been unused for `member_slots_ttl`.',
+    remedy: 'Add it to [`slots`](cdc.md), or to `ignore_slots` if its consumer can do without it after a failover.',
+  },
+  foreign_sender: {
+    meaning:
+      "A replication client that may not be the member uses a member's name as its `application_name`, so that member is no synchronous standby.",
+    remedy:
+      'Find the [foreign client](replication-modes.md#a-foreign-standby-uses-a-members-name) in `pg_stat_replication` on the primary, and rename or stop it.',
+  },
+  writes_refused: {
+    meaning:
+      'The primary refuses writes: it has reached the limit of transaction ID wraparound, or `default_transaction_read_only` is on for the whole server.',
+    remedy:
+      'Follow the text. A failover does not cure wraparound. Connect to the primary directly for the `VACUUM`, because `/primary?writable=true` answers 503 until it is done.',
+  },
+  wraparound_near: {
+    meaning:
+      'A database is over 1.5 billion transaction IDs old, and well beyond `autovacuum_freeze_max_age`. PostgreSQL refuses writes at 2.1 billion.',
+    remedy:
+      'Find what holds back `VACUUM` in `pg_stat_activity`, `pg_prepared_xacts` and `pg_replication_slots`. Then run `VACUUM` in the databases with the greatest `age(datfrozenxid)`.',
+  },
+  file_unloadable: {
+    meaning:
+      'PostgreSQL runs, but could not load `postgresql.conf`, `pg_hba.conf`, `pg_ident.conf` or an included file at its next start.',
+    remedy: 'Correct the named line before this member restarts. Then `matriarchctl doctor` checks again.',
+  },
+  checksum_failures: {
+    meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',
+    remedy:
+      'The PostgreSQL log names the files. Another member may have the only intact copy, so do not reinitialize one from this member. After the repair, `pg_stat_reset()` in the affected database clears the count.',
+  },
+  other: {
+    meaning: 'A member with a newer Matriarch reports a code that this version does not know.',
+    remedy: 'Read the text, and look the code up in the manual of that version.',
+  },
+} satisfies Readonly<Record<string, ManualRow>>
+export type ProblemCode = keyof typeof PROBLEMS
+export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
+
+/** In the text of `disk_full`, where PostgreSQL cannot create a file although bytes are free. */
+export const NO_INODES = 'has no free inodes'
+
+/** The part that an agent publishes. */
+export type MemberProblem = Pick<Problem<ProblemCode>, 'code' | 'text'>
+
+/** All members read each key in every cycle: it stays small. */
+const TEXT_MAX = 300
+
+/**
+ * What is wrong with this member now. In the order of the codes, so that the same state always prints the same text.
+ */
+export class MemberProblems {
+  #list: readonly MemberProblem[] = []
+
+  /** The list is replaced, never changed: it may be kept and compared. */
+  get list(): readonly MemberProblem[] {
+    return this.#list
+  }
+
+  /**
+   * @param text `null`: all is well again
+   * @returns whether this is news: a problem that was not there, or has another text now
+   */
+  report(code: ProblemCode, text: string | null): boolean {
+    const shown = text === null ? null : inOneLine(text, TEXT_MAX)
+    if ((this.#list.find((one) => one.code === code)?.text ?? null) === shown) return false
+    const others = this.#list.filter((one) => one.code !== code)
+    const next = shown === null ? others : [...others, { code, text: shown }]
+    this.#list = next.toSorted((a, b) => PROBLEM_CODES.indexOf(a.code) - PROBLEM_CODES.indexOf(b.code))
+    return shown !== null
+  }
+}
+
+/** The part of a document about a member; nothing where all is well. */
+export function problemsJson(problems: readonly MemberProblem[]): JsonObject {
+  return problems.length === 0 ? {} : { problems: problems.map(({ code, text }) => ({ code, text })) }
+}
+
+/** Reads `problems` of a member key. What is no problem is left out; texts are cut to what a person reads. */
+export function parseProblems(value: Json | undefined): readonly MemberProblem[] {
+  if (!Array.isArray(value)) return []
+  return (value as readonly Json[]).slice(0, PROBLEM_CODES.length).flatMap((one): MemberProblem[] => {
+    if (!isObject(one) || typeof one['text'] !== 'string' || one['text'] === '') return []
+    const code = PROBLEM_CODES.find((known) => known === one['code']) ?? 'other'
+    return [{ code, text: inOneLine(one['text'], TEXT_MAX) }]
+  })
+}

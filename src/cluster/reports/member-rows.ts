@@ -1,0 +1,186 @@
+import { requiredSlots, slotShortfall } from '../keys/logical-slots.ts'
+import type { Member } from '../keys/member.ts'
+import { isVoter } from '../keys/sync-state.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../keys/view.ts'
+import { type ClusterSettings, syncMode } from '../settings/settings.ts'
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { parseTimestamp, printTimestamp } from '../text/timestamp.ts'
+import { type Lsn, parseLsn, printLsn } from '../wal/lsn.ts'
+import { problemsJson } from './member-problem.ts'
+
+/** What a member is to the cluster, as tables and `GET /cluster` say it. */
+export type RowRole = 'leader' | 'standby_leader' | 'sync_standby' | 'quorum_standby' | 'replica'
+
+export interface WalPosition {
+  readonly lsn: Lsn
+  /** Bytes behind the leader's last published position; never negative. `null`: positions on two timelines cannot be compared. */
+  readonly lag: number | null
+}
+
+/** Three positions of a member that does not hold the lock; `null`: unknown. */
+export interface RowPositions {
+  readonly receive: WalPosition | null
+  readonly replay: WalPosition | null
+  /** The one position that members before 4.1 publish. */
+  readonly location: WalPosition | null
+}
+
+/** One member as people and tools see it: the source of `GET /cluster`, of every table and of the tool's JSON. */
+export interface MemberRow {
+  readonly name: string
+  readonly role: RowRole
+  /** Empty when the member does not say. */
+  readonly state: string
+  readonly apiUrl: string | null
+  readonly host: string | null
+  /** `null` only where there is no host. */
+  readonly port: number | null
+  /** Copied from the member key, where present there: see `COPIED_KEYS`; and `problems` and `unready_slots`. */
+  readonly published: JsonObject
+  /** `null` for the holder of the lock. */
+  readonly positions: RowPositions | null
+}
+
+const COPIED_KEYS = [
+  'timeline',
+  'pending_restart',
+  'pending_restart_reason',
+  'scheduled_restart',
+  'tags',
+  'site',
+] as const
+
+/** The rows of a cluster, sorted by name (spec ctl.md 4.1, rest-api.md 7.2). */
+export function memberRows(view: ClusterView, settings: ClusterSettings): MemberRow[] {
+  return view.members.map((member) => memberRow(member, view, settings)).sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+function memberRow(member: Member, view: ClusterView, settings: ClusterSettings): MemberRow {
+  const { raw } = member.data
+  const isLeader = member.name === lockOwner(view)
+  const role = rowRole(member.name, view, settings)
+  const leaderLsn = isOnLeadersTimeline(member, view) ? view.status.lastLsn : null
+  return {
+    name: member.name,
+    role,
+    state: (role !== 'leader' && text(raw['replication_state'])) || text(raw['state']),
+    apiUrl: member.data.apiUrl,
+    ...memberAddress(member),
+    published: {
+      ...Object.fromEntries(COPIED_KEYS.filter((key) => key in raw).map((key) => [key, raw[key] as Json])),
+      ...problemsJson(member.data.problems),
+      ...(isLeader || settings.standbyCluster ? {} : unreadySlots(member, view)),
+    },
+    positions: isLeader
+      ? null
+      : {
+          receive: position(raw['receive_lsn'], leaderLsn),
+          replay: position(raw['replay_lsn'], leaderLsn),
+          location: position(raw['xlog_location'], leaderLsn),
+        },
+  }
+}
+
+function unreadySlots({ data }: Member, view: ClusterView): JsonObject {
+  const { missing, unverified } = slotShortfall(requiredSlots(view.status.logicalSlots), data.logicalSlots)
+  const slots = [...missing, ...unverified]
+  return slots.length > 0 ? { unready_slots: slots } : {}
+}
+
+export function rowRole(name: string, view: ClusterView, settings: ClusterSettings): RowRole {
+  if (name === lockOwner(view)) return settings.standbyCluster ? 'standby_leader' : 'leader'
+  const mode = syncMode(settings)
+  if (mode === 'off' || !isVoter(view.sync, name)) return 'replica'
+  return mode === 'quorum' ? 'quorum_standby' : 'sync_standby'
+}
+
+function text(value: Json | undefined): string {
+  return typeof value === 'string' ? value : ''
+}
+
+/**
+ * A member on another timeline that does not stream is as far behind as nobody can tell: its position may even be beyond the
+ * leader's. One that streams is on its way through the older timelines.
+ */
+function isOnLeadersTimeline({ data }: Member, view: ClusterView): boolean {
+  const leaders = leaderMember(view)?.data.timeline ?? null
+  return (
+    leaders === null || data.timeline === null || data.timeline === leaders || data.replicationState === 'streaming'
+  )
+}
+
+/** @param leaderLsn `null`: it says nothing about this member */
+function position(value: Json | undefined, leaderLsn: Lsn | null): WalPosition | null {
+  const lsn = parseLsn(value)
+  return lsn ? { lsn, lag: leaderLsn === null ? null : Math.max(0, leaderLsn - lsn) } : null
+}
+
+/** Where clients reach a member's PostgreSQL: `conn_kwargs` of its key, else its `conn_url`. */
+export function memberAddress(member: Member): Pick<MemberRow, 'host' | 'port'> {
+  const { raw, connUrl } = member.data
+  const kwargs = raw['conn_kwargs']
+  if (isObject(kwargs)) {
+    const host = text(kwargs['host'])
+    if (host !== '') return { host, port: Number(kwargs['port'] ?? 5432) || 5432 }
+  }
+  const url = /^[a-z]+:\/\/(?:[^@/]*@)?(?:\[([^\]]*)\]|([^:/?,]*))(?::(\d+))?/i.exec(connUrl ?? '')
+  const host = (url?.[1] ?? url?.[2] ?? '').toLowerCase()
+  return host === '' ? { host: null, port: null } : { host, port: url?.[3] ? Number(url[3]) : 5432 }
+}
+
+/** A row as `GET /cluster` and the tool's JSON show it. */
+export function memberRowJson(row: MemberRow): JsonObject {
+  return {
+    name: row.name,
+    role: row.role,
+    state: row.state,
+    api_url: row.apiUrl,
+    ...(row.host === null ? {} : { host: row.host, port: row.port }),
+    ...row.published,
+    ...(row.positions
+      ? {
+          ...positionJson('receive_', row.positions.receive),
+          ...positionJson('replay_', row.positions.replay),
+          ...positionJson('', row.positions.location),
+        }
+      : {}),
+  }
+}
+
+function positionJson(prefix: string, at: WalPosition | null): JsonObject {
+  return { [`${prefix}lag`]: at?.lag ?? 'unknown', [`${prefix}lsn`]: at ? printLsn(at.lsn) : 'unknown' }
+}
+
+/** A switchover that waits for its time: `at` in ISO form with its offset. */
+export interface ScheduledSwitchover {
+  readonly at: string
+  readonly from: string | null
+  readonly to: string | null
+}
+
+export function scheduledSwitchover(view: ClusterView): ScheduledSwitchover | null {
+  const request = view.failover
+  if (!request?.scheduledAt) return null
+  const moment = parseTimestamp(request.scheduledAt)
+  const to = request.site === undefined ? request.candidate : `site ${request.site}`
+  return { at: moment ? printTimestamp(moment) : request.scheduledAt, from: request.leader, to }
+}
+
+/** The answer of `GET /cluster` (spec rest-api.md 7.2). */
+export function clusterDocument(view: ClusterView, settings: ClusterSettings, scope: string): JsonObject {
+  const scheduled = scheduledSwitchover(view)
+  return {
+    members: memberRows(view, settings).map(memberRowJson),
+    ...(settings.paused ? { pause: true } : {}),
+    ...(scheduled
+      ? {
+          scheduled_switchover: {
+            at: scheduled.at,
+            ...(scheduled.from ? { from: scheduled.from } : {}),
+            ...(scheduled.to ? { to: scheduled.to } : {}),
+          },
+        }
+      : {}),
+    scope,
+  }
+}

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { InstanceState } from '../instance.ts'
+import type { Instant } from '../time.ts'
+import { ServerStatus } from './server-status.ts'
+
+class Server extends ServerStatus {
+  alive = false
+  isAlive(): boolean {
+    return this.alive
+  }
+}
+
+function server(...states: InstanceState[]): Server {
+  const made = new Server(() => 0 as Instant)
+  for (const state of states) made.enters(state)
+  return made
+}
+
+for (const [before, next, after] of [
+  ['starting', 'start failed', 'start failed'],
+  ['stopped', 'start failed', 'stopped'],
+  ['restarting', 'restart failed', 'restart failed'],
+  ['stopping', 'restart failed', 'stopping'],
+  ['running', 'crashed', 'crashed'],
+  ['stopped', 'crashed', 'stopped'],
+] as const)
+  test(`a server that is ${before} and enters "${next}" is ${after}`, () => {
+    assert.equal(server(before, next).state, after)
+  })
+
+test('a server that nobody here started or ended has the state of its postmaster', () => {
+  const found = server('running')
+  found.settle('stopped')
+  assert.equal(found.state, 'stopped')
+  found.alive = true
+  found.settle('crashed')
+  assert.equal(found.state, 'running')
+})
+
+test('only a change is told, and counts as the beginning of the state', () => {
+  let now = 0
+  let told = 0
+  const one = new Server(
+    () => now as Instant,
+    () => told++,
+  )
+  now = 5
+  one.enters('running')
+  one.becomes('replica')
+  now = 9
+  one.enters('running')
+  one.becomes('replica')
+  assert.deepEqual([told, one.stateSince], [2, 5])
+})

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { version } from '../keys/stored.ts'
+import { viewFromKeys } from '../keys/view.ts'
+import { printJson } from '../text/json.ts'
+import { lsn, ZERO_LSN } from '../wal/lsn.ts'
+import { timeline } from '../wal/timeline.ts'
+import { runOf, walEnd } from '../wal/wal-end.ts'
+import { parseVote, printVote, voteOf } from './vote.ts'
+
+const RESTARTED = {
+  receivedLsn: ZERO_LSN,
+  replayedLsn: lsn(500),
+  postmasterStartTime: 'noon',
+  walReceiver: null,
+  activity: { startupWait: null, checkpointerPid: 7 },
+}
+const KEYS = {
+  leader: 'b',
+  sync: printJson({ leader: 'a', sync_standby: 'b,c', quorum: 1 }),
+  'members/a': printJson({ conn_url: 'postgres://a:5432/postgres' }),
+  'members/b': printJson({ conn_url: 'postgres://[::1]:5433/postgres' }),
+}
+const view = viewFromKeys(
+  new Map(Object.entries(KEYS).map(([key, text]) => [key, { text, version: version('1'), session: null }])),
+)
+const VOTER = { view, proof: { run: runOf(RESTARTED), end: walEnd(900) }, isIncomplete: false }
+
+test('a proof holds for one run of the server: a backend crash ends it', () => {
+  assert.equal(voteOf(RESTARTED, VOTER).walEnd, 900)
+  assert.equal(voteOf({ ...RESTARTED, receivedLsn: lsn(950) }, VOTER).walEnd, 950)
+  assert.equal(voteOf({ ...RESTARTED, activity: { startupWait: null, checkpointerPid: 8 } }, VOTER).walEnd, null)
+  assert.equal(voteOf(RESTARTED, { ...VOTER, proof: null }).walEnd, null)
+})
+
+test('a data directory that may lack WAL, or that the agent has not read yet, has no position', () => {
+  assert.equal(voteOf(RESTARTED, { ...VOTER, isIncomplete: true }).walEnd, null)
+  assert.equal(voteOf(RESTARTED, { ...VOTER, isIncomplete: null }).walEnd, null)
+})
+
+test('a standby follows the new leader only when neither its setting nor its WAL receiver names the old primary', () => {
+  const [old, winner] = [
+    { host: 'a', port: '5432' },
+    { host: '::1', port: '5433' },
+  ]
+  const follows = (configuredSender: typeof old | null, sender: typeof old | null) =>
+    voteOf({ ...RESTARTED, configuredSender, walReceiver: sender && { status: 'streaming', sender } }, VOTER).follows
+  assert.deepEqual(
+    [follows(old, null), follows(winner, old), follows({ host: 'x', port: '1' }, null)],
+    [null, null, null],
+  )
+  assert.deepEqual([follows(winner, winner), follows(winner, null), follows(null, null)], ['b', 'b', 'b'])
+})
+
+test('a vote is read back as it was printed, and a malformed position is unknown', () => {
+  const vote = voteOf(RESTARTED, VOTER)
+  assert.deepEqual(parseVote(printVote(vote)), vote)
+  assert.equal(parseVote({ wal_end: -1 })?.walEnd, null)
+  assert.equal(parseVote(undefined), null)
+})
+
+test('a replay point reaches the candidates, and only for the run of the server in which it was seen', () => {
+  const replayed = { lsn: lsn(800), timeline: timeline(1) }
+  const voter = { ...VOTER, proof: { ...VOTER.proof, replayed } }
+  assert.deepEqual(parseVote(printVote(voteOf(RESTARTED, voter)))?.replayed, replayed)
+  assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
+})

@@ -1,0 +1,84 @@
+import { isSyncLeader } from '../keys/sync-state.ts'
+import { type ClusterView, lockOwner } from '../keys/view.ts'
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { parseLsn } from '../wal/lsn.ts'
+import { parseTimeline } from '../wal/timeline.ts'
+import { provenWalEnd, type ReplayPoint, runOf, type WalEnd, type WalProof, walEnd } from '../wal/wal-end.ts'
+import { memberAddress } from './member-rows.ts'
+
+/** What a standby tells the candidates of an election, as `vote` in `GET /patroni`. */
+export interface Vote {
+  /** `null`: unknown. */
+  readonly walEnd: WalEnd | null
+  /** Its data directory may lack WAL that it has confirmed, so waiting for its position is of no use. */
+  readonly isIncomplete: boolean
+  /** The holder of the lock, once this standby has stopped confirming the WAL of the primary before; else `null`. */
+  readonly follows: string | null
+  readonly replayed?: ReplayPoint
+}
+
+interface Address {
+  readonly host: string
+  readonly port: string
+}
+
+type Standby = Parameters<typeof provenWalEnd>[0] & {
+  readonly walReceiver: { readonly sender?: Address | null } | null
+  readonly configuredSender?: Address | null
+}
+
+/** What the agent knows beyond the observation. `isIncomplete` is `null` until it has read the data directory. */
+export interface Voter {
+  readonly view: ClusterView | null
+  readonly proof: WalProof | null
+  readonly isIncomplete: boolean | null
+}
+
+/** The position and the senders come from one statement, so the position includes all that an earlier sender was told. */
+export function voteOf(seen: Standby, { view, proof, isIncomplete }: Voter): Vote {
+  return {
+    walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
+    isIncomplete: isIncomplete === true,
+    follows: view && followedLeader(seen, view),
+    ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
+  }
+}
+
+/** The old WAL receiver can outlive the reload that replaces it, so the setting and the connection both count. */
+function followedLeader({ walReceiver, configuredSender }: Standby, view: ClusterView): string | null {
+  const leader = lockOwner(view)
+  const harmless = view.members
+    .filter(({ name }) => name === leader || !isSyncLeader(view.sync, name))
+    .map(memberAddress)
+  const isHarmless = (sender: Address | null | undefined): boolean =>
+    !sender || harmless.some(({ host, port }) => host === sender.host.toLowerCase() && port === Number(sender.port))
+  return isHarmless(configuredSender) && isHarmless(walReceiver?.sender) ? leader : null
+}
+
+export function printVote(vote: Vote): JsonObject {
+  return {
+    wal_end: vote.walEnd,
+    follows: vote.follows,
+    ...(vote.isIncomplete ? { incomplete: true } : {}),
+    ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
+  }
+}
+
+/** @returns `null` for Patroni and for releases before 5.1, which send none */
+export function parseVote(value: Json | undefined): Vote | null {
+  if (!isObject(value)) return null
+  const end = parseLsn(value['wal_end'])
+  const { follows } = value
+  return {
+    walEnd: end === null ? null : walEnd(end),
+    isIncomplete: value['incomplete'] === true,
+    follows: typeof follows === 'string' ? follows : null,
+    ...parseReplayed(value['replayed']),
+  }
+}
+
+function parseReplayed(value: Json | undefined): Pick<Vote, 'replayed'> {
+  if (!isObject(value)) return {}
+  const [lsn, timeline] = [parseLsn(value['location']), parseTimeline(value['timeline'])]
+  return lsn && timeline ? { replayed: { lsn, timeline } } : {}
+}

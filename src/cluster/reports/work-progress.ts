@@ -1,0 +1,163 @@
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { bytesText, spanText } from '../text/quantities.ts'
+import { inOneLine } from '../text/values.ts'
+import { elapsedMs, type Instant } from '../time.ts'
+
+/** A measurement of one step of a long operation. */
+export interface Amount {
+  readonly doneBytes: number
+  /** Usually an estimate; `null`: unknown. */
+  readonly totalBytes: number | null
+  /** The step's time depends on the number of files, not on their size: both figures, and the rate, count files. */
+  readonly unit?: 'files'
+}
+
+/** Called when a step begins, and with each measurement of it. */
+export type ReportProgress = (step: string, amount?: Amount) => void
+
+/** How far the current step of a long operation is. */
+export interface WorkProgress {
+  readonly step: string
+  readonly elapsedMs: number
+  /** `null`: nothing measures this step. */
+  readonly amount: Amount | null
+  /** `null`: too few measurements so far. */
+  readonly bytesPerSecond: number | null
+}
+
+/** An operation that a member is running. */
+export interface RunningWork extends WorkProgress {
+  /** `reinitialization`, `full backup` */
+  readonly operation: string
+}
+
+/** The rate covers this much of the past, so that it follows a change of speed. */
+const WINDOW_MS = 30_000
+const SAMPLE_EVERY_MS = 1000
+/** A tool that reports whole files can be silent for long. With fewer samples its rate would jump between 0 and a peak. */
+const SAMPLES_MIN = 5
+
+/** Turns the measurements of an operation into a rate. */
+export class ProgressMeter {
+  readonly #clock: { now(): Instant }
+  #step: { readonly name: string; readonly since: Instant } | null = null
+  #amount: Amount | null = null
+  #samples: { readonly at: Instant; readonly doneBytes: number }[] = []
+
+  constructor(clock: { now(): Instant }) {
+    this.#clock = clock
+  }
+
+  readonly report: ReportProgress = (step, amount) => {
+    const now = this.#clock.now()
+    if (this.#step?.name !== step) {
+      this.end()
+      this.#step = { name: step, since: now }
+    }
+    if (!amount) return
+    const { doneBytes, totalBytes } = amount
+    // A retry starts from zero again.
+    if (doneBytes < (this.#amount?.doneBytes ?? 0)) this.#samples = []
+    // An estimate that has been exceeded says nothing about the rest.
+    this.#amount = { ...amount, totalBytes: totalBytes && doneBytes <= totalBytes ? totalBytes : null }
+    const last = this.#samples.at(-1)
+    if (!last || (doneBytes > last.doneBytes && elapsedMs(last.at, now) >= SAMPLE_EVERY_MS))
+      this.#samples.push({ at: now, doneBytes })
+    while (this.#samples.length > SAMPLES_MIN && elapsedMs(this.#samples[0]?.at ?? now, now) > WINDOW_MS)
+      this.#samples.shift()
+  }
+
+  end(): void {
+    this.#step = null
+    this.#amount = null
+    this.#samples = []
+  }
+
+  /** `null`: no step is running. The rate falls while no measurement advances. */
+  get current(): WorkProgress | null {
+    if (!this.#step) return null
+    const now = this.#clock.now()
+    const [first] = this.#samples
+    const ms = first ? elapsedMs(first.at, now) : 0
+    const gained = (this.#amount?.doneBytes ?? 0) - (first?.doneBytes ?? 0)
+    return {
+      step: this.#step.name,
+      elapsedMs: Math.round(elapsedMs(this.#step.since, now)),
+      amount: this.#amount,
+      bytesPerSecond: ms < SAMPLE_EVERY_MS ? null : Math.round((gained / ms) * 1000),
+    }
+  }
+}
+
+/** From 0 to 1; `null`: the total is unknown. */
+export function shareDone({ amount }: WorkProgress): number | null {
+  return amount?.totalBytes ? Math.min(1, amount.doneBytes / amount.totalBytes) : null
+}
+
+function leftMs({ amount, bytesPerSecond }: WorkProgress): number | null {
+  if (!amount?.totalBytes || !bytesPerSecond) return null
+  return (Math.max(0, amount.totalBytes - amount.doneBytes) / bytesPerSecond) * 1000
+}
+
+/** `1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`, `1.2 GB, total unknown, 80 MB/s`, `12 s so far, total unknown` */
+export function progressText(progress: WorkProgress): string {
+  const { amount, bytesPerSecond } = progress
+  if (!amount) return `${spanText(progress.elapsedMs)} so far, total unknown`
+  const [share, left] = [shareDone(progress), leftMs(progress)]
+  const text = amount.unit ? (count: number): string => `${count} file${count === 1 ? '' : 's'}` : bytesText
+  const of = share === null ? ', total unknown' : ` of ${text(amount.totalBytes ?? 0)} (${Math.floor(share * 100)}%)`
+  const rate = bytesPerSecond === null ? '' : `, ${text(bytesPerSecond)}/s`
+  return `${text(amount.doneBytes)}${of}${rate}${left === null ? '' : `, ${spanText(left)} left`}`
+}
+
+/** The schema `WorkProgress` of the REST API. */
+export function progressDocument(progress: WorkProgress): JsonObject {
+  const left = leftMs(progress)
+  const unit = progress.amount?.unit ?? 'bytes'
+  return {
+    step: progress.step,
+    elapsed_ms: progress.elapsedMs,
+    done_bytes: null,
+    total_bytes: null,
+    bytes_per_second: null,
+    [`done_${unit}`]: progress.amount?.doneBytes ?? null,
+    [`total_${unit}`]: progress.amount?.totalBytes ?? null,
+    [`${unit}_per_second`]: progress.bytesPerSecond,
+    seconds_left: left === null ? null : Math.round(left / 1000),
+  }
+}
+
+/** @returns `null`: it is no result of `progressDocument` */
+export function parseWorkProgress(document: Json | undefined): WorkProgress | null {
+  if (!isObject(document) || typeof document['step'] !== 'string') return null
+  const files = parseAmount({
+    done_bytes: document['done_files'] ?? null,
+    total_bytes: document['total_files'] ?? null,
+  })
+  return {
+    step: inOneLine(document['step'], 200),
+    elapsedMs: countOf(document['elapsed_ms']) ?? 0,
+    amount: files ? { ...files, unit: 'files' } : parseAmount(document),
+    bytesPerSecond: countOf(document[files ? 'files_per_second' : 'bytes_per_second']),
+  }
+}
+
+/** Reads `done_bytes` and `total_bytes`. */
+export function parseAmount(document: Json | undefined): Amount | null {
+  if (!isObject(document)) return null
+  const doneBytes = countOf(document['done_bytes'])
+  return doneBytes === null ? null : { doneBytes, totalBytes: countOf(document['total_bytes']) || null }
+}
+
+function countOf(value: Json | undefined): number | null {
+  return typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : null
+}
+
+/** A line of `pg_basebackup --progress`: `  2048/40960 kB (5%), 0/1 tablespace`. `null`: another line. */
+export function parseBaseBackupLine(line: string): Amount | null {
+  const found = /^\s*(\d+)\/(\d+) kB \(\d+%\), \d+\/\d+ tablespaces?/.exec(line)
+  if (!found) return null
+  const [doneBytes, total] = found.slice(1).map((kilobytes) => Number(kilobytes) * 1024) as [number, number]
+  // The size is an estimate made before: the database may grow meanwhile. 0: none was made.
+  return { doneBytes, totalBytes: total === 0 ? null : Math.max(total, doneBytes) }
+}

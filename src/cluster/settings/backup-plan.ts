@@ -1,0 +1,194 @@
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { isTruthy, parseInteger, textForm } from '../text/values.ts'
+import { type Cron, nearestMs, parseCron } from './cron.ts'
+import { BOOLEAN, type Kind, optional, setting, table } from './setting.ts'
+
+/**
+ * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
+ * whatever happened meanwhile, finds the same ones. No change of summer time moves or doubles them.
+ */
+export type Schedule = { readonly everyMs: number; readonly offsetMs: number } | Cron
+
+export const BACKUP_TOOLS = ['pgbackrest', 'wal-g'] as const
+export type BackupToolName = (typeof BACKUP_TOOLS)[number]
+
+/** What is never deleted: the newest full backups, and all that restores a moment of the last days. */
+export interface Retention {
+  readonly fullBackups: number
+  readonly days: number
+}
+
+/** Section `backup` of the dynamic configuration. */
+export interface BackupPlan {
+  readonly tool: BackupToolName
+  /** Words of the command that starts the tool. */
+  readonly command: readonly string[]
+  /** `null`: named as the cluster. */
+  readonly stanza: string | null
+  /** Which of pgBackRest's repositories gets the backups. */
+  readonly repository?: number
+  /** `backups --setup` has configured the tool, and the agents keep its file. */
+  readonly storageId?: string
+  /** A job outside of the cluster makes the scheduled backups. */
+  readonly isExternal?: true
+  readonly full: Schedule
+  readonly incremental: Schedule | null
+  readonly testRestore: Schedule | null
+  /** `null`: the agent deletes nothing. */
+  readonly retention: Retention | null
+}
+
+const MINUTE_MS = 60_000
+const DAY_MS = 24 * 60 * MINUTE_MS
+const UNITS_MS: Readonly<Record<string, number>> = {
+  minute: MINUTE_MS,
+  hour: 60 * MINUTE_MS,
+  day: DAY_MS,
+  week: 7 * DAY_MS,
+}
+/** 1970 began on a Thursday. */
+const WEEKDAYS = ['thursday', 'friday', 'saturday', 'sunday', 'monday', 'tuesday', 'wednesday']
+
+export const SCHEDULE_FORMS = '`daily 02:00`, `sunday 02:00` (UTC), `every 6 hours`, or a cron expression'
+
+/** Reads `daily 02:00`, `sunday 02:00`, `every 6 hours`, `30 1 * * *`; `null`: it is none. */
+export function parseSchedule(value: Json | undefined): Schedule | null {
+  const text = typeof value === 'string' ? value.trim().toLowerCase().slice(0, 40) : ''
+  const interval = /^every (?:(\d{1,4}) )?(minute|hour|day|week)s?$/.exec(text)
+  if (interval) {
+    const everyMs = Number(interval[1] ?? 1) * (UNITS_MS[interval[2] as string] as number)
+    return everyMs > 0 ? { everyMs, offsetMs: 0 } : null
+  }
+  const moment = /^([a-z]+) (\d{1,2}):(\d{2})$/.exec(text)
+  if (!moment) return typeof value === 'string' ? parseCron(value) : null
+  const [, name = '', hour, minute] = moment
+  if (Number(hour) > 23 || Number(minute) > 59) return null
+  const timeMs = (Number(hour) * 60 + Number(minute)) * MINUTE_MS
+  if (name === 'daily') return { everyMs: DAY_MS, offsetMs: timeMs }
+  const day = WEEKDAYS.indexOf(name)
+  return day < 0 ? null : { everyMs: 7 * DAY_MS, offsetMs: day * DAY_MS + timeMs }
+}
+
+/** The last moment of the schedule, not after `nowMs`. */
+export function lastDueMs(schedule: Schedule, nowMs: number): number {
+  if ('timesMs' in schedule) return nearestMs(schedule, nowMs, -1)
+  const { everyMs, offsetMs } = schedule
+  return Math.floor((nowMs - offsetMs) / everyMs) * everyMs + offsetMs
+}
+
+export function nextDueMs(schedule: Schedule, nowMs: number): number {
+  return 'timesMs' in schedule ? nearestMs(schedule, nowMs, 1) : lastDueMs(schedule, nowMs) + schedule.everyMs
+}
+
+export function isStanza(value: Json): boolean {
+  return typeof value === 'string' && /^[A-Za-z0-9][\w.-]{0,127}$/.test(value)
+}
+
+export function parseBackupTool(value: Json | undefined): BackupToolName | null {
+  return BACKUP_TOOLS.find((name) => name === value) ?? null
+}
+
+const TEXT = { type: 'string' }
+const COUNT: Kind<number> = {
+  parse: (value) => {
+    const count = parseInteger(value) ?? 0
+    return count >= 1 ? count : undefined
+  },
+  expected: 'a whole number from 1 on',
+  schema: { type: 'integer' },
+}
+const SCHEDULE: Kind<Schedule> = {
+  parse: (value) => parseSchedule(value) ?? undefined,
+  expected: SCHEDULE_FORMS,
+  schema: TEXT,
+}
+const TOOL: Kind<BackupToolName> = {
+  parse: (value) => parseBackupTool(value) ?? undefined,
+  expected: BACKUP_TOOLS.join(' or '),
+  schema: TEXT,
+}
+const WORDS: Kind<readonly string[]> = {
+  parse: (value) => (isTruthy(value) ? textForm(value).split(/\s+/).filter(Boolean) : undefined),
+  expected: 'a command',
+  schema: TEXT,
+}
+const STANZA: Kind<string> = {
+  parse: (value) => (value !== undefined && isStanza(value) ? textForm(value) : undefined),
+  expected: 'letters, digits and . _ -',
+  schema: TEXT,
+}
+
+/** Section `backup` of the table in `setting-table.ts`. */
+export const BACKUP_SETTINGS = /* @__PURE__ */ table(() => ({
+  tool: setting(TOOL, 'pgbackrest', { meaning: 'Backup tool: `pgbackrest` or `wal-g`.' }),
+  command: optional(WORDS, {
+    meaning: 'Starts the tool, which has its own file for the repository.',
+    otherwise: 'the name of the tool',
+  }),
+  keep_full: optional(COUNT, {
+    meaning:
+      'Retention with WAL-G or after `backups --setup`: full backups to keep. Without this and `keep_days` nothing is deleted.',
+    instead: 'no backup is deleted',
+  }),
+  keep_days: optional(COUNT, {
+    meaning: 'The same as a PITR window in days. pgBackRest takes only one of the two: with both it deletes nothing.',
+    instead: 'no backup is deleted',
+  }),
+  stanza: optional(STANZA, {
+    meaning: 'Name of the cluster in the repository of pgBackRest.',
+    otherwise: '`scope`',
+    instead: 'it is named as the cluster',
+  }),
+  storage_id: optional(STANZA, {
+    meaning:
+      '`matriarchctl backups --setup` writes it: a hash of the repository settings, which only the members have.',
+  }),
+  repository: optional(COUNT, {
+    meaning: 'Number of the pgBackRest repository that gets the backups.',
+    otherwise: 'the lowest',
+  }),
+  external: setting(BOOLEAN, false, {
+    meaning: 'A job of yours makes the scheduled backups; the agents only monitor and test them.',
+  }),
+  full: setting(SCHEDULE, 'sunday 02:00', {
+    meaning: `When a full backup is due: ${SCHEDULE_FORMS}.`,
+    instead: 'it is `sunday 02:00`',
+  }),
+  incremental: optional(SCHEDULE, {
+    meaning: 'Schedule of incremental backups; unset: none.',
+    instead: 'there are none',
+  }),
+  test_restore: optional(SCHEDULE, {
+    meaning: 'Schedule of restore tests on a replica; unset: none.',
+    instead: 'there are none',
+  }),
+}))
+
+/** A typing error in one of the two must not delete what it was meant to keep. */
+function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Retention | null {
+  if (keep_full === null && keep_days === null) return null
+  const fullBackups = keep_full === null ? 1 : BACKUP_SETTINGS.keep_full.parse(keep_full)
+  const days = keep_days === null ? 0 : BACKUP_SETTINGS.keep_days.parse(keep_days)
+  return fullBackups === undefined || days === undefined ? null : { fullBackups, days }
+}
+
+/** @returns `null` where nothing is to be backed up. A value that cannot be read is as if it were not set. */
+export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
+  if (!isObject(section)) return null
+  const rows = BACKUP_SETTINGS
+  const tool = rows.tool.read(section['tool'])
+  const repository = rows.repository.parse(section['repository'])
+  const storageId = rows.storage_id.parse(section['storage_id'])
+  return {
+    tool,
+    ...(storageId === undefined ? {} : { storageId }),
+    ...(repository === undefined ? {} : { repository }),
+    ...(rows.external.read(section['external']) ? { isExternal: true } : {}),
+    command: rows.command.parse(section['command']) ?? [tool],
+    stanza: rows.stanza.parse(section['stanza']) ?? null,
+    full: rows.full.read(section['full']),
+    incremental: rows.incremental.parse(section['incremental']) ?? null,
+    testRestore: rows.test_restore.parse(section['test_restore']) ?? null,
+    retention: parseRetention(section),
+  }
+}

@@ -1,0 +1,91 @@
+import { CronPattern } from 'croner'
+import { utcTimestamp } from '../text/timestamp.ts'
+
+export interface Cron {
+  /** Since midnight, ascending. */
+  readonly timesMs: readonly number[]
+  readonly dates: readonly number[]
+  readonly months: readonly number[]
+  readonly weekdays: readonly number[]
+  /** A day must fit both `dates` and `weekdays`, not just one of them. */
+  readonly needsBoth: boolean
+}
+
+const DAY_MS = 86_400_000
+/** From one 29 February to the next. */
+const DAYS_MAX = 8 * 366
+/** Enough to list every value of every field. */
+const LENGTH_MAX = 1000
+const THURSDAY = 4
+/** How many values each field has, from the seconds to the weekdays. */
+const FIELD_SIZES = [60, 60, 24, 31, 12, 7]
+/** Numbers, names, lists, ranges and steps. The library's `L`, `W`, `#`, `?` and `+` are no part of cron. */
+const PLAIN_PART = /^(?:\*|(?:\d+|[a-z]{3})(?:-(?:\d+|[a-z]{3}))?)(?:\/\d+)?$/i
+
+/** The last due time up to `nowMs` (-1), or the first one after it (1); infinite for a day that never comes. */
+export function nearestMs(cron: Cron, nowMs: number, direction: 1 | -1): number {
+  for (let distance = 0; distance <= DAYS_MAX; distance++) {
+    const day = Math.floor(nowMs / DAY_MS) + direction * distance
+    const due = isDue(cron, day) ? cron.timesMs.map((ms) => day * DAY_MS + ms) : []
+    const found = direction === 1 ? due.find((ms) => ms > nowMs) : due.findLast((ms) => ms <= nowMs)
+    if (found !== undefined) return found
+  }
+  return direction * Number.POSITIVE_INFINITY
+}
+
+/**
+ * Five fields, or six with one second first, or a short form such as `@daily`. Always UTC.
+ * @returns `null`: it is no cron expression, or names a day that never comes
+ */
+export function parseCron(text: string): Cron | null {
+  const cron = text.length > LENGTH_MAX ? null : parseFields(text.trim())
+  return cron && Number.isFinite(nearestMs(cron, 0, 1)) ? cron : null
+}
+
+function parseFields(text: string): Cron | null {
+  const given = text.split(/\s+/)
+  const fields = given.length === FIELD_SIZES.length - 1 ? ['0', ...given] : given
+  const isShortForm = /^@[a-z]+$/.test(text)
+  if (!isShortForm && !fields.flatMap((field) => field.split(',')).every((part) => PLAIN_PART.test(part))) return null
+  const pattern = patternOf(isShortForm ? text : fields.map(forLibrary).join(' '))
+  const [second, ...more] = pattern ? valuesOf(pattern.second, 0) : []
+  if (!pattern || second === undefined || more.length > 0) return null
+  const minutes = valuesOf(pattern.minute, 0)
+  return {
+    timesMs: valuesOf(pattern.hour, 0).flatMap((hour) =>
+      minutes.map((minute) => ((hour * 60 + minute) * 60 + second) * 1000),
+    ),
+    dates: valuesOf(pattern.day, 1),
+    months: valuesOf(pattern.month, 1),
+    weekdays: valuesOf(pattern.dayOfWeek, 0),
+    // The rule of cron: where both the date and the weekday are named, one of them is enough.
+    needsBoth: isShortForm || [fields[3], fields[5]].some((field) => field?.startsWith('*')),
+  }
+}
+
+/** Released forms that the library refuses or reads otherwise: a step beyond its field; weekdays `1/2` (up to 7) and `0-sun` (Sunday only). */
+function forLibrary(field: string, index: number): string {
+  const size = FIELD_SIZES[index] ?? 1
+  const bounded = field.replace(/(?<=\/)\d+/g, (step) => String(Math.min(Number(step), size)))
+  return index === 5 ? bounded.replace(/(?<=^|,)(\w+)\//g, '$1-7/').replace(/\b0+-sun/gi, '0-0') : bounded
+}
+
+/** Only the library's parser: its scheduler reads the clock. */
+function patternOf(text: string): CronPattern | null {
+  try {
+    return new CronPattern(text, undefined, { mode: '5-or-6-parts', sloppyRanges: true })
+  } catch {
+    return null
+  }
+}
+
+function valuesOf(flags: readonly number[], lowest: number): readonly number[] {
+  return flags.flatMap((flag, index) => (flag ? [lowest + index] : []))
+}
+
+/** @param day since 1970 */
+function isDue({ dates, months, weekdays, needsBoth }: Cron, day: number): boolean {
+  const at = utcTimestamp(day * DAY_MS)
+  const fits = [dates.includes(at.day), weekdays.includes((day + THURSDAY) % 7)]
+  return months.includes(at.month) && (needsBoth ? !fits.includes(false) : fits.includes(true))
+}

@@ -1,0 +1,79 @@
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { parseBool, parseInteger } from '../text/values.ts'
+
+/** The parts that the rows of `setting-table.ts` are made of. */
+
+/** The values that a setting accepts. */
+export interface Kind<T> {
+  /** `undefined`: the value is missing or invalid. */
+  readonly parse: (value: Json | undefined) => T | undefined
+  /** Stricter than `parse`, where that salvages the valid items of a list, or where a value needs other settings. */
+  readonly fits?: (value: Json, document: JsonObject) => boolean
+  /** Follows "expected: " in the message about an invalid value. */
+  readonly expected: string
+  /** JSON Schema, for editors and the reference. */
+  readonly schema: JsonObject
+}
+
+/** What `--validate-config` demands under `bootstrap.dcs`. It is stricter than a running agent, as Patroni's is. */
+export type FileRule =
+  | { readonly kind: 'whole'; readonly least: number; readonly unit?: string }
+  | { readonly kind: 'boolean' }
+  | { readonly kind: 'boolean-or'; readonly word: string }
+  | { readonly kind: 'text' }
+
+interface Notes {
+  /** A sentence for the reference. */
+  readonly meaning: string
+  /** The default in words, where it depends on something else. */
+  readonly otherwise?: string
+  /** What is in force in place of an invalid value, where that is not the default. */
+  readonly instead?: string
+  /** Usually `false`, `0` and empty values mean "not set". These rows validate them, and with `null` that too. */
+  readonly validates?: 'empty' | 'null'
+  readonly inFile?: FileRule
+  /** Patroni 4.1 has no such key, so the REST API can refuse an invalid value without breaking a client of Patroni. */
+  readonly isOurs?: true
+}
+
+/** One key of the dynamic configuration: its parser, default, validation and documentation. */
+export interface Setting<T = unknown> extends Kind<T>, Notes {
+  /** As a user would write it. */
+  readonly default?: Json
+}
+
+/**
+ * Behind a `__PURE__` annotation, this lets the bundler drop a table and its parsers from a program that reads no
+ * setting. The dashboard imports `settings.ts`, and would exceed its size limit with them.
+ */
+export const table = <Rows>(rows: () => Rows): Rows => rows()
+
+/** A setting without a fixed default: its user calls `parse`. */
+export function optional<T>(kind: Kind<T>, notes: Notes): Setting<T> {
+  return { ...kind, ...notes }
+}
+
+/** A setting whose `read` gives the default in place of a missing or invalid value. */
+export function setting<T>(
+  kind: Kind<T>,
+  written: Json,
+  notes: Notes,
+): Setting<T> & { readonly read: (value: Json | undefined) => T } {
+  const fallback = kind.parse(written)
+  if (fallback === undefined) throw new Error(`the default ${JSON.stringify(written)} is not ${kind.expected}`)
+  return { ...kind, ...notes, default: written, read: (value) => kind.parse(value) ?? fallback }
+}
+
+export const whole = (expected: string, unit?: string): Kind<number> => ({
+  parse: (value) => parseInteger(value, unit),
+  expected,
+  schema: { type: unit === undefined ? 'integer' : ['integer', 'string'] },
+})
+
+export const BOOLEAN: Kind<boolean> = { parse: parseBool, expected: 'true or false', schema: { type: 'boolean' } }
+
+export const MAPPING: Kind<JsonObject> = {
+  parse: (value) => (isObject(value) ? value : undefined),
+  expected: 'a dictionary (key: value)',
+  schema: { type: 'object' },
+}

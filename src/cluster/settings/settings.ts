@@ -1,0 +1,316 @@
+import { type ClusterSwap, parseClusterSwap } from '../keys/cluster-swap.ts'
+import { parseSlotPositions } from '../keys/logical-slots.ts'
+import { isObject, type Json, type JsonObject } from '../text/json.ts'
+import { isTruthy, textForm, textItems } from '../text/values.ts'
+import type { Lsn } from '../wal/lsn.ts'
+import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
+import { type Setting, table } from './setting.ts'
+import {
+  LEAST_SECONDS,
+  MINIMUM_STALL_TIMEOUT,
+  POSTGRESQL_SETTINGS,
+  ROUTING_SETTINGS,
+  SETTINGS,
+  stallTimeout,
+} from './setting-table.ts'
+import type { CrossSiteMode } from './sites.ts'
+
+export type SyncMode = ReturnType<typeof SETTINGS.synchronous_mode.read>
+
+/** Where a standby cluster copies from: section `standby_cluster` of the dynamic configuration (spec ha.md 15.1). */
+export interface StandbyCluster {
+  readonly host: string | null
+  readonly port: string | null
+  readonly primarySlotName: string | null
+  readonly createReplicaMethods: readonly string[]
+  readonly restoreCommand: string | null
+  readonly archiveCleanupCommand: string | null
+  readonly recoveryMinApplyDelay: string | null
+}
+
+/** The cluster-wide settings that decisions use (spec ha.md 1.2, configuration.md 5.2), validated, in milliseconds and bytes. */
+export interface ClusterSettings {
+  readonly ttlMs: number
+  readonly loopWaitMs: number
+  readonly retryTimeoutMs: number
+  readonly paused: boolean
+  readonly maximumLagOnFailover: number
+  readonly checkUnconfirmedLag: boolean
+  /** 0: no limit. */
+  readonly restoreCommandTimeoutMs: number
+  /** Bytes; 0 or less: no limit. */
+  readonly maximumLagOnSyncnode: number
+  readonly checkTimeline: boolean
+  readonly primaryStartTimeoutMs: number
+  /** How long a running primary may make no progress; 0: a stall is only reported. */
+  readonly primaryStallTimeoutMs: number
+  /** `primary_stall_timeout` where it is below 20 s. It limits only a hung disk, and other stalls get 20 s. */
+  readonly quickStallTimeoutMs: number | null
+  /** False where the stall timeout is taken from an explicit `primary_start_timeout`, which has no rate limit. */
+  readonly limitsStallFailovers: boolean
+  /** As configured; in force only when positive and synchronous mode is on: see `primaryStopLimitMs`. */
+  readonly primaryStopTimeoutMs: number
+  readonly primaryRaceBackoffMs: number
+  /** What is configured. A standby cluster never is synchronous: see `syncMode`. */
+  readonly synchronousMode: SyncMode
+  /** False while it is suspended. */
+  readonly synchronousModeStrict: boolean
+  readonly isStrictModeSuspended: boolean
+  /** Seconds since 1970; 0: the cluster was never recovered. */
+  readonly recoveredAt: number
+  /** 0: unknown. */
+  readonly recoveredTimeline: number
+  /** `null`: it depends on how many hosts the cluster has had. */
+  readonly expectsRedundancy: boolean | null
+  readonly joiningHosts: readonly string[]
+  readonly synchronousNodeCount: number
+  readonly synchronousCrossSite: CrossSiteMode
+  readonly failsafeMode: boolean
+  readonly rebuildsReplicas: boolean
+  /** False while the cluster is paused, and in a standby cluster, whose leader cannot list its buffers. */
+  readonly warmsStandbys: boolean
+  /** The length of the peer lease; `null`: fast failover is off. */
+  readonly peerLeaseMs: number | null
+  /** Fast failover is on, and no explicit `primary_start_timeout` says how long crash recovery may take. */
+  readonly failsOverOnCrash: boolean
+  readonly maxTimelinesHistory: number
+  readonly memberSlotsTtlMs: number
+  readonly givesUpMemberSlots: boolean
+  /** `null`: it follows from the size of the disk. */
+  readonly minFreeWalBytes: number | null
+  readonly standbyCluster: StandbyCluster | null
+  readonly clusterSwap: ClusterSwap | null
+  readonly useSlots: boolean
+  /** Permanent slots, name to attributes, as written. */
+  readonly permanentSlots: JsonObject
+  /** `slots` is no mapping: any slot may be meant. */
+  readonly hasUnreadableSlots: boolean
+  readonly ignoreSlots: readonly JsonObject[]
+  /** By logical slot: gaps up to this position are accepted. */
+  readonly acknowledgedSlotGaps: Readonly<Record<string, Lsn>>
+  /** `synchronized_standby_slots` follows the synchronous standbys. */
+  readonly managesStandbySlots: boolean
+  /** How long a primary that is about to stop waits for the poolers to hold their clients. */
+  readonly routingHoldLimitMs: number
+  /** Routers without which no primary is stopped as planned. */
+  readonly routingRequired: readonly string[]
+  /** A standby that is farther behind gets no clients that only read. */
+  readonly routingMaxLagBytes: number
+  /** `null`: this cluster does not look after its backups itself. */
+  readonly backup: BackupPlan | null
+}
+
+export interface Timing {
+  readonly ttl: number
+  readonly loopWait: number
+  readonly retryTimeout: number
+}
+
+export const DEFAULT_TIMING: Timing = /* @__PURE__ */ table(() => ({
+  ttl: SETTINGS.ttl.read(undefined),
+  loopWait: SETTINGS.loop_wait.read(undefined),
+  retryTimeout: SETTINGS.retry_timeout.read(undefined),
+}))
+export const MINIMUM_TIMING: Timing = LEAST_SECONDS
+/** With the lease guard a short lease is safe: what it saves is the time until another member may take over. */
+export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
+
+/** The keys of the timings in the document. */
+export const TIMING_KEYS = { ttl: 'ttl', loop_wait: 'loopWait', retry_timeout: 'retryTimeout' } as const
+
+/**
+ * The three timings in seconds, adjusted to the rule loop_wait + 2 * retry_timeout <= ttl, with the warnings that
+ * explain each change (spec configuration.md 5.3).
+ * @param lastGood what counts where the document has something that is no whole number
+ */
+export function adjustedTiming(
+  document: JsonObject,
+  minimum: Timing = MINIMUM_TIMING,
+  lastGood: Timing = DEFAULT_TIMING,
+): { readonly timing: Timing; readonly warnings: readonly string[] } {
+  const warnings: string[] = []
+  const given = (key: keyof typeof TIMING_KEYS): number => {
+    const field = TIMING_KEYS[key]
+    return key in document ? (SETTINGS[key].parse(document[key]) ?? lastGood[field]) : DEFAULT_TIMING[field]
+  }
+  const raised = (key: string, value: number, least: number): number => {
+    if (value >= least) return value
+    warnings.push(`${key}=${value} can't be smaller than ${least}, adjusting...`)
+    return least
+  }
+  let loopWait = raised('loop_wait', given('loop_wait'), minimum.loopWait)
+  let retryTimeout = raised('retry_timeout', given('retry_timeout'), minimum.retryTimeout)
+  const ttl = raised('ttl', given('ttl'), minimum.ttl)
+  const rule = `Violated the rule "loop_wait + 2*retry_timeout <= ttl", where ttl=${ttl}`
+  if (1 + 2 * retryTimeout > ttl) {
+    const retry = Math.floor((ttl - 1) / 2)
+    warnings.push(
+      `${rule}. Adjusting loop_wait from ${loopWait} to 1 and retry_timeout from ${retryTimeout} to ${retry}`,
+    )
+    loopWait = 1
+    retryTimeout = retry
+  } else if (loopWait + 2 * retryTimeout > ttl) {
+    const loop = ttl - 2 * retryTimeout
+    warnings.push(`${rule} and retry_timeout=${retryTimeout}. Adjusting loop_wait from ${loopWait} to ${loop}`)
+    loopWait = loop
+  }
+  return { timing: { ttl, loopWait, retryTimeout }, warnings }
+}
+
+/**
+ * Reads the settings out of the dynamic configuration document. A value that cannot be read is as if it were not
+ * set: one bad key never stops a cluster.
+ * @param timing the adjusted timing in force
+ * @param previous the settings in force until now: a standby cluster is not promoted because of a typing error
+ */
+export function clusterSettings(
+  document: JsonObject,
+  timing: Timing,
+  previous: Pick<ClusterSettings, 'standbyCluster'> | null = null,
+): ClusterSettings {
+  const read = reader(SETTINGS, document)
+  const routing = reader(ROUTING_SETTINGS, document['routing'])
+  return {
+    ttlMs: timing.ttl * 1000,
+    loopWaitMs: timing.loopWait * 1000,
+    retryTimeoutMs: timing.retryTimeout * 1000,
+    paused: read('pause'),
+    maximumLagOnFailover: read('maximum_lag_on_failover'),
+    checkUnconfirmedLag: read('check_unconfirmed_lag'),
+    restoreCommandTimeoutMs: read('restore_command_timeout') * 1000,
+    maximumLagOnSyncnode: read('maximum_lag_on_syncnode'),
+    checkTimeline: read('check_timeline'),
+    primaryStartTimeoutMs: SETTINGS.primary_start_timeout.read(renamed(document, 'start_timeout')) * 1000,
+    ...stallSettings(document, timing),
+    primaryStopTimeoutMs: SETTINGS.primary_stop_timeout.read(renamed(document, 'stop_timeout')) * 1000,
+    primaryRaceBackoffMs: read('primary_race_backoff') * 1000,
+    synchronousMode: read('synchronous_mode'),
+    synchronousModeStrict: read('synchronous_mode_strict') && !read('strict_mode_suspended'),
+    isStrictModeSuspended: read('strict_mode_suspended'),
+    recoveredAt: read('recovered_at'),
+    recoveredTimeline: read('recovered_timeline'),
+    expectsRedundancy: SETTINGS.expect_redundancy.parse(document['expect_redundancy']) ?? null,
+    joiningHosts: read('joining_hosts'),
+    synchronousNodeCount: read('synchronous_node_count'),
+    synchronousCrossSite: read('synchronous_cross_site'),
+    failsafeMode: read('failsafe_mode'),
+    rebuildsReplicas: read('rebuild_replicas'),
+    warmsStandbys: read('warm_standbys') && !read('pause') && parseStandbyCluster(document['standby_cluster']) === null,
+    peerLeaseMs: peerLeaseMs(document),
+    failsOverOnCrash: peerLeaseMs(document) !== null && explicitStartTimeout(document) === undefined,
+    maxTimelinesHistory: read('max_timelines_history'),
+    memberSlotsTtlMs: read('member_slots_ttl') * 1000,
+    givesUpMemberSlots: read('give_up_member_slots'),
+    minFreeWalBytes: SETTINGS.min_free_wal_space.parse(document['min_free_wal_space']) ?? null,
+    standbyCluster:
+      isTruthy(document['standby_cluster']) && !isObject(document['standby_cluster'])
+        ? (previous?.standbyCluster ?? null)
+        : parseStandbyCluster(document['standby_cluster']),
+    clusterSwap: parseClusterSwap(document['cluster_swap']),
+    useSlots: reader(POSTGRESQL_SETTINGS, document['postgresql'])('use_slots'),
+    permanentSlots: permanentSlots(document),
+    hasUnreadableSlots: isTruthy(document['slots']) && !isObject(document['slots']),
+    ignoreSlots: read('ignore_slots'),
+    acknowledgedSlotGaps: parseSlotPositions(read('acknowledged_slot_gaps')),
+    managesStandbySlots: read('manage_synchronized_standby_slots'),
+    routingHoldLimitMs: routing('hold_limit') * 1000,
+    routingMaxLagBytes: routing('max_lag'),
+    routingRequired: routing('required'),
+    backup: parseBackupPlan(document['backup']),
+  }
+}
+
+/** The value of each row that has a default. */
+type Values<Rows> = {
+  readonly [K in keyof Rows as Rows[K] extends { readonly read: unknown } ? K : never]: Rows[K] extends {
+    readonly read: (value: never) => infer T
+  }
+    ? T
+    : never
+}
+
+/** Reads the settings of one section by their keys, each with the type of its row. */
+function reader<
+  Rows extends Readonly<Record<string, Setting & { readonly read?: (value: Json | undefined) => unknown }>>,
+>(rows: Rows, section: Json | undefined): <K extends keyof Values<Rows> & string>(key: K) => Values<Rows>[K] {
+  return (key) => rows[key]?.read?.(isObject(section) ? section[key] : undefined) as Values<Rows>[typeof key]
+}
+
+/** The length of the peer lease by the dynamic configuration; `null`: fast failover is off. */
+export function peerLeaseMs(document: JsonObject): number | null {
+  const read = reader(SETTINGS, document)
+  return read('fast_failover') ? Math.round(read('fast_failover_timeout') * 1000) : null
+}
+
+/** The older spelling counts only where the newer key is absent. */
+function renamed(document: JsonObject, name: 'start_timeout' | 'stop_timeout'): Json | undefined {
+  return document[`primary_${name}` in document ? `primary_${name}` : `master_${name}`]
+}
+
+function explicitStartTimeout(document: JsonObject): number | undefined {
+  return SETTINGS.primary_start_timeout.parse(renamed(document, 'start_timeout'))
+}
+
+function stallSettings(
+  document: JsonObject,
+  { ttl }: Timing,
+): Pick<ClusterSettings, 'primaryStallTimeoutMs' | 'quickStallTimeoutMs' | 'limitsStallFailovers'> {
+  const given = stallTimeout(document)
+  const quick = given && given < MINIMUM_STALL_TIMEOUT ? given : null
+  const stall = quick === null ? given : MINIMUM_STALL_TIMEOUT
+  const start = explicitStartTimeout(document)
+  return {
+    primaryStallTimeoutMs: (stall ?? Math.max(start ?? MINIMUM_STALL_TIMEOUT, ttl)) * 1000,
+    quickStallTimeoutMs: quick && quick * 1000,
+    limitsStallFailovers: stall !== undefined || start === undefined,
+  }
+}
+
+/** Which of the three names of the section of permanent slots is in force. */
+export function permanentSlotsKey(document: JsonObject): string {
+  return (
+    ['permanent_replication_slots', 'permanent_slots'].find(
+      (key) => isObject(document[key]) && isTruthy(document[key]),
+    ) ?? 'slots'
+  )
+}
+
+function permanentSlots(document: JsonObject): JsonObject {
+  const slots = document[permanentSlotsKey(document)]
+  return isObject(slots) ? slots : {}
+}
+
+export function parseStandbyCluster(value: Json | undefined): StandbyCluster | null {
+  if (!isObject(value)) return null
+  if (!['host', 'port', 'restore_command'].some((key) => isTruthy(value[key]))) return null
+  const text = (key: string): string | null => (isTruthy(value[key]) ? textForm(value[key]) : null)
+  const methods = value['create_replica_methods']
+  return {
+    host: text('host'),
+    port: text('port'),
+    primarySlotName: text('primary_slot_name'),
+    createReplicaMethods: Array.isArray(methods) ? textItems(methods) : [],
+    restoreCommand: text('restore_command'),
+    archiveCleanupCommand: text('archive_cleanup_command'),
+    recoveryMinApplyDelay: text('recovery_min_apply_delay'),
+  }
+}
+
+/** Synchronous mode as it is in force: never in a standby cluster. */
+export function syncMode(settings: ClusterSettings): SyncMode {
+  return settings.standbyCluster ? 'off' : settings.synchronousMode
+}
+
+/** At least so many synchronous standbys, or commits wait: 1 in strict mode. */
+export function minimumSync(settings: ClusterSettings): number {
+  return settings.synchronousModeStrict ? 1 : 0
+}
+
+export function wantedSync(settings: ClusterSettings): number {
+  return Math.max(settings.synchronousNodeCount, minimumSync(settings))
+}
+
+/** How long a primary may take to stop; `null`: as long as it needs. */
+export function primaryStopLimitMs(settings: ClusterSettings): number | null {
+  return settings.primaryStopTimeoutMs > 0 && syncMode(settings) !== 'off' ? settings.primaryStopTimeoutMs : null
+}

@@ -1,0 +1,148 @@
+import { printUtcSeconds } from '../text/timestamp.ts'
+import type { Lsn } from './lsn.ts'
+import { type Timeline, timelineHex } from './timeline.ts'
+import { SEGMENT_NAME, segmentName, segmentNumber } from './wal-segment.ts'
+
+/** What a server tells of its archiver (`pg_stat_archiver`). The server's own clock, milliseconds since 1970. */
+export interface ArchiverFacts {
+  /** Whether this server archives in the role that it has now. */
+  readonly isOn: boolean
+  readonly archivedCount: number
+  readonly lastArchived: ArchiveAttempt | null
+  readonly lastFailed: ArchiveAttempt | null
+  readonly segmentBytes: number
+}
+
+export interface ArchiveAttempt {
+  /** A WAL segment (`000000010000000000000007`), or a history file. */
+  readonly file: string
+  readonly atMs: number
+}
+
+/**
+ * How archiving goes. `failing`: the last attempt was refused. `standing still`: nothing is refused, and nothing archived although WAL
+ * waits for long: `archive_command` hangs, or is empty.
+ */
+export interface Archiving {
+  readonly state: 'working' | 'failing' | 'standing still'
+  /** Since when it has been so, as far as this agent knows; milliseconds since 1970. */
+  readonly sinceMs: number
+  /** The file that is refused. */
+  readonly file: string | null
+  /** `null`: nothing was archived since this server became the primary, or its statistics were reset. */
+  readonly lastArchivedMs: number | null
+  /** Segments that wait; `null`: not known. */
+  readonly waitingFiles: number | null
+  readonly waitingBytes: number | null
+}
+
+export function isArchiverFailing({ lastArchived, lastFailed }: ArchiverFacts): boolean {
+  return lastFailed !== null && (lastArchived === null || lastFailed.atMs > lastArchived.atMs)
+}
+
+/**
+ * How many full segments are not archived yet. PostgreSQL takes the oldest first: the one that is refused is the first of those that
+ * wait. Its directory is not counted, which takes long when there are many.
+ * @param position where the server writes now
+ */
+function waitingSegments(facts: ArchiverFacts, position: Lsn): number | null {
+  const current = Math.floor(position / facts.segmentBytes)
+  const failing = isArchiverFailing(facts) ? segmentNumber(facts.lastFailed?.file, facts.segmentBytes) : null
+  if (failing !== null) return Math.max(0, current - failing)
+  const archived = segmentNumber(facts.lastArchived?.file, facts.segmentBytes)
+  return archived === null ? null : Math.max(0, current - archived - 1)
+}
+
+/** What a successor has to archive if the primary is lost now. */
+export interface WalBacklog {
+  /** The oldest segment that the archive lacks. */
+  readonly oldest: string
+  /** The primary had finished that segment. */
+  readonly isWaiting: boolean
+  /** The segment that the successor's WAL ends in. */
+  readonly unfinished: string
+  readonly segmentBytes: number
+}
+
+/**
+ * The oldest segment of its own timeline that a primary has not archived. Where `pg_stat_archiver` names none, as after a promotion or
+ * a crash, it is the one that was published before, or else the current one.
+ */
+export function oldestUnarchived(
+  facts: ArchiverFacts,
+  now: { readonly timeline: Timeline; readonly lsn: Lsn },
+  before: string | undefined,
+): string {
+  const { segmentBytes, lastArchived, lastFailed } = facts
+  const id = timelineHex(now.timeline)
+  const own = (file: string | undefined): number | null =>
+    file?.startsWith(id) && SEGMENT_NAME.test(file) ? segmentNumber(file, segmentBytes) : null
+  const archived = own(lastArchived?.file)
+  const refused = isArchiverFailing(facts) ? own(lastFailed?.file) : null
+  // A backup's history file follows the segment in which the backup began, which may be long ago.
+  const backup = lastArchived?.file.endsWith('.backup') ? own(lastArchived.file.slice(0, 24)) : null
+  const known = backup === null ? own(before) : Math.max(backup + 1, own(before) ?? 0)
+  const oldest = refused ?? (archived === null ? known : archived + 1)
+  return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
+}
+
+/** @param at where the primary was when it published `oldest`, and where the successor's WAL ends */
+export function backlogAt(
+  oldest: string,
+  at: { readonly primary: Lsn; readonly own: Lsn },
+  segmentBytes: number,
+): WalBacklog {
+  const nameAt = (lsn: Lsn): string => segmentName(oldest.slice(0, 8), Math.floor(lsn / segmentBytes), segmentBytes)
+  return { oldest, isWaiting: oldest < nameAt(at.primary), unfinished: nameAt(at.own), segmentBytes }
+}
+
+/**
+ * @param files what the successor has in `pg_wal`, with the recycled segments beyond its end
+ * @returns its part of the backlog, and the first and last of the segments before that, which it has recycled
+ */
+export function inheritedSegments(
+  { oldest, unfinished, segmentBytes }: WalBacklog,
+  files: readonly string[],
+): { readonly present: readonly string[]; readonly missing: readonly string[] } {
+  const present = files.filter((name) => SEGMENT_NAME.test(name) && name >= oldest && name < unfinished).sort()
+  const first = present[0] ?? unfinished
+  const lastMissing = segmentName(oldest.slice(0, 8), (segmentNumber(first, segmentBytes) ?? 0) - 1, segmentBytes)
+  return { present, missing: first > oldest ? [oldest, lastMissing] : [] }
+}
+
+/** The statistics of a former primary outlast its time as a standby. A promotion archives the `.partial` file of the timeline before. */
+function isOfEarlierTerm({ file }: ArchiveAttempt, timeline: Timeline | null): boolean {
+  return timeline !== null && file < timelineHex(timeline) && !file.endsWith('.partial')
+}
+
+/** What the server says by itself, without knowing since when. @param timeline of a primary */
+export function archivingOf(
+  facts: ArchiverFacts,
+  position: Lsn,
+  timeline: Timeline | null,
+): Omit<Archiving, 'state' | 'sinceMs'> {
+  const { lastArchived } = facts
+  const waitingFiles = waitingSegments(facts, position)
+  return {
+    file: isArchiverFailing(facts) ? (facts.lastFailed?.file ?? null) : null,
+    lastArchivedMs: lastArchived && !isOfEarlierTerm(lastArchived, timeline) ? lastArchived.atMs : null,
+    waitingFiles,
+    waitingBytes: waitingFiles === null ? null : waitingFiles * facts.segmentBytes,
+  }
+}
+
+/**
+ * For a person; `null`: all is well. The same text as long as the same thing is wrong.
+ * @param error what `archive_command` has printed
+ */
+export function archivingProblem(archiving: Archiving | null, error: string | null): string | null {
+  if (!archiving || archiving.state === 'working') return null
+  const { file, lastArchivedMs, sinceMs } = archiving
+  if (error !== null) return `WAL is not archived: archive_command fails for ${file}: ${error}`
+  const last = lastArchivedMs === null ? '' : `; the last file was archived at ${printUtcSeconds(lastArchivedMs)}`
+  const what =
+    archiving.state === 'failing'
+      ? `archive_command fails for ${file}${last}. The log of PostgreSQL says why`
+      : `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`
+  return `WAL is not archived: ${what}. Until it is fixed the disk fills up, and backups lack what is written now`
+}

@@ -1,0 +1,16 @@
+import { isIPv4 } from 'node:net'
+import type { VirtualIpConfig } from '../types.ts'
+import type { Section } from './section.ts'
+
+/** Section `virtual_ip`: an address that moves with the primary. Agents of other programs pass the section over. */
+export function virtualIpConfig(section: Section): VirtualIpConfig | null {
+  const [address, device] = [section.text('address'), section.text('interface')]
+  if (address === null && device === null) return null
+  const [ip = '', prefix = ''] = address?.split('/') ?? []
+  // Its subnet is needed to make the address known there.
+  const isFit = isIPv4(ip) && /^\d+$/.test(prefix) && Number(prefix) >= 8 && Number(prefix) <= 30
+  if (!isFit) section.fatal('address', 'is no IPv4 address with its subnet: expected one such as 192.0.2.100/24')
+  if (!/^[\w.-]{1,15}$/.test(device ?? ''))
+    section.fatal('interface', 'is no name of a network interface, such as eth0')
+  return { ip, prefix: Number(prefix), device: device ?? '' }
+}

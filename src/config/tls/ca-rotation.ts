@@ -1,0 +1,23 @@
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { textAt } from '../document-path.ts'
+import { hostTls } from './certificate-change.ts'
+import { certificatesIn, type FileTexts, isSignedBy } from './certificates.ts'
+
+/**
+ * `rotate-ca` adds the new CA first and drops the old one last, so two CAs of this cluster show that it has not ended. CAs of other
+ * names are the user's.
+ * @returns `null`: no rotation is under way
+ */
+export function unfinishedRotation(document: JsonObject, texts: FileTexts): string | null {
+  const files = hostTls(document)
+  if (!files) return null
+  const prefix = `CN=${textAt(document, ['scope']).slice(0, 50)}`
+  const ours = certificatesIn(texts.get(files.authorities) ?? '').filter(
+    ({ subject }) => subject.startsWith(prefix) && / CA( \d{4}-\d\d-\d\d)?$/.test(subject),
+  )
+  const [own] = certificatesIn(texts.get(files.certificate) ?? '')
+  const newest = ours.at(-1)
+  if (ours.length < 2 || !own || !newest) return null
+  const signer = isSignedBy(own, newest) ? 'new' : 'old'
+  return `rotate-ca is unfinished: it trusts the old and the new CA, and its certificate is from the ${signer} one`
+}

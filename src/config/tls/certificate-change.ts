@@ -1,0 +1,104 @@
+import { open, readFile, realpath, stat } from 'node:fs/promises'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { putFile } from '../../files/put-file.ts'
+import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
+import { textAt } from '../document-path.ts'
+import { certificatesIn, certificateUses, judgeCertificates, readCertificateFiles } from './certificates.ts'
+
+/** The files of a host that has one certificate, one key and one CA file for all its servers, as `matriarch init` writes it. */
+export interface HostTls {
+  readonly certificate: string
+  readonly key: string
+  readonly authorities: string
+}
+
+export const OTHER_LAYOUT =
+  'its servers do not share one certificate, key and CA file, as those of matriarch init do. Replace the files yourself, and reload the agent'
+
+export const readOrNull = (path: string): Promise<string | null> => readFile(path, 'utf8').catch(() => null)
+
+export function hostTls(document: JsonObject): HostTls | null {
+  const uses = certificateUses(document)
+  const [first] = uses
+  if (!first || new Set([first.file, first.keyFile, first.authorityFile, '']).size < 4) return null
+  const { file, keyFile, authorityFile } = first
+  const isShared = uses.every(
+    (one) => one.file === file && one.keyFile === keyFile && one.authorityFile === authorityFile,
+  )
+  return isShared ? { certificate: file, key: keyFile, authorities: authorityFile } : null
+}
+
+/** Only certificates leave the host, whatever else is in the files. */
+export async function readHostCertificates(files: HostTls): Promise<HostCertificates> {
+  const [certificate, authorities] = await Promise.all([
+    readFile(files.certificate, 'utf8'),
+    readFile(files.authorities, 'utf8'),
+  ])
+  return { certificate: certificatesIn(certificate).join(''), authorities: certificatesIn(authorities).join('') }
+}
+
+/**
+ * Replaces the certificate or the CA file, if the host's servers will work with the result. The key stays, so one write makes
+ * the change: a host that is killed at any point has files that belong together.
+ * @returns why nothing was changed; `null`: it was
+ */
+export async function changeHostCertificates(
+  document: JsonObject,
+  { part, pem }: CertificateChange,
+  nowMs: number,
+): Promise<string | null> {
+  const files = hostTls(document)
+  if (!files) return OTHER_LAYOUT
+  const text = certificatesIn(pem).join('')
+  if (text === '') return `${part}: expected certificates in PEM format`
+  const uses = certificateUses(document)
+  const before = await readCertificateFiles(uses, readOrNull)
+  const unread = [files.certificate, files.key, files.authorities].find((path) => !before.has(path))
+  if (unread) return `${unread} cannot be read`
+  const known = judgeCertificates(uses, before, nowMs).findings
+  const after = judgeCertificates(uses, new Map([...before, [files[part], text]]), nowMs).findings
+  // A fault that is there already, such as an expired certificate, must not prevent the first step of its repair.
+  const harm = after.filter((one) => one.kind !== 'expiry' && !known.some((old) => old.text === one.text))
+  if (harm.length > 0) return `after this change ${harm.map((one) => one.text).join('; ')}`
+  await rewrite(await realpath(files[part]), text)
+  return null
+}
+
+/** A witness has no REST API, so it is asked by way of its Raft port. Raft reads changed files for its next connection. */
+export async function answerCertificates(
+  document: JsonObject,
+  { part, pem }: JsonObject,
+  nowMs: number,
+): Promise<JsonObject> {
+  const files = hostTls(document)
+  if (!files) return { failed: OTHER_LAYOUT }
+  try {
+    if (part !== undefined) {
+      if ((part !== 'certificate' && part !== 'authorities') || typeof pem !== 'string')
+        return { failed: 'expected either certificate or authorities, as a text in PEM format' }
+      const failed = await changeHostCertificates(document, { part, pem }, nowMs)
+      if (failed !== null) return { failed }
+    }
+    return { name: textAt(document, ['name']), ...(await readHostCertificates(files)) }
+  } catch (error) {
+    return { failed: (error as Error).message }
+  }
+}
+
+/** The packages' /etc/matriarch belongs to root. There the file is overwritten by one write, padded so that nothing old remains. */
+async function rewrite(path: string, text: string): Promise<void> {
+  const { mode, uid, gid, size } = await stat(path)
+  try {
+    return await putFile(path, text, mode & 0o777, { uid, gid })
+  } catch (error) {
+    if (!['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+  }
+  const file = await open(path, 'r+')
+  try {
+    await file.writeFile(text.padEnd(size, '\n'))
+    await file.truncate(text.length)
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}

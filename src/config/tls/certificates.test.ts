@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { newAuthority, newServerCertificate } from '../../system/x509.ts'
+import { certificateUses, judgeCertificates } from './certificates.ts'
+
+const DAY = 86_400_000
+const NOW = Date.parse('2030-01-01T00:00:00Z')
+const lasting = (from: number, until: number) => ({ fromMs: NOW + from * DAY, untilMs: NOW + until * DAY })
+const NAMES = ['db1', '192.0.2.11', 'localhost']
+const CA = newAuthority('orders CA', lasting(-1000, 1000))
+
+const verified = { sslmode: 'verify-full', sslrootcert: '/ca.crt' }
+const POSTGRESQL = {
+  listen: '0.0.0.0:5432',
+  connect_address: '192.0.2.11:5432',
+  authentication: { superuser: verified, replication: verified },
+  parameters: { ssl: 'on', ssl_cert_file: '/s.crt', ssl_key_file: '/s.key' },
+}
+const DOCUMENT: JsonObject = {
+  restapi: { connect_address: '192.0.2.11:8008', certfile: '/s.crt', keyfile: '/s.key' },
+  ctl: { cacert: '/ca.crt' },
+  raft: { cert: '/s.crt', key: '/s.key', cacert: '/ca.crt' },
+  postgresql: POSTGRESQL,
+}
+
+function judge({ names = NAMES, validity = lasting(-1000, 500), ca = CA, files = {}, document = DOCUMENT } = {}) {
+  const { certificate, key } = newServerCertificate(ca, names, validity)
+  const texts = new Map(Object.entries({ '/s.crt': certificate, '/s.key': key, '/ca.crt': ca.certificate, ...files }))
+  const { findings, expiries } = judgeCertificates(certificateUses(document), texts, NOW)
+  return { said: findings.map(({ kind, text }) => `${kind}: ${text}`), expiries }
+}
+
+test('good certificates give no finding, and their ends by file', () => {
+  const { said, expiries } = judge()
+  assert.deepEqual(said, [])
+  assert.deepEqual(Object.fromEntries(expiries), { '/s.crt': NOW + 500 * DAY, '/ca.crt': NOW + 1000 * DAY })
+})
+
+test('an end is announced once and 30 days ahead, also that of the CA', () => {
+  assert.deepEqual(judge({ validity: lasting(-1000, 31) }).said, [])
+  assert.deepEqual(judge({ validity: lasting(-1000, 30) }).said, [
+    'expiry: the certificate in /s.crt expires on 2030-01-31 00:00 UTC',
+  ])
+  assert.deepEqual(judge({ ca: newAuthority('old', lasting(-1000, 1)) }).said, [
+    'expiry: the certificate in /ca.crt expires on 2030-01-02 00:00 UTC',
+  ])
+})
+
+test('a short-lived certificate is left to its renewal until its last quarter', () => {
+  assert.deepEqual(judge({ validity: lasting(-60, 30) }).said, [])
+  assert.equal(judge({ validity: lasting(-70, 20) }).said.length, 1)
+})
+
+test('an expired certificate is an error only where the members verify it', () => {
+  const validity = lasting(-1000, -1)
+  assert.deepEqual(judge({ validity }).said, ['error: the certificate in /s.crt expired on 2029-12-31 00:00 UTC'])
+  assert.match(
+    judge({ validity, document: { restapi: { certfile: '/s.crt', keyfile: '/s.key' } } }).said.join(),
+    /^expiry: .* expired on/,
+  )
+})
+
+test('a certificate without the names of verify-full is an error', () => {
+  assert.match(
+    judge({ names: ['db1', '192.0.2.11'] }).said.join(),
+    /^error: \/s.crt is not valid for localhost; its names are DNS:db1/,
+  )
+  assert.match(judge({ names: ['db1'] }).said.join('\n'), /^error: \/s.crt is not valid for localhost and 192.0.2.11/m)
+  const bySocket = { ...DOCUMENT, postgresql: { ...POSTGRESQL, use_unix_socket: true } }
+  assert.deepEqual(judge({ names: ['192.0.2.11'], document: bySocket }).said, [])
+})
+
+test('another key, another CA and a file without a certificate are named', () => {
+  const other = newAuthority('orders CA', lasting(-1000, 1000))
+  assert.deepEqual(judge({ files: { '/s.key': other.key } }).said, ['error: /s.key is not the key of /s.crt'])
+  assert.deepEqual(judge({ files: { '/ca.crt': other.certificate } }).said, [
+    'doubt: /s.crt is not signed by a CA in /ca.crt',
+  ])
+  assert.match(judge({ files: { '/s.crt': 'nonsense' } }).said.join(), /holds no certificate in PEM format/)
+})
+
+test('an expired CA in the file does not count if another one signed the certificate', () => {
+  const expired = newAuthority('old', lasting(-1000, -1))
+  assert.deepEqual(judge({ files: { '/ca.crt': expired.certificate + CA.certificate } }).said, [])
+})

@@ -1,0 +1,197 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { resolve } from 'node:path'
+import { splitHostPort, tcpHost } from '../../cluster/text/host-port.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { flagAt, textAt } from '../document-path.ts'
+
+/** A certificate that one of the member's servers presents. */
+export interface CertificateUse {
+  readonly setting: string
+  readonly file: string
+  readonly keyFile: string
+  readonly passphrase: string
+  /** With which the members verify each other; empty: they do not. */
+  readonly authorityFile: string
+  /** The names that those who verify it ask for. */
+  readonly hosts: readonly string[]
+}
+
+export interface CertificateFinding {
+  readonly setting: string
+  /** `error`: the server cannot start, or the members cannot connect. `doubt`: that depends on the other hosts' files. */
+  readonly kind: 'error' | 'doubt' | 'expiry'
+  readonly text: string
+}
+
+export interface CertificateVerdict {
+  readonly findings: readonly CertificateFinding[]
+  /** By file: the earliest end of a certificate in it that counts, in milliseconds since 1970. */
+  readonly expiries: ReadonlyMap<string, number>
+}
+
+/** Content by path. A file that cannot be read is absent. */
+export type FileTexts = ReadonlyMap<string, string>
+
+const WARNING_MS = 30 * 86_400_000
+/** A short-lived certificate is renewed by a program, usually with a third of its life left. */
+const WARNING_SHARE = 0.25
+const POSTGRES_SETTING = 'postgresql.parameters.ssl_cert_file'
+
+export function certificateUses(document: JsonObject): readonly CertificateUse[] {
+  const at = (path: string): string => textAt(document, path.split('.'))
+  const verifiesRest = at('ctl.cacert') !== '' && !flagAt(document, ['ctl', 'insecure'])
+  const uses: readonly CertificateUse[] = [
+    {
+      setting: 'restapi.certfile',
+      file: at('restapi.certfile'),
+      keyFile: at('restapi.keyfile') || at('restapi.certfile'),
+      passphrase: at('restapi.keyfile_password'),
+      authorityFile: verifiesRest ? at('ctl.cacert') : '',
+      hosts: verifiesRest ? hostOf(at('restapi.connect_address')) : [],
+    },
+    {
+      setting: 'raft.cert',
+      file: at('raft.cert'),
+      keyFile: at('raft.key') || at('raft.cert'),
+      passphrase: '',
+      authorityFile: at('raft.cacert'),
+      hosts: [],
+    },
+    ...(flagAt(document, ['postgresql', 'parameters', 'ssl']) ? [postgresUse(document)] : []),
+  ]
+  return uses.filter(({ file }) => file !== '')
+}
+
+function postgresUse(document: JsonObject): CertificateUse {
+  const at = (path: string): string => textAt(document, ['postgresql', ...path.split('.')])
+  const mode = (user: string): string => at(`authentication.${user}.sslmode`)
+  const verifier = ['superuser', 'replication'].find((user) => mode(user).startsWith('verify-'))
+  const rootFile = verifier ? at(`authentication.${verifier}.sslrootcert`) : ''
+  const usesTcp = !flagAt(document, ['postgresql', 'use_unix_socket'])
+  return {
+    setting: POSTGRES_SETTING,
+    file: resolve(at('data_dir'), at('parameters.ssl_cert_file') || 'server.crt'),
+    keyFile: resolve(at('data_dir'), at('parameters.ssl_key_file') || 'server.key'),
+    passphrase: '',
+    authorityFile: rootFile === 'system' ? '' : rootFile,
+    hosts: [
+      ...(mode('superuser') === 'verify-full' && usesTcp ? [tcpHost(hostOf(at('listen')).join())] : []),
+      ...(mode('replication') === 'verify-full' ? hostOf(at('connect_address')) : []),
+    ],
+  }
+}
+
+function hostOf(address: string): readonly string[] {
+  return address === '' ? [] : [splitHostPort(address, null).host]
+}
+
+export async function readCertificateFiles(
+  uses: readonly CertificateUse[],
+  read: (path: string) => Promise<string | null>,
+): Promise<FileTexts> {
+  const texts = new Map<string, string>()
+  for (const path of new Set(uses.flatMap(({ file, keyFile, authorityFile }) => [file, keyFile, authorityFile]))) {
+    const text = path === '' ? null : await read(path)
+    if (text !== null) texts.set(path, text)
+  }
+  return texts
+}
+
+/** The certificates in a PEM text, in their order. What cannot be parsed is left out. */
+export function certificatesIn(text: string): readonly X509Certificate[] {
+  return (text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).flatMap((pem) => {
+    try {
+      return [new X509Certificate(pem)]
+    } catch {
+      return []
+    }
+  })
+}
+
+/** Each fault once, also where one file serves several settings. Of a file that cannot be read nothing is said. */
+export function judgeCertificates(
+  uses: readonly CertificateUse[],
+  texts: FileTexts,
+  nowMs: number,
+): CertificateVerdict {
+  const findings = new Map<string, CertificateFinding>()
+  const expiries = new Map<string, number>()
+  for (const use of uses) {
+    const text = texts.get(use.file)
+    if (text === undefined) continue
+    const chain = certificatesIn(text)
+    const authorities = texts.get(use.authorityFile)
+    const anchor = authorities === undefined ? undefined : anchorOf(chain, certificatesIn(authorities))
+    const dated = [
+      ...chain.slice(0, 1).map((one) => ({ one, file: use.file })),
+      ...(anchor ? [{ one: anchor, file: use.authorityFile }] : []),
+    ]
+    for (const { one, file } of dated)
+      expiries.set(file, Math.min(Date.parse(one.validTo), expiries.get(file) ?? Number.POSITIVE_INFINITY))
+    const found = [
+      ...faults(use, chain, texts),
+      ...(anchor === null ? [doubt(`${use.file} is not signed by a CA in ${use.authorityFile}`)] : []),
+      ...dated.flatMap(({ one, file }) => validityFinding(one, file, use.authorityFile !== '', nowMs) ?? []),
+    ]
+    for (const one of found)
+      if (findings.get(one.text)?.kind !== 'error') findings.set(one.text, { setting: use.setting, ...one })
+  }
+  return { findings: [...findings.values()], expiries }
+}
+
+type Fault = Omit<CertificateFinding, 'setting'>
+const error = (text: string): Fault => ({ kind: 'error', text })
+const doubt = (text: string): Fault => ({ kind: 'doubt', text })
+
+function faults(use: CertificateUse, [own]: readonly X509Certificate[], texts: FileTexts): readonly Fault[] {
+  const { file, keyFile, hosts } = use
+  if (!own) return [doubt(`${file} holds no certificate in PEM format`)]
+  const isPostgres = use.setting === POSTGRES_SETTING
+  const missing = hosts.filter((host) => !hasName(own, host, isPostgres))
+  // Agents do not check the name of a REST server; matriarchctl does.
+  const lacking = (isPostgres ? error : doubt)(
+    `${file} is not valid for ${missing.join(' and ')}; its names are ${own.subjectAltName ?? own.subject}`,
+  )
+  return [
+    ...(hasKey(own, texts.get(keyFile), use.passphrase) ? [] : [error(`${keyFile} is not the key of ${file}`)]),
+    ...(missing.length > 0 ? [lacking] : []),
+  ]
+}
+
+/** libpq also takes an IP address that is written as a DNS name or as the common name. */
+function hasName(certificate: X509Certificate, host: string, isLibpq: boolean): boolean {
+  if (isIP(host) === 0) return certificate.checkHost(host) !== undefined
+  return Boolean(certificate.checkIP(host) ?? (isLibpq && certificate.checkHost(host, { subject: 'always' })))
+}
+
+/** A key that cannot be read or decrypted is not judged: `ssl_passphrase_command` may open it. */
+function hasKey(certificate: X509Certificate, key: string | undefined, passphrase: string): boolean {
+  try {
+    return key === undefined || certificate.checkPrivateKey(createPrivateKey({ key, passphrase }))
+  } catch {
+    return true
+  }
+}
+
+/** @returns the longest-lived CA that vouches for the chain; `null`: none does */
+function anchorOf(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): X509Certificate | null {
+  const vouching = authorities.filter((authority) =>
+    chain.some((one) => one.raw.equals(authority.raw) || isSignedBy(one, authority)),
+  )
+  return vouching.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))[0] ?? null
+}
+
+export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey)
+}
+
+function validityFinding(one: X509Certificate, file: string, isVerified: boolean, nowMs: number): Fault | null {
+  const [fromMs, untilMs] = [Date.parse(one.validFrom), Date.parse(one.validTo)]
+  const day = (ms: number): string => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
+  const kind = isVerified ? 'error' : 'expiry'
+  if (untilMs <= nowMs) return { kind, text: `the certificate in ${file} expired on ${day(untilMs)}` }
+  if (fromMs > nowMs) return doubt(`the certificate in ${file} is not valid before ${day(fromMs)}`)
+  const isSoon = untilMs - nowMs <= Math.min(WARNING_MS, (untilMs - fromMs) * WARNING_SHARE)
+  return isSoon ? { kind: 'expiry', text: `the certificate in ${file} expires on ${day(untilMs)}` } : null
+}

@@ -1,0 +1,35 @@
+import { MAPPING } from '../../cluster/settings/setting.ts'
+import { invalidSettings, invalidSettingText, LAST_GOOD } from '../../cluster/settings/setting-table.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { parseReal } from '../../cluster/text/values.ts'
+import { LOCAL_ONLY } from '../dynamic-keys.ts'
+import { type Finding, Section } from '../sections/section.ts'
+import { postgresqlConfig } from '../sections/section-postgresql.ts'
+import { misplacedKeys } from './misplaced-keys.ts'
+import { slotFindings } from './slot-findings.ts'
+
+/** Keys that a member's file has too, and that are parsed with it. */
+const SHARED_WITH_FILE = [
+  ['postgresql.parameters', { ...MAPPING, instead: LAST_GOOD }],
+  ['postgresql.pg_ctl_timeout', { parse: parseReal, expected: 'a number of seconds' }],
+] as const
+
+/**
+ * What in a dynamic document is unusable (`error`) or has no effect (`warning`); the paths are those in the document. The
+ * same for `bootstrap.dcs`, for what `edit-config` and the REST server are asked to store, and for what the store holds.
+ */
+export function dynamicFindings(document: JsonObject): Finding[] {
+  const wrong = invalidSettings(document, SHARED_WITH_FILE).map(
+    (one): Finding => ({ severity: 'error', path: one.path, message: invalidSettingText(one) }),
+  )
+  return [...wrong, ...misplacedKeys(document), ...slotFindings(document), ...sectionFindings(document['postgresql'])]
+}
+
+/** What the reading of the section finds odd, without what only a file can say. */
+function sectionFindings(section: Json | undefined): Finding[] {
+  if (!isObject(section)) return []
+  const findings: Finding[] = []
+  const shared = Object.entries(section).filter(([key]) => !LOCAL_ONLY.includes(key))
+  postgresqlConfig(new Section(Object.fromEntries(shared), ['postgresql'], findings), { cwd: '/', home: '/' })
+  return findings.filter(({ severity, path }) => severity !== 'fatal' && path.join('.') !== 'postgresql.parameters')
+}

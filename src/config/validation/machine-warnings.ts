@@ -1,0 +1,73 @@
+import { dirname } from 'node:path'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
+import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
+import { at, textAt } from '../document-path.ts'
+import { type LocalConfiguration, locate } from '../local.ts'
+import type { Problem } from '../types.ts'
+import type { World } from './world.ts'
+
+/**
+ * What this machine lacks for a configuration that is right in itself. Warnings only: the check may run as another user, or
+ * before everything is installed.
+ */
+export async function machineWarnings(local: LocalConfiguration, world: World): Promise<Problem[]> {
+  const { document } = local
+  const warnings: Problem[] = []
+  const add = (path: readonly string[], message: string): void => {
+    warnings.push({ severity: 'warning', key: path.join('.'), message, ...locate(local, path) })
+  }
+  const directory = textAt(document, ['postgresql', 'bin_dir'])
+  const program = textAt(document, ['postgresql', 'bin_name', 'pg_rewind']) || 'pg_rewind'
+  const rewind = REWIND.find((path) => isTruthy(at(document, path)))
+  if (rewind && (await world.findExecutable(program, directory)) === null)
+    add(rewind, `there is no ${program} in ${directory || 'PATH'}: a former primary could not be rewound`)
+  const dataDir = textAt(document, ['postgresql', 'data_dir'])
+  const place = dataDir === '' ? null : await nearest(dataDir, world)
+  if (place !== null && !(await world.isWritable(place)))
+    add(['postgresql', 'data_dir'], `this user may not write in ${place}`)
+  for (const { origin } of local.sources)
+    if (origin.kind === 'file' && holdsPassword(document) && (await world.isReadableByAll(origin.path)))
+      warnings.push(readable(origin.path))
+  for (const [i, partner] of (await silentPartners(document, world)).entries())
+    if (partner !== null) add(['raft', 'partner_addrs', String(i)], `${partner} does not answer: is it started yet?`)
+  return warnings
+}
+
+function readable(file: string): Problem {
+  const message = 'every user of this host can read it, with its passwords: chmod 600'
+  return { severity: 'warning', key: '', message, file, line: null }
+}
+
+function holdsPassword(value: Json): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return Object.entries(value).some(([key, inner]) => (key === 'password' && isTruthy(inner)) || holdsPassword(inner))
+}
+
+/** In the order of the configuration; `null` for this member itself, and for those that answer. */
+async function silentPartners(document: JsonObject, world: World): Promise<readonly (string | null)[]> {
+  const partners = at(document, ['raft', 'partner_addrs'])
+  const self = textAt(document, ['raft', 'self_addr'])
+  if (!Array.isArray(partners)) return []
+  return Promise.all(
+    (partners as readonly Json[]).map(async (partner) => {
+      const { host, port } = splitHostPort(textForm(partner), null)
+      if (partner === self || port === null || !/^\d{1,5}$/.test(port) || Number(port) > 65535) return null
+      return (await world.connect(host, Number(port))).kind === 'refused' ? textForm(partner) : null
+    }),
+  )
+}
+
+const REWIND = [
+  ['postgresql', 'use_pg_rewind'],
+  ['bootstrap', 'dcs', 'postgresql', 'use_pg_rewind'],
+]
+
+/** The directory itself, or the one that it would be made in. */
+async function nearest(path: string, world: World): Promise<string | null> {
+  for (let place = path; ; place = dirname(place)) {
+    const kind = await world.kind(place)
+    if (kind === 'directory') return place
+    if (kind !== 'missing' || place === dirname(place)) return null
+  }
+}

@@ -1,0 +1,52 @@
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { LOCAL_ONLY, STANDBY_CLUSTER_KEYS } from '../dynamic-keys.ts'
+import { DYNAMIC, KEYS, keysBelow } from '../keys/all.ts'
+import type { Finding } from '../sections/section.ts'
+import { unknownKey } from './similar-name.ts'
+
+/** The keys that mean something in one section of the dynamic configuration. */
+interface Place {
+  readonly path: readonly string[]
+  readonly known: ReadonlySet<string>
+  /** Known keys that count only in the file of each member. */
+  readonly localOnly: ReadonlySet<string>
+  /** Any other name may be that of a replica method, which has a mapping. */
+  readonly hasMethods?: true
+}
+
+const TOP = keysBelow(DYNAMIC)
+const SHARED = [...keysBelow('postgresql'), ...keysBelow(`${DYNAMIC}.postgresql`)]
+const PLACES: readonly Place[] = [
+  { path: [], known: TOP, localOnly: new Set([...keysBelow('')].filter((key) => !TOP.has(key))) },
+  {
+    path: ['postgresql'],
+    known: new Set(SHARED.filter((key) => !LOCAL_ONLY.includes(key))),
+    localOnly: new Set(LOCAL_ONLY),
+    hasMethods: true,
+  },
+  { path: ['routing'], known: keysBelow(`${DYNAMIC}.routing`), localOnly: new Set() },
+  { path: ['standby_cluster'], known: new Set(STANDBY_CLUSTER_KEYS), localOnly: new Set() },
+]
+
+/** Keys of a dynamic document that have no effect where they stand, and where they would have one. */
+export function misplacedKeys(document: JsonObject): Finding[] {
+  return PLACES.flatMap(({ path, known, localOnly, hasMethods }) => {
+    const section = path.reduce<Json | undefined>((at, key) => (isObject(at) ? at[key] : undefined), document)
+    if (!isObject(section)) return []
+    const strange = Object.entries(section).filter(([key]) => !known.has(key))
+    return strange.flatMap(([key, value]): Finding[] => {
+      if (localOnly.has(key)) return [{ severity: 'warning', path: [...path, key], message: ONLY_LOCAL }]
+      if (hasMethods && isObject(value)) return []
+      return [{ severity: 'warning', path: [...path, key], message: elsewhere(key) ?? unknownKey(key, known) }]
+    })
+  })
+}
+
+const ONLY_LOCAL = 'has no effect here: it counts only in the file of each member'
+
+function elsewhere(key: string): string | null {
+  const dynamic = KEYS.find(({ path }) => path.startsWith(`${DYNAMIC}.`) && path.endsWith(`.${key}`))
+  if (dynamic) return `has no effect here: it counts as ${dynamic.path.slice(DYNAMIC.length + 1)}`
+  const ofBootstrap = KEYS.some(({ path }) => path === `bootstrap.${key}`)
+  return ofBootstrap ? `has no effect here: it counts as bootstrap.${key} in the file` : null
+}

@@ -1,0 +1,85 @@
+import { BlockList, isIP, isIPv4 } from 'node:net'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy } from '../../cluster/text/values.ts'
+
+/** A login of the agent at its own server. */
+interface Login {
+  readonly database: string
+  /** `null`: whoever runs the agent. */
+  readonly user: string | null
+  /** From which it may come; none: through the socket. */
+  readonly addresses: readonly string[]
+}
+
+const EVERYWHERE = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
+
+/**
+ * Whether the rules of pg_hba.conf keep the agent out of its own server. A rule that cannot be judged here (names of hosts,
+ * groups, quotes, other files) counts as one that lets it in.
+ * @param postgresql the section in the file: where the server listens, and as whom the agent logs in
+ * @returns what is wrong, with a rule that mends it; `null`: nothing that can be seen here
+ */
+export function lockedOut(rules: readonly Json[], postgresql: JsonObject): string | null {
+  const login = ownLogin(postgresql)
+  if (login === null || rules.length === 0) return null
+  const lines = rules.map((rule) => (typeof rule === 'string' ? rule.replace(/#.*$/s, '').trim() : '"'))
+  const from = login.addresses.length === 0 ? [null] : login.addresses
+  if (from.some((address) => isLetIn(lines, login, address))) return null
+  const [address] = from
+  const user = login.user ?? 'postgres'
+  const [where, rule] = address
+    ? [`from ${address}`, `host all ${user} ${address}/${isIPv4(address) ? 32 : 128} scram-sha-256`]
+    : ['through the socket', `local all ${user} peer`]
+  return `PostgreSQL will refuse the agent of this host, which logs in ${where} as ${user}: add the rule ${rule}`
+}
+
+/** `null`: that depends on what only the running agent knows. */
+function ownLogin(postgresql: JsonObject): Login | null {
+  const { listen, database, authentication, parameters, use_unix_socket: useSocket } = postgresql
+  if (typeof listen !== 'string' || (isObject(parameters) && parameters['hba_file'] !== undefined)) return null
+  const superuser = isObject(authentication) ? authentication['superuser'] : undefined
+  const user = isObject(superuser) ? superuser['username'] : undefined
+  const login = {
+    database: typeof database === 'string' ? database : 'postgres',
+    user: typeof user === 'string' ? user : null,
+  }
+  if (isTruthy(useSocket)) return { ...login, addresses: [] }
+  const hosts = splitHostPort(listen, null)
+    .host.split(',')
+    .map((host) => host.trim().toLowerCase())
+  if (hosts.some((host) => EVERYWHERE.includes(host))) return { ...login, addresses: ['127.0.0.1', '::1'] }
+  const [first = ''] = hosts
+  return isIP(first) === 0 || first === '::' ? null : { ...login, addresses: [first] }
+}
+
+/** The first rule that fits decides, as in PostgreSQL. @param address `null`: through the socket */
+function isLetIn(lines: readonly string[], login: Login, address: string | null): boolean {
+  for (const line of lines) {
+    if (line === '') continue
+    const [type = '', databases = '', users = '', ...rest] = line.split(/\s+/)
+    if (/["\\]|,\s/.test(line) || type.startsWith('include')) return true
+    if ((type === 'local') !== (address === null)) continue
+    const isFor = names(databases, login.database) && (login.user === null || names(users, login.user))
+    if (!isFor || (address !== null && !covers(rest[0] ?? '', address))) continue
+    return !rest.includes('reject')
+  }
+  return false
+}
+
+function names(list: string, name: string): boolean {
+  return list.split(',').some((one) => one === 'all' || one === name || /^([+@/]|same)/.test(one))
+}
+
+function covers(network: string, address: string): boolean {
+  const [base = '', bits] = network.split('/')
+  // A name, or an address whose mask follows.
+  if (isIP(base) === 0 || bits === undefined) return true
+  const isSameFamily = isIPv4(base) === isIPv4(address)
+  const widest = isIPv4(base) ? 32 : 128
+  if (!isSameFamily || !/^\d+$/.test(bits) || Number(bits) > widest) return false
+  const family = isIPv4(base) ? 'ipv4' : 'ipv6'
+  const list = new BlockList()
+  list.addSubnet(base, Number(bits), family)
+  return list.check(address, family)
+}

@@ -1,0 +1,96 @@
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { derivedFrom, isEnforced } from '../enforced-parameters.ts'
+import { DYNAMIC, keysBelow } from '../keys/all.ts'
+import { validCitus } from '../merged-document.ts'
+import type { Finding } from '../sections/section.ts'
+import { STORE_KINDS } from '../sections/section-store.ts'
+import { unknownKey } from './similar-name.ts'
+
+const TOP_LEVEL = keysBelow('')
+const DYNAMIC_ONLY = new Set([...keysBelow(DYNAMIC)].filter((key) => key !== 'postgresql'))
+
+/** Sections that have a closed set of keys (spec configuration.md 3). */
+const CLOSED = [
+  'log',
+  'restapi',
+  'restapi.authentication',
+  'restapi.routers',
+  'ctl',
+  'ctl.authentication',
+  'watchdog',
+  'fence',
+  'journal',
+  'diverged_wal',
+  'virtual_ip',
+  'citus',
+  ...STORE_KINDS,
+  'postgresql.authentication',
+  'postgresql.authentication.superuser',
+  'postgresql.authentication.replication',
+  'postgresql.authentication.rewind',
+  'postgresql.callbacks',
+]
+
+/** Keys of `postgresql` besides the names of replica methods, which have mappings; the last ones are older or copied in. */
+const POSTGRESQL = new Set([
+  ...keysBelow('postgresql'),
+  'name',
+  'scope',
+  'retry_timeout',
+  'citus',
+  'replication',
+  'superuser',
+  'pg_rewind',
+])
+
+/**
+ * Keys of the local configuration that have no effect: misspelled ones, and those that count only in the dynamic
+ * configuration (spec configuration.md 2.3, 16.21). Such keys are kept; they are told so that a typing error is seen.
+ */
+export function unknownKeys(document: JsonObject): Finding[] {
+  return [...topLevel(document), ...closedSections(document), ...citus(document), ...postgresql(document)]
+}
+
+function topLevel(document: JsonObject): Finding[] {
+  return Object.keys(document).flatMap((key) => {
+    if (TOP_LEVEL.has(key)) return []
+    if (DYNAMIC_ONLY.has(key)) return [finding([key], ONLY_DYNAMIC)]
+    return [finding([key], unknownKey(key, [...TOP_LEVEL, ...DYNAMIC_ONLY]))]
+  })
+}
+
+function closedSections(document: JsonObject): Finding[] {
+  return CLOSED.flatMap((dotted) => {
+    const known = keysBelow(dotted)
+    const path = dotted.split('.')
+    const section = path.reduce<unknown>((value, key) => (isObject(value) ? value[key] : undefined), document)
+    if (!isObject(section)) return []
+    return Object.keys(section)
+      .filter((key) => !known.has(key))
+      .map((key) => finding([...path, key], unknownKey(key, known)))
+  })
+}
+
+function citus(document: JsonObject): Finding[] {
+  if (!('citus' in document) || validCitus(document['citus'])) return []
+  return [finding(['citus'], 'is ignored: it needs an integer group and a string database')]
+}
+
+function postgresql(document: JsonObject): Finding[] {
+  const section = document['postgresql']
+  if (!isObject(section)) return []
+  const parameters = section['parameters']
+  const enforced = isObject(parameters) ? Object.keys(parameters).filter(isEnforced) : []
+  const strange = Object.entries(section).filter(([key, value]) => !POSTGRESQL.has(key) && !isObject(value))
+  return [
+    ...strange.map(([key]) => finding(['postgresql', key], unknownKey(key, POSTGRESQL))),
+    ...('use_slots' in section ? [finding(['postgresql', 'use_slots'], ONLY_DYNAMIC)] : []),
+    ...enforced.map((name) => finding(['postgresql', 'parameters', name], derivedFrom(name) ?? ONLY_DYNAMIC)),
+  ]
+}
+
+const ONLY_DYNAMIC = 'has no effect here: it counts only in the dynamic configuration (edit-config)'
+
+function finding(path: readonly string[], message: string): Finding {
+  return { severity: 'warning', path, message }
+}

@@ -1,0 +1,126 @@
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { isObject } from '../../cluster/text/json.ts'
+import { bootstrapWarnings, effectiveConfig, localWarnings } from '../effective.ts'
+import { readEnvironment } from '../environment.ts'
+import { type ConfigFiles, realFiles } from '../files.ts'
+import { type LocalConfiguration, loadLocal, locate, minimalProblems, printProblem } from '../local.ts'
+import { isWitness } from '../sections/section-store.ts'
+import { certificateUses, judgeCertificates, readCertificateFiles } from '../tls/certificates.ts'
+import type { Problem } from '../types.ts'
+import { printYaml } from '../yaml/yaml-print.ts'
+import type { Issue } from './check.ts'
+import { machineWarnings } from './machine-warnings.ts'
+import { ownPorts } from './own-ports.ts'
+import { configurationIssues } from './schema.ts'
+import { realWorld, type World } from './world.ts'
+
+export interface ValidationRequest {
+  readonly configPath: string | null
+  /** Ports that are in use are no error. */
+  readonly ignoreListenPort: boolean
+  /** Print the merged configuration when it is right. */
+  readonly print: boolean
+}
+
+/** What the check prints, and its exit code: 0 right, 1 wrong. */
+export interface ValidationResult {
+  readonly exitCode: 0 | 1
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export interface ValidationMeans {
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly files: ConfigFiles
+  readonly world: World
+}
+
+/** `--validate-config`: checks, prints and @returns the exit code (spec configuration.md 9). */
+export async function validateConfiguration(request: ValidationRequest): Promise<number> {
+  const result = await validation(request, { env: process.env, files: realFiles, world: realWorld })
+  process.stdout.write(result.stdout)
+  process.stderr.write(result.stderr)
+  return result.exitCode
+}
+
+export async function validation(request: ValidationRequest, means: ValidationMeans): Promise<ValidationResult> {
+  const environment = readEnvironment(means.env)
+  const loaded = await loadLocal({ path: request.configPath, environment, files: means.files })
+  if (loaded.kind === 'broken') return failed(loaded.problems.map(printProblem))
+  const { local } = loaded
+  const { configPath, ignoreListenPort } = request
+  if (
+    Object.keys(local.document).length === 0 &&
+    configPath !== null &&
+    (await means.files.kind(configPath)) === 'missing'
+  )
+    return failed(minimalProblems(local.document, configPath).map(printProblem))
+  const issues = await configurationIssues(local.document, {
+    world: means.world,
+    ignoreListenPort,
+    ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, means.world),
+    document: local.document,
+  })
+  const found = [
+    ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, means.world))]),
+    ...(await certificateProblems(local, means.world)),
+  ]
+  const others = found.filter(({ key }) => !issues.some(({ path }) => isSamePlace(path.join('.'), key)))
+  const lines = [
+    ...issues.map((one) => printIssue(one, local)),
+    ...others.map((one) => `${one.severity === 'fatal' ? '' : 'warning: '}${printProblem(one)}`),
+  ]
+  const isWrong = issues.length > 0 || others.some((one) => one.severity === 'fatal')
+  return {
+    exitCode: isWrong ? 1 : 0,
+    stdout: request.print && !isWrong ? printYaml(withBinDir(local.document), { width: 80 }) : '',
+    stderr: lines.map((line) => `${line}\n`).join(''),
+  }
+}
+
+type Complaint = Omit<Problem, 'severity'> & { readonly severity: Problem['severity'] | 'fatal' }
+
+/** What an agent would say at its start with this configuration; `fatal`: it would not start. */
+function agentProblems(local: LocalConfiguration): Complaint[] {
+  const bootstrap = local.document['bootstrap']
+  const dynamic = isObject(bootstrap) && isObject(bootstrap['dcs']) ? bootstrap['dcs'] : {}
+  const outcome = effectiveConfig({ local, dynamic, previous: null, place: { cwd: '/', home: '/' } })
+  if (outcome.kind === 'ok') return [...outcome.warnings]
+  // What is missing altogether is told by the checks.
+  const fatal = outcome.problems.filter(({ key }) => key !== '').map((one) => ({ ...one, severity: 'fatal' as const }))
+  return [...fatal, ...localWarnings(local), ...bootstrapWarnings(local)]
+}
+
+async function certificateProblems(local: LocalConfiguration, world: World): Promise<Complaint[]> {
+  const uses = certificateUses(local.document)
+  const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => world.read(path)), Date.now())
+  return findings.map(({ setting, kind, text }) => ({
+    severity: kind === 'error' ? 'fatal' : 'warning',
+    key: setting,
+    message: text,
+    ...locate(local, setting.split('.')),
+  }))
+}
+
+function isSamePlace(one: string, other: string): boolean {
+  return one === other || one.startsWith(`${other}.`) || other.startsWith(`${one}.`)
+}
+
+function failed(lines: readonly string[]): ValidationResult {
+  return { exitCode: 1, stdout: '', stderr: `${lines.join('\n')}\n` }
+}
+
+const SECRET = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
+
+/** `<dotted.path> <value> <message> (<file>:<line>)`; the value of a secret is not shown. */
+function printIssue({ path, shown, message }: Issue, local: LocalConfiguration): string {
+  const secret = shown !== '' && path.some((key) => SECRET.test(key))
+  const { file, line } = locate(local, path)
+  const place = file === null ? '' : ` (${file}${line === null ? '' : `:${line}`})`
+  return `${path.join('.')} ${secret ? '***' : shown} ${message}${place}`
+}
+
+function withBinDir(document: JsonObject): JsonObject {
+  const postgresql = document['postgresql']
+  return isObject(postgresql) ? { ...document, postgresql: { bin_dir: '', ...postgresql } } : document
+}

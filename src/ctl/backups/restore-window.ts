@@ -1,0 +1,86 @@
+import { ArchiveReader, type ReadingHost } from '../../backup/archive-reader.ts'
+import type { Backup, Repository } from '../../backup/core/repository.ts'
+import { soundBackups } from '../../backup/core/sound.ts'
+import type { Histories } from '../../backup/core/timelines.ts'
+import { lastMoment, type Span, spansTo } from '../../backup/core/window.ts'
+import { type BackupTool, QUESTION_LIMIT_MS } from '../../backup/tools/port.ts'
+import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
+import { flag } from '../cli/options.ts'
+import { CtlError } from '../errors.ts'
+import type { Session } from '../session.ts'
+import { withProgress } from '../term/progress.ts'
+
+export const OUTSIDE_WINDOW_OPTION = flag(
+  '--outside-window',
+  'Try a moment outside the recovery window, or a backup that failed its restore test',
+)
+
+interface Wanted {
+  readonly tool: BackupTool
+  readonly repository: Repository
+  readonly histories: Histories
+  /** `null`: as new as possible. */
+  readonly atMs: number | null
+  readonly followed: Timeline
+  /** The timeline that the restore has to arrive at to be complete; `null`: the followed one. */
+  readonly present: Timeline | null
+  readonly host: ReadingHost
+}
+
+export interface Reach {
+  /** Those to choose from. */
+  readonly backups: readonly Backup[]
+  /** Why a copy that is as new as possible lacks later commits; `null`: nothing is known to be missing. */
+  readonly shortfall: string | null
+}
+
+const ANYWAY = 'See matriarchctl backups. To try all the same: --outside-window'
+
+/**
+ * Checks a restore against the recovery window, before anything is written.
+ * @throws {CtlError} for a moment outside it
+ */
+export async function reachOf(session: Session, wanted: Wanted): Promise<Reach> {
+  const { tool, repository, histories, atMs, host } = wanted
+  const { signal } = session
+  const reader = new ArchiveReader()
+  const files = { archive: tool.archive, histories: async (): Promise<Histories> => histories }
+  const archive = await withProgress(session, 'Listing the WAL archive', 5 * QUESTION_LIMIT_MS, () =>
+    reader.read(files, repository, null, signal),
+  )
+  if (typeof archive === 'string')
+    throw new CtlError(`The recovery window is unknown: ${archive}. To try all the same: --outside-window`)
+  const spans = spansTo(archive, repository.backups, wanted)
+  const span = spans.findLast(({ fromMs }) => atMs === null || fromMs <= atMs)
+  const next = spans.find(({ fromMs }) => atMs !== null && fromMs > atMs)
+  const resumes = next ? ` The next moment that can be restored is ${printUtcSeconds(next.fromMs)}.` : ''
+  const refusal = (why: string): CtlError => {
+    const what = atMs === null ? 'Nothing can be restored' : `${printUtcSeconds(atMs)} is outside the recovery window`
+    return new CtlError(`${what}: ${why}.${resumes} ${ANYWAY}`)
+  }
+  if (!span) throw refusal(whyNoBackup(repository.backups, atMs))
+  if (span.end === 'open') return { backups: span.backups, shortfall: null }
+  const commitMs = await reader.lastCommit(files, repository, span, host, signal)
+  const untilMs = commitMs === null ? null : lastMoment(commitMs)
+  const why = `${whyItEnds(span)}${untilMs === null ? '' : `, so replay stops at ${printUtcSeconds(untilMs)}`}`
+  const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
+  const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
+  if (atMs === null) return { backups, shortfall: why }
+  // Where the last commit is unknown, PostgreSQL finds out, and fails if it does not reach the moment.
+  if (atMs >= (commitMs ?? span.archivedMs)) throw refusal(why)
+  return { backups, shortfall: null }
+}
+
+function whyItEnds({ end, missing }: Span): string {
+  return `WAL ${missing} ${end === 'expired' ? 'has expired' : 'is missing or damaged in the repository'}`
+}
+
+function whyNoBackup(all: readonly Backup[], atMs: number | null): string {
+  const newest = all.findLast(({ stopMs }) => atMs === null || stopMs + 1000 <= atMs)
+  if (!newest) return 'no backup was complete by then'
+  if (newest.hasErrors) return `the backup ${newest.label} has checksum errors`
+  if (soundBackups(all).includes(newest)) return `the archive lacks WAL that the backup ${newest.label} needs`
+  const problem = newest.test?.problem
+  return `the backup ${newest.label} ${problem ? `failed its restore test (${problem})` : 'builds on one that failed its restore test'}`
+}

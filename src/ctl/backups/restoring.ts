@@ -1,0 +1,208 @@
+import { join } from 'node:path'
+import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
+import { backupFor, parseMoment } from '../../backup/core/restorable.ts'
+import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../../backup/core/timelines.ts'
+import { followedTimeline } from '../../backup/make-copy.ts'
+import { backupTool } from '../../backup/tools/choose.ts'
+import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../../backup/tools/port.ts'
+import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
+import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
+import { type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
+import { runTool } from '../../pg-tools/tool.ts'
+import { passTimelines } from '../../postgres/lifecycle/passed-timelines.ts'
+import { integer } from '../cli/options.ts'
+import type { Group } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+import { callMember, isAnswer } from '../members/calls.ts'
+import { leaderFirst } from '../members/roles.ts'
+import type { Session } from '../session.ts'
+import { withProgress } from '../term/progress.ts'
+import { reachOf } from './restore-window.ts'
+
+/** What a copy is made of. Nothing has been written when this is known. */
+export interface Origin {
+  readonly tool: BackupTool
+  readonly repository: Repository
+  readonly backup: Backup
+  readonly until: RecoveryEnd
+  readonly timeline: RestoreRequest['timeline']
+  /** The highest timeline that the archive or the cluster has used. */
+  readonly lastTimeline: number
+  /** Why the copy will lack commits that the cluster has made; `null`: nothing is known to be missing. */
+  readonly shortfall: string | null
+  readonly binDir: string
+}
+
+/** What the command line says; `null`: it says nothing. */
+export interface Given {
+  readonly at: string | null
+  readonly timeline: number | null
+  readonly outsideWindow: boolean
+  readonly tool: BackupToolName | null
+  readonly stanza: string | null
+  /** Starts pgBackRest for a repository that the dynamic configuration does not lead to on this host. */
+  readonly command?: readonly string[] | null
+  /** Appended to the error where pgBackRest finds no backup at all. */
+  readonly repositoryHint?: string
+  readonly binDir: string | null
+}
+
+export const TIMELINE_OPTION = integer(
+  '--timeline',
+  'The timeline to recover along. Without it: the one that the cluster was on at the target time',
+)
+
+const ARCHIVE_LIMIT_MS = 70_000
+const FOLDERS: readonly ((major: string) => string)[] = [
+  (major) => `/usr/lib/postgresql/${major}/bin`,
+  (major) => `/usr/pgsql-${major}/bin`,
+]
+
+/**
+ * Finds the backup for a moment, in the repository as this host sees it.
+ * @param group the cluster as the store has it; `null`: the store does not answer, or the cluster is gone
+ * @throws {CtlError} that says why nothing can be restored
+ */
+export async function findOrigin(
+  session: Session,
+  cluster: string,
+  group: Group | null,
+  given: Given,
+): Promise<Origin> {
+  const { clock, signal } = session
+  const atMs = given.at === null ? null : parseMoment(given.at, clock.wallMs())
+  if (typeof atMs === 'string') throw new CtlError(atMs)
+  const plan = group?.settings.backup ?? null
+  const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
+  const tool = backupTool(
+    given.command
+      ? { tool: 'pgbackrest', command: given.command }
+      : plan?.tool === name
+        ? plan
+        : { tool: name, command: [name] },
+    given.stanza ?? plan?.stanza ?? cluster,
+  )
+  const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
+  const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
+  if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}${hint}`)
+  const { repository } = read
+  const [own, found] = [group?.view.initialize, repository.database?.systemIdentifier]
+  const isForeign = Boolean(own && found && own !== found)
+  if (isForeign && given.stanza === null && given.tool === null)
+    throw new CtlError(
+      `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${own}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
+    )
+  const anyBackup = backupFor(repository, atMs, tool.stanza)
+  if (typeof anyBackup === 'string') throw new CtlError(repository.backups.length === 0 ? anyBackup + hint : anyBackup)
+  const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
+  const unarchived = group && (await archiveNow(session, group))
+  const isOwn = group !== null && !isForeign && tool.stanza === (plan?.stanza ?? cluster)
+  const live = (isOwn && leaderMember(group.view)?.data.timeline) || null
+  const histories = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () =>
+    tool.histories(repository, live, signal),
+  )
+  if (typeof histories === 'string') throw new CtlError(`The timelines of the archive cannot be read: ${histories}`)
+  const facts = { histories, backups: repository.backups, live }
+  const [newest = 0] = knownTimelines(facts)
+  if (live !== null && live > newest)
+    session.log.warning(`The cluster is on timeline ${live}, and the archive has nothing of that timeline`)
+  const followed = chooseTimeline(facts, atMs, given.timeline)
+  const backups = followed === null ? repository.backups : backupsLeadingTo(facts, followed)
+  const leading = backupFor({ ...repository, backups }, atMs, tool.stanza)
+  if (typeof leading === 'string')
+    throw new CtlError(
+      `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
+    )
+  const present = atMs === null && given.timeline === null ? live : null
+  const host = { binDir, dataDir: session.config.member?.dataDir ?? null }
+  const reach =
+    followed === null || given.outsideWindow
+      ? null
+      : await reachOf(session, { tool, repository, histories, atMs, followed, present, host })
+  const backup = (reach && backupBefore(reach.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? leading
+  return {
+    shortfall: reach?.shortfall ?? (present === null ? null : unarchived),
+    tool,
+    repository,
+    backup,
+    until: atMs === null ? { kind: 'newest' } : { kind: 'moment', atMs },
+    // For a number PostgreSQL wants a history file, which the archive need not have for the backup's own timeline.
+    timeline: followed === null ? undefined : followed === backup.timeline ? 'current' : followed,
+    lastTimeline: Math.max(newest, live ?? 0),
+    binDir,
+  }
+}
+
+function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number | null): Timeline | null {
+  const known = knownTimelines(facts)
+  const chosen =
+    given === null
+      ? timelineAt(facts, atMs ?? Number.POSITIVE_INFINITY)
+      : (known.find((one) => one === given) ??
+        `--timeline ${given}: expected one that the repository has: ${known.toReversed().join(', ')}`)
+  if (typeof chosen === 'string') throw new CtlError(chosen)
+  return chosen
+}
+
+/**
+ * For restored data that will archive, before their start. PostgreSQL takes the first number that the archive lacks, and that may be
+ * below one that is in use.
+ */
+export async function passUsedTimelines(origin: Origin, dataDir: string): Promise<void> {
+  const followed = followedTimeline(origin)
+  const passed = followed === null ? null : await passTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
+  if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
+}
+
+/** For the question before a cluster gets the restored data. */
+export function shortfallText({ shortfall }: Origin): string {
+  return shortfall === null ? '' : `WARNING: the restored data lack later commits: ${shortfall}\n`
+}
+
+/** For the line that announces a restore. */
+export function sourceText(origin: Origin): string {
+  const followed = followedTimeline(origin)
+  return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
+}
+
+/** Another major version cannot start what is restored. */
+async function programsFor(major: string, given: string | null, { config, signal }: Session): Promise<string> {
+  const own = config.member?.binDir ?? null
+  const folders = given === null ? [...(own === null ? [] : [own]), ...FOLDERS.map((folder) => folder(major))] : [given]
+  for (const folder of folders) {
+    const told = await runTool([join(folder, 'postgres'), '--version'], { limitMs: 10_000, signal })
+    const version = told.kind === 'done' ? /\(PostgreSQL\) (\d+(?:\.\d+)?)/.exec(told.output)?.[1] : undefined
+    if (version !== undefined && (version === major || version.split('.')[0] === major)) return folder
+  }
+  throw new CtlError(
+    `The backups are of PostgreSQL ${major}, which is not in ${folders.join(', ')}. If it is elsewhere, say so: --bin-dir PATH`,
+  )
+}
+
+/**
+ * What was written last is still in a WAL file that is not full.
+ * @returns the leader's word that it cannot archive that
+ */
+async function archiveNow(session: Session, group: Group): Promise<string | null> {
+  const leader = leaderFirst(group).find(({ name }) => name === lockOwner(group.view))
+  if (!leader) {
+    session.log.warning('The cluster has no leader: what was written last may not be in the archive')
+    return null
+  }
+  const body = { work: 'archive' }
+  const answer = await callMember(session, leader, {
+    method: 'POST',
+    endpoint: 'backups',
+    body,
+    limitMs: ARCHIVE_LIMIT_MS,
+  })
+  if (isAnswer(answer, 200)) return null
+  const reason = answer.kind === 'answered' ? answer.body.trim() : answer.reason
+  session.log.warning(`What was written last may not be in the archive: ${reason}`)
+  return isAnswer(answer, 503) && !group.settings.standbyCluster ? `the newest WAL is not archived: ${reason}` : null
+}
+
+export function untilText(until: RecoveryEnd): string {
+  return until.kind === 'moment' ? `as it was at ${printUtcSeconds(until.atMs)}` : 'as new as the archive'
+}

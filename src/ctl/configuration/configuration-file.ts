@@ -1,0 +1,52 @@
+import type { ConfigFiles } from '../../config/files.ts'
+import { CtlError } from '../errors.ts'
+
+/** Where agents have their configuration: it holds all that this tool needs. */
+const AGENT_FILES = ['/etc/matriarch/patroni.yml', '/etc/patroni/patroni.yml', '/etc/patroni.yml'] as const
+
+interface Machine {
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly platform: NodeJS.Platform
+  readonly home: string
+}
+
+/** The operator's own file (spec ctl.md 2.1). */
+export function defaultConfigFile({ env, platform, home }: Machine): string {
+  const folder =
+    platform === 'darwin'
+      ? `${home}/Library/Application Support`
+      : platform === 'win32'
+        ? (env['APPDATA'] ?? home)
+        : env['XDG_CONFIG_HOME'] || `${home}/.config`
+  return `${folder}/patroni/patronictl.yaml`
+}
+
+/**
+ * The agent's file on this machine; `null`: there is none.
+ * @throws {CtlError} where there is one, and this user may not read it
+ */
+export async function findAgentFile(files: ConfigFiles, program: string): Promise<string | null> {
+  for (const path of AGENT_FILES) {
+    const kind = await files.kind(path).catch(() => 'missing' as const)
+    if (kind !== 'file') continue
+    try {
+      await files.read(path)
+    } catch {
+      throw new CtlError(
+        `${path} is there, but you may not read it: run this as the user of the agent (sudo -u postgres ${program} ...), or name another file with -c`,
+      )
+    }
+    return path
+  }
+  return null
+}
+
+export async function isReadable(path: string, files: ConfigFiles): Promise<boolean> {
+  try {
+    const kind = await files.kind(path)
+    if (kind === 'file') await files.read(path)
+    return kind === 'file' || kind === 'directory'
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,184 @@
+import { type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
+import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
+import { readEnvironment } from '../../config/environment.ts'
+import { type ConfigFiles, realFiles } from '../../config/files.ts'
+import { type LocalConfiguration, loadLocal, locate, printProblem } from '../../config/local.ts'
+import { USER_KEYS } from '../../config/merged-document.ts'
+import { storeConfig } from '../../config/sections/section-store.ts'
+import { defaultUserOf } from '../../config/system-user.ts'
+import type { Credentials, StoreConfig } from '../../config/types.ts'
+import { CtlError } from '../errors.ts'
+import type { CtlSettings, LocalMember } from '../session.ts'
+import { defaultConfigFile, findAgentFile, isReadable } from './configuration-file.ts'
+import { withDcsUrl } from './dcs-url.ts'
+
+/** How the tool calls REST servers (spec ctl.md 2.6). */
+export interface RestAccess {
+  readonly credentials: Credentials | null
+  readonly insecure: boolean
+  readonly cacert: string | null
+  readonly certfile: string | null
+  readonly keyfile: string | null
+  readonly keyfilePassword: string | null
+}
+
+export interface CtlConfiguration extends CtlSettings {
+  readonly namespace: string
+  /** Only handed on to the store; absent: the cluster's name. */
+  readonly name: string | null
+  readonly rest: RestAccess
+  readonly store: StoreConfig
+  /** Where the store was named, for who wonders why the tool looks there. */
+  readonly storeOrigin: string
+}
+
+export interface ConfigurationRequest {
+  /** From the command line or its variable; `null`: the usual places. */
+  readonly configFile: string | null
+  /** `null`: not given. Empty text means the default of each part. */
+  readonly dcsUrl: string | null
+  readonly insecure: boolean
+  /** The name the tool was called by. */
+  readonly program: string
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly platform: NodeJS.Platform
+  readonly home: string
+  readonly files?: ConfigFiles
+}
+
+/**
+ * Finds and reads the configuration of the tool: a file or directory, `PATRONI_*` variables over it (spec ctl.md 2.1).
+ * @throws {CtlError}
+ */
+export async function loadConfiguration(request: ConfigurationRequest): Promise<CtlConfiguration> {
+  const { configFile, dcsUrl, env, files = realFiles } = request
+  const environment = readEnvironment(env)
+  const own = defaultConfigFile(request)
+  // What names a store means it, whatever else is configured on this machine.
+  const isNamed =
+    configFile !== null ||
+    dcsUrl !== null ||
+    environment.configuration !== null ||
+    storeConfig(environment.document).kind !== null ||
+    (await files.kind(own).catch(() => 'other')) !== 'missing'
+  const foundFile = isNamed ? null : await findAgentFile(files, request.program)
+  const path = configFile ?? foundFile ?? own
+  if (path !== own && !(await isReadable(path, files))) throw notReadable(path)
+  const loaded = await loadLocal({ path, environment, files })
+  if (loaded.kind === 'broken') {
+    const [problem] = loaded.problems
+    throw new CtlError(problem ? printProblem(problem) : `${path} can not be understood`)
+  }
+  const { document } = loaded.local
+  const config = understood(dcsUrl === null ? document : withDcsUrl(document, dcsUrl), request.insecure)
+  return { ...config, foundFile, storeOrigin: dcsUrl === null ? originOf(loaded.local, config.store) : '--dcs-url' }
+}
+
+function originOf(local: LocalConfiguration, { kind }: StoreConfig): string {
+  if (kind === null) return 'no source'
+  const { file, line } = locate(local, [kind])
+  return line === null ? (file ?? 'no source') : `${file}:${line}`
+}
+
+function notReadable(path: string): CtlError {
+  return new CtlError(
+    `Provided config file ${path} not existing or no read rights. Check the -c/--config-file parameter`,
+  )
+}
+
+function understood(document: JsonObject, insecure: boolean): Omit<CtlConfiguration, 'storeOrigin' | 'foundFile'> {
+  const ctl = sectionOf(document, 'ctl')
+  const restapi = sectionOf(document, 'restapi')
+  return {
+    scope: textOf(document['scope']),
+    namespace: textOf(document['namespace']) ?? 'service',
+    name: textOf(document['name']),
+    agentUrls: agentUrls(document),
+    citus: citusOf(sectionOf(document, 'citus')),
+    document,
+    member: memberOf(document),
+    rest: {
+      credentials: credentialsOf(ctl) ?? credentialsOf(restapi),
+      insecure: insecure || (parseBool(ctl['insecure']) ?? false),
+      cacert: textOf(ctl['cacert']) ?? textOf(restapi['cafile']),
+      certfile: textOf(ctl['certfile']),
+      keyfile: textOf(ctl['keyfile']),
+      keyfilePassword: textOf(ctl['keyfile_password']),
+    },
+    store: storeOf(document),
+  }
+}
+
+function textOf(value: Json | undefined): string | null {
+  return isTruthy(value) && typeof value !== 'object' ? textForm(value) : null
+}
+
+/**
+ * Where the agent of this file answers. The partners of an embedded Raft are agents too; mostly they have their REST server at
+ * the same port of another host.
+ */
+function agentUrls(document: JsonObject): readonly string[] {
+  const restapi = sectionOf(document, 'restapi')
+  const address = textOf(restapi['connect_address']) ?? textOf(restapi['listen'])
+  if (address === null) return []
+  const scheme = textOf(restapi['certfile']) === null ? 'http' : 'https'
+  const port = /:(\d+)$/.exec(address)?.[1] ?? '8008'
+  const partners = sectionOf(document, 'raft')['partner_addrs']
+  const hosts = (Array.isArray(partners) ? partners.map(textForm) : []).map((one) => one.replace(/:\d+$/, ''))
+  const urls = [address.replace(/^(\*|0\.0\.0\.0|\[?::\]?)?(?=:\d+$|$)/, (host) => (host === '' ? '' : '127.0.0.1'))]
+    .concat(hosts.map((host) => `${host}:${port}`))
+    .map((one) => `${scheme}://${one}`)
+  return [...new Set(urls)].filter((url) => URL.canParse(url))
+}
+
+function memberOf(document: JsonObject): LocalMember | null {
+  const postgresql = sectionOf(document, 'postgresql')
+  const [name, dataDir] = [textOf(document['name']), textOf(postgresql['data_dir'])]
+  if (name === null || dataDir === null) return null
+  const authentication = sectionOf(postgresql, 'authentication')
+  const { username, password } = sectionOf(authentication, 'superuser')
+  const replication = sectionOf(authentication, 'replication')
+  const replicates = textOf(replication['username'])
+  return {
+    name,
+    dataDir,
+    binDir: textOf(postgresql['bin_dir']),
+    superuser: textOf(username) ?? defaultUserOf(dataDir),
+    password: textOf(password),
+    ...securityOf(sectionOf(authentication, 'superuser')),
+    replication:
+      replicates === null
+        ? null
+        : { user: replicates, password: textOf(replication['password']), ...securityOf(replication) },
+  }
+}
+
+function securityOf(user: JsonObject): Pick<LocalMember, 'security'> {
+  const set = USER_KEYS.filter((key) => key !== 'username' && key !== 'password').flatMap((key) => {
+    const value = textOf(user[key])
+    return value === null ? [] : [[key, value] as const]
+  })
+  return set.length === 0 ? {} : { security: Object.fromEntries(set) }
+}
+
+/** Both parts or nothing. A colon cannot stand in the name, so the raw form splits at the first. */
+function credentialsOf(section: JsonObject): Credentials | null {
+  const { username, password } = sectionOf(section, 'authentication')
+  if (isTruthy(username) && isTruthy(password)) return { username: textForm(username), password: textForm(password) }
+  const raw = textOf(section['auth'])
+  const colon = raw?.indexOf(':') ?? -1
+  return raw !== null && colon >= 0 ? { username: raw.slice(0, colon), password: raw.slice(colon + 1) } : null
+}
+
+function citusOf({ group, database }: JsonObject): CtlSettings['citus'] {
+  return typeof group === 'number' && Number.isInteger(group) && typeof database === 'string' && database !== ''
+    ? { group, database }
+    : null
+}
+
+/** The section with what the tool sets in it (spec ctl.md 2.4): here a namespace of Kubernetes gives way to the general one. */
+function storeOf(document: JsonObject): StoreConfig {
+  const { kind, section } = storeConfig(document)
+  const { namespace } = document
+  return { kind, section: kind === 'kubernetes' && namespace !== undefined ? { ...section, namespace } : section }
+}

@@ -1,0 +1,43 @@
+import { withBudget } from '../../ports/clock.ts'
+import { CtlError } from '../errors.ts'
+import { poll } from '../poll.ts'
+import type { RaftStatus, Session } from '../session.ts'
+
+/** Of one question, and of the whole change with all its steps. */
+const ASK_MS = 10_000
+const CHANGE_MS = 30_000
+const PAUSE_MS = 300
+
+type Action = 'add' | 'remove' | 'transfer'
+
+export function raftStatus({ clock, signal, raft }: Session): Promise<RaftStatus> {
+  return withBudget(clock, ASK_MS, signal, (budget) => raft.status(budget))
+}
+
+/** A change has several steps, and each must be settled before the next. */
+export async function changeRaftGroup(session: Session, action: Action, address: string): Promise<void> {
+  const { clock, signal, terminal, raft } = session
+  let reason = 'it takes too long'
+  let isAsked = false
+  const isDone = await poll(session, { everyMs: PAUSE_MS, limitMs: CHANGE_MS }, async () => {
+    const status = await raftStatus(session)
+    const member = status.members.find((one) => one.address === address)
+    // A member that returns with an empty disk is still listed as what it was before, so the command must ask the group.
+    const isThere = { add: member?.isVoter === true && isAsked, remove: !member && isAsked, transfer: member?.isLeader }
+    if (isThere[action]) return true
+    const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.change(action, address, budget))
+    // Once asked, being told that it is so already means only that it is under way.
+    if (answer.kind === 'refused' && !(isAsked && action !== 'transfer')) throw new CtlError(answer.reason)
+    if (answer.kind === 'under way') isAsked = true
+    else reason = answer.reason
+    return false
+  })
+  if (!isDone) throw new CtlError(`${address}: ${reason}. See matriarchctl raft status`)
+  terminal.write(`Success: ${address} ${DONE[action]}\n`)
+}
+
+const DONE: Readonly<Record<Action, string>> = {
+  add: 'is a voter of the group',
+  remove: 'does not belong to the group any more',
+  transfer: 'leads the group',
+}

@@ -1,0 +1,109 @@
+import { withHint } from '../../cluster/connections/connection-hints.ts'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { later } from '../../cluster/time.ts'
+import type { Budget } from '../../ports/clock.ts'
+import type { StoreOutcome } from '../../ports/dcs.ts'
+import { CtlError } from '../errors.ts'
+import { ownAgents } from '../members/own-agents.ts'
+import type { ClusterStore, Session } from '../session.ts'
+import { withProgress } from '../term/progress.ts'
+import { groupOf, type Snapshot } from './snapshot.ts'
+import { askWithoutStore, StoreAway } from './without-store.ts'
+
+/** How long the store may take to answer, tries at all its addresses included: `retry_timeout` as the tool has it (spec ctl.md 2.2). */
+export const STORE_LIMIT_MS = 10_000
+/** Who can ask the members instead does not wait so long for a store that is away. */
+const STORE_PATIENCE_MS = 3_000
+
+/** The cluster to work on: as named, or the configured scope. */
+export function clusterName(session: Session, given: string | null): string {
+  const name = given ?? session.config.scope
+  if (name !== null && name !== '') return name
+  throw new CtlError(noCluster(session))
+}
+
+function noCluster({ config, program }: Session): string {
+  if (config.foundFile !== null) return `No cluster was named, and ${config.foundFile} has no scope`
+  return `No cluster was named: name the configuration file of an agent (${program} -c FILE ...), which says its cluster and its DCS`
+}
+
+/** The group to work on, for commands whose `--group` defaults to the configured one (spec ctl.md 2.5). */
+export function groupOrConfigured(session: Session, given: number | null): number | null {
+  return given ?? session.config.citus?.group ?? null
+}
+
+/**
+ * Reads a cluster; in Citus mode without a group the whole formation.
+ * @throws {StoreAway} when the store does not answer: with what the members say
+ */
+export async function readSnapshot(
+  session: Session,
+  cluster: string,
+  group: number | null,
+  limitMs = STORE_LIMIT_MS,
+): Promise<Snapshot> {
+  try {
+    return await snapshotOf(session, { cluster, group }, limitMs)
+  } catch (error) {
+    throw error instanceof StoreAway ? await askWithoutStore(session, { cluster, group }, error) : error
+  }
+}
+
+/** For commands that only report. Those that act need the DCS, and wait through an election or a stall. */
+export function readSnapshotOrMembers(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
+  const canAskMembers = ownAgents(session, cluster, group).length > 0
+  return readSnapshot(session, cluster, group, canAskMembers ? STORE_PATIENCE_MS : STORE_LIMIT_MS)
+}
+
+async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: number): Promise<Snapshot> {
+  if (group === null && session.config.citus !== null) {
+    const found = await askStore(session, { cluster, group }, (store, budget) => store.loadGroups(budget), limitMs)
+    const views = [...found].sort(([a], [b]) => a - b).map(([number, view]) => groupOf(number, view))
+    const main = views.find(({ number }) => number === 0) ?? groupOf(0, EMPTY_VIEW)
+    return { cluster, extent: 'formation', groups: [main, ...views.filter((one) => one !== main)] }
+  }
+  const view = await askStore(session, { cluster, group }, (store, budget) => store.load(budget), limitMs)
+  return { cluster, extent: group === null ? 'cluster' : 'group', groups: [groupOf(group, view)] }
+}
+
+/** Which tree of the store. */
+export interface Place {
+  readonly cluster: string
+  readonly group: number | null
+}
+
+type Question<T> = (store: ClusterStore, budget: Budget) => Promise<StoreOutcome<T>>
+
+/** Asks the store and insists on an answer. */
+export async function askStore<T>(
+  session: Session,
+  place: Place,
+  ask: Question<T>,
+  limitMs = STORE_LIMIT_MS,
+): Promise<T> {
+  const outcome = await tryStore(session, place, ask, limitMs)
+  if (outcome.kind === 'done') return outcome.value
+  throw new StoreAway(
+    `${session.stores.description} did not answer: ${withHint(outcome.reason, session.stores.section)}`,
+  )
+}
+
+/** One operation on the store within its time limit, connecting included; shown while it lasts. */
+export async function tryStore<T>(
+  session: Session,
+  place: Place,
+  ask: Question<T>,
+  limitMs = STORE_LIMIT_MS,
+): Promise<StoreOutcome<T>> {
+  const { clock, stores } = session
+  const deadline = later(clock.now(), limitMs)
+  const { signal, done } = clock.deadline(deadline, session.signal)
+  const budget = { deadline, signal }
+  try {
+    return await withProgress(session, `Waiting for ${stores.description}`, limitMs, async () =>
+      ask(await stores.open(place.cluster, place.group, budget), budget),
+    )
+  } finally {
+    done()
+  }
+}

@@ -1,0 +1,66 @@
+import type { Member } from '../../cluster/keys/member.ts'
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
+import { type MemberRow, memberRows } from '../../cluster/reports/member-rows.ts'
+import { adjustedTiming, type ClusterSettings, clusterSettings } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+
+/** What the operator pointed at: a cluster, one group of a Citus formation, or the whole formation. */
+export type Extent = 'cluster' | 'group' | 'formation'
+
+export interface Group {
+  /** `null` outside of Citus. */
+  readonly number: number | null
+  readonly view: ClusterView
+  readonly settings: ClusterSettings
+  readonly rows: readonly MemberRow[]
+}
+
+/** One read of the store (spec ctl.md 3). */
+export interface Snapshot {
+  readonly cluster: string
+  readonly extent: Extent
+  /** Ascending by number; never empty. The first one is the main one: the coordinator's. */
+  readonly groups: readonly [Group, ...Group[]]
+}
+
+/** A member of some group, as commands that act on members see it. */
+export interface Target {
+  readonly name: string
+  readonly group: Group
+  readonly member: Member
+}
+
+export function settingsOf(document: JsonObject): ClusterSettings {
+  return clusterSettings(document, adjustedTiming(document).timing)
+}
+
+export function groupOf(number: number | null, view: ClusterView): Group {
+  const stored = settingsOf(view.config?.document ?? {})
+  const settings = isPauseRemembered(view) ? { ...stored, paused: true } : stored
+  return { number, view, settings, rows: memberRows(view, settings) }
+}
+
+/** Where the store has lost the configuration, members go on with the last that they knew. */
+function isPauseRemembered({ config, members }: ClusterView): boolean {
+  return config === null && members.some(({ data }) => data.paused)
+}
+
+/** Every member, groups in order, by name within a group. */
+export function allTargets(snapshot: Snapshot): Target[] {
+  return snapshot.groups.flatMap((group) => group.view.members.map((member) => ({ name: member.name, group, member })))
+}
+
+/** Members other than the lock's owner that may be promoted, sorted (spec ctl.md 8.13). */
+export function promotionCandidates(group: Group): string[] {
+  const leader = group.view.leader?.name
+  return group.view.members
+    .filter(({ name, data }) => name !== leader && !isNofailover(data.tags))
+    .map(({ name }) => name)
+    .sort()
+}
+
+/** Seconds between two cycles as the cluster's configuration says, for messages. */
+export function loopWaitSeconds(group: Group): number {
+  return group.settings.loopWaitMs / 1000
+}

@@ -1,0 +1,160 @@
+import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
+import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { later } from '../../cluster/time.ts'
+import { CtlError } from '../errors.ts'
+import { callAt } from '../members/calls.ts'
+import { ownAgents } from '../members/own-agents.ts'
+import type { Session } from '../session.ts'
+
+/** Who waits for the store has waited long enough. */
+const LIMIT_MS = 3000
+
+/** A member, as it says itself while the store is away. */
+export interface LoneMember {
+  readonly name: string
+  readonly apiUrl: string
+  /** A text: why there is no answer. */
+  readonly status: MemberWords | string
+}
+
+interface MemberWords {
+  readonly role: string
+  readonly state: string
+  readonly inFailsafeMode: boolean
+  readonly problems: readonly MemberProblem[]
+}
+
+/** The store does not answer. With what the members say, where any can be asked. */
+export class StoreAway extends CtlError {
+  readonly members: readonly LoneMember[]
+
+  constructor(reason: string, members: readonly LoneMember[] = [], voters: string | null = null) {
+    super(
+      [reason, ...(members.length > 0 ? membersText(members) : []), ...(voters === null ? [] : [voters])].join('\n'),
+    )
+    this.members = members
+  }
+}
+
+/**
+ * Asks the members themselves: the agent of the configuration file for those that it knows, then each of them. So a person
+ * who is called to a cluster without its store sees whether there is a primary.
+ */
+export async function askWithoutStore(
+  session: Session,
+  { cluster, group }: { readonly cluster: string; readonly group: number | null },
+  error: StoreAway,
+): Promise<StoreAway> {
+  if (session.config.scope !== cluster) return error
+  const [members, voters] = await Promise.all([
+    loneMembers(session, cluster, ownAgents(session, cluster, group)),
+    raftTrouble(session),
+  ])
+  return new StoreAway(error.message, members, voters?.text ?? null)
+}
+
+async function loneMembers(
+  session: Session,
+  cluster: string,
+  agentUrls: readonly string[],
+): Promise<readonly LoneMember[]> {
+  const since = session.clock.wallMs()
+  const told = await Promise.all(
+    agentUrls.map(async (url) => {
+      const answer = await callAt(session, url, {
+        method: 'GET',
+        endpoint: `journal?since=${since}`,
+        limitMs: LIMIT_MS,
+      })
+      const document = answer.kind === 'answered' ? parseJson(answer.body) : null
+      if (!isObject(document) || document['scope'] !== cluster || typeof document['name'] !== 'string') return []
+      return [[document['name'], url] as const, ...knownMembers(document['members'])]
+    }),
+  )
+  const addresses = [...new Map(told.flat())].sort(([a], [b]) => (a < b ? -1 : 1))
+  return Promise.all(
+    addresses.map(async ([name, apiUrl]): Promise<LoneMember> => {
+      const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: LIMIT_MS })
+      const status = answer.kind === 'answered' ? memberWords(answer.body) : answer.reason
+      return { name, apiUrl, status }
+    }),
+  )
+}
+
+function knownMembers(value: Json | undefined): (readonly [string, string])[] {
+  return Object.entries(isObject(value) ? value : {}).flatMap(([name, url]) =>
+    typeof url === 'string' ? [[name, url] as const] : [],
+  )
+}
+
+function memberWords(body: string): MemberWords | string {
+  const document = parseJson(body)
+  if (!isObject(document)) return 'its answer can not be understood'
+  const { role, state, problems, failsafe_mode_is_active: failsafe } = document
+  return {
+    role: typeof role === 'string' ? role : 'unknown',
+    state: typeof state === 'string' ? state : 'unknown',
+    inFailsafeMode: failsafe === true,
+    problems: parseProblems(problems),
+  }
+}
+
+function membersText(members: readonly LoneMember[]): string[] {
+  const width = Math.max(...members.map(({ name }) => name.length))
+  const primaries = members.filter(isPrimary).map(({ name }) => name)
+  const silent = members.filter(({ status }) => typeof status === 'string')
+  return [
+    "State reported by each member's REST API:",
+    ...members.map((member) => `  ${member.name.padEnd(width)}  ${wordsOf(member)}`),
+    primaries.length > 0
+      ? `${primaries.join(', ')} takes writes, as long as it may without the DCS.`
+      : silent.length > 0
+        ? 'No member that answers is a primary: they take no writes until the DCS is back.'
+        : 'No member is a primary: writes fail until the DCS is back.',
+  ]
+}
+
+function isPrimary({ status }: LoneMember): boolean {
+  return typeof status !== 'string' && status.role === 'primary' && status.state === 'running'
+}
+
+export function wordsOf({ status }: LoneMember): string {
+  if (typeof status === 'string') return `does not answer: ${status}`
+  const words = `${status.role}, ${status.state}${status.inFailsafeMode ? ', in failsafe mode' : ''}`
+  return [words, ...status.problems.map(({ text }) => text)].join('; ')
+}
+
+const NO_GROUP_YET =
+  'The Raft group does not exist yet: it is founded when more than half of the members in raft.partner_addrs run. Start their agents.'
+
+export interface RaftTrouble {
+  readonly text: string
+  /** The Raft address of the agent that answered, if it takes no part in a group. */
+  readonly waitingAgent?: string
+}
+
+/** The embedded Raft is away when too few of its members run; `null`: the store is another one, or nobody can say. */
+export async function raftTrouble({ raft, clock, signal }: Session): Promise<RaftTrouble | null> {
+  const deadline = later(clock.now(), LIMIT_MS)
+  const time = clock.deadline(deadline, signal)
+  try {
+    const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
+    const voters = members.filter(({ isVoter }) => isVoter)
+    if (waiting) {
+      const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
+      const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`
+      return { text: `${self} says: ${waiting}${unreached}`, waitingAgent: self }
+    }
+    const there = voters.filter(({ isThere }) => isThere).length
+    if (voters.length === 0) return { text: NO_GROUP_YET }
+    const needed = Math.floor(voters.length / 2) + 1
+    if (there >= needed) return null
+    return {
+      text: `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`,
+    }
+  } catch {
+    return null
+  } finally {
+    time.done()
+  }
+}

@@ -1,0 +1,226 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { ORDERS, testWorld } from '../testing/world.ts'
+import { type ConfigChanges, changedConfig } from './config-edit.ts'
+
+const CONFIG = ORDERS['config'] as JsonObject
+const DIFF = `\
+--- 
++++ 
+@@ -2,8 +2,8 @@
+ maximum_lag_on_failover: 1048576
+ postgresql:
+   parameters:
+-    max_connections: 100
++    max_connections: 200
+     work_mem: 4MB
+   use_pg_rewind: true
+ retry_timeout: 10
+-ttl: 30
++ttl: 20
+`
+const NEW_CONFIG = {
+  ...CONFIG,
+  ttl: 20,
+  postgresql: { use_pg_rewind: true, parameters: { max_connections: 200, work_mem: '4MB' } },
+}
+
+test('10 edit-config shows the change, asks, and writes what was there in its order', async () => {
+  const world = testWorld({ orders: ORDERS })
+  world.input = ['y']
+  const { code, out } = await world.run('edit-config', 'orders', '-s', 'ttl=20', '-p', 'max_connections=200')
+  assert.equal(out, `${DIFF}Apply these changes? [y/N]: y\nConfiguration changed\n`)
+  assert.equal(code, 0)
+  assert.equal(JSON.stringify(world.written[0]?.value), JSON.stringify(NEW_CONFIG))
+  world.input = ['n']
+  const declined = await world.run('edit-config', '-s', 'ttl=20')
+  assert.match(declined.out, /Apply these changes\? \[y\/N\]: n\n$/)
+  assert.equal(world.written.length, 1)
+})
+
+test('10 edit-config from standard input', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const argv = ['edit-config', 'orders', '--apply', '-']
+  const document = 'postgresql: {parameters: {work_mem: null}}'
+  world.input = [document]
+  assert.match((await world.run(...argv)).out, /\n-    work_mem: 4MB\n.*\nUse --force option to apply changes\n$/s)
+  world.input = [document]
+  assert.equal((await world.run(...argv, '--force', '-q')).out, 'Configuration changed\n')
+  assert.deepEqual((world.written[0]?.value as JsonObject | undefined)?.['postgresql'], {
+    use_pg_rewind: true,
+    parameters: { max_connections: 100 },
+  })
+})
+
+test('8.8 nothing to change, nothing there, somebody faster, a store that is silent', async () => {
+  const world = testWorld({ orders: ORDERS, x: {} })
+  assert.equal((await world.run('edit-config', '-s', 'ttl=30')).out, 'Not changed\n')
+  assert.equal((await world.run('edit-config', '-q', '-s', 'ttl=30')).out, '')
+  const missing = await world.run('edit-config', 'x', '-s', 'ttl=20')
+  assert.equal(missing.err, 'Error: The config key does not exist in the cluster x\n')
+  world.storeAnswers = 'refused'
+  const argv = ['edit-config', '-s', 'ttl=40', '--force', '-q']
+  assert.equal((await world.run(...argv)).err, 'Error: Config modification aborted due to concurrent changes\n')
+  world.onWrite = () => {
+    world.storeAnswers = 'unknown'
+  }
+  assert.match(
+    (await world.run(...argv)).err,
+    /^Error: etcd3 at .* did not answer, the configuration may or may not have been changed: /,
+  )
+})
+
+test('what members could not use is refused, with all of it named, unless it is forced', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const argv = ['edit-config', '-q', '-s', 'ttl=30s', '-p', 'max_connections=many', '-s', 'loop_wait=5']
+  const refused = await world.run(...argv)
+  assert.equal(refused.code, 1)
+  assert.match(refused.err, /^Error: Nothing was changed, members could not use this:\n {2}ttl: 30s is not usable, /)
+  assert.match(
+    refused.err,
+    /\n {2}postgresql\.parameters\.max_connections: .*at least 25\n\(--force stores it all the same\)\n$/,
+  )
+  assert.deepEqual(world.written, [])
+  const forced = await world.run(...argv, '--force')
+  assert.match(forced.err, /WARNING - ttl: 30s is not usable/)
+  const [written] = world.written as readonly { readonly value: JsonObject }[]
+  assert.equal(written?.value['ttl'], '30s')
+})
+
+test('what was wrong before does not stand in the way of another change', async () => {
+  const world = testWorld({ orders: { ...ORDERS, config: { ...CONFIG, ttl: 'x' } } })
+  world.input = ['y']
+  const { err, out } = await world.run('edit-config', '-q', '-s', 'loop_wait=5')
+  assert.equal(err, '')
+  assert.match(out, /Configuration changed\n$/)
+})
+
+test('keys that have no effect where they stand are told with the place where they would', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const told = async (key: string): Promise<string> =>
+    /WARNING - (.*)/.exec((await world.run('edit-config', '-q', '--force', '-s', `${key}=x`)).err)?.[1] ?? ''
+  const local = 'has no effect here: it counts only in the file of each member'
+  for (const [key, message] of [
+    ['postgresql.use_pg_rewnd', 'unknown key, it has no effect; is use_pg_rewind meant?'],
+    ['postgresql.authentication', local],
+    ['postgresql.method', 'has no effect here: it counts as bootstrap.method in the file'],
+    ['standby_cluster.use_slots', 'has no effect here: it counts as postgresql.use_slots'],
+    ['postgresql.max_connections', 'has no effect here: it counts as postgresql.parameters.max_connections'],
+    ['scope', local],
+  ] as const)
+    assert.equal(await told(key), `${key}: ${message}`)
+})
+
+test('12.11 a new key that nobody knows is told, not refused', async () => {
+  const world = testWorld({ orders: { ...ORDERS, config: { ...CONFIG, my_note: 1 } } })
+  const { out, err } = await world.run('edit-config', '-s', 'tll=20', '-s', 'pause=true', '-q', '--force')
+  assert.match(err, /^[^\n]* - WARNING - tll: unknown key, it has no effect; is ttl meant\?\n$/)
+  assert.equal(out, 'Configuration changed\n')
+})
+
+test('8.8 wrong pairs and documents', async () => {
+  const world = testWorld({ orders: ORDERS })
+  world.files['/list.yml'] = '- 1'
+  world.files['/broken.yml'] = 'a: [1'
+  const err = async (...argv: string[]) => (await world.run('edit-config', '--force', ...argv)).err
+  assert.equal(await err('-s', 'ttl'), 'Error: Invalid parameter setting ttl\n')
+  assert.match(await err('-s', 'ttl=[1'), /^Error: Invalid parameter setting ttl=\[1: /)
+  assert.equal(
+    await err('--apply', '/list.yml'),
+    'Error: /list.yml has to be a mapping (key: value), nothing was changed\n',
+  )
+  assert.match(await err('--replace', '/broken.yml'), /^Error: \/broken.yml is not valid YAML in line 1: /)
+  assert.deepEqual(world.written, [])
+})
+
+test('8.8 without options an editor; its comments show in the diff, its mistakes can be mended', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const texts = ['ttl: [1', '# comment\nttl: 20']
+  world.edit = (text) => {
+    assert.match(text, texts.length === 2 ? /^loop_wait: 10\n/ : /^ttl: \[1$/)
+    return { code: 0, text: texts.shift() ?? '' }
+  }
+  world.input = ['y', 'y']
+  const { out, err } = await world.run('edit-config')
+  assert.match(err, /^Error: The edited configuration is not valid YAML in line 1: /)
+  assert.match(out, /^Edit it again\? \[y\/N\]: y\n--- \n\+\+\+ \n@@ -1,9 \+1,2 @@\n/)
+  assert.match(out, /\n\+# comment\n\+ttl: 20\nApply these changes\? \[y\/N\]: y\nConfiguration changed\n$/)
+  assert.deepEqual(world.written[0]?.value, { ttl: 20 })
+  world.edit = (text) => ({ code: 3, text })
+  assert.equal((await world.run('edit-config')).err, 'Error: Editor exited with return code 3\n')
+})
+
+test('8.8 on a terminal the diff goes through a pager, in colour', async () => {
+  const world = testWorld({ orders: ORDERS })
+  world.interactive = true
+  const { out } = await world.run('edit-config', '-s', 'ttl=20', '--force')
+  assert.equal(out, 'Configuration changed\n')
+  assert.ok(world.paged[0]?.includes('\u001b[31m-ttl: 30\u001b[0m\n\u001b[32m+ttl: 20\u001b[0m\n'))
+})
+
+const pairs = (...given: string[]): ConfigChanges => ({ replace: null, apply: null, pairs: given })
+const MERGES: readonly (readonly [string, JsonObject, ConfigChanges, JsonObject])[] = [
+  ['a pair adds intermediate mappings', { a: 1 }, pairs('b.c=2'), { a: 1, b: { c: 2 } }],
+  [
+    'null and nothing delete, emptied mappings go',
+    { a: { b: { c: 1 } }, d: 1, e: 1 },
+    pairs('a.b.c=', 'd=null'),
+    { e: 1 },
+  ],
+  [
+    'values are YAML 1.1',
+    {},
+    pairs('a=on', 'b=010', 'c=1e3', 'd= [x, y]', 'e=1:30'),
+    { a: true, b: 8, c: '1e3', d: ['x', 'y'], e: 90 },
+  ],
+  ['only the first = splits', {}, pairs(' a = b=c'), { a: 'b=c' }],
+  ['a scalar in the way becomes a mapping', { a: 1 }, pairs('a.b=2'), { a: { b: 2 } }],
+  [
+    'names of parameters keep their dots',
+    {},
+    pairs('postgresql.parameters.auto_explain.log_min_duration=1s'),
+    { postgresql: { parameters: { 'auto_explain.log_min_duration': '1s' } } },
+  ],
+  ['dates stay text', {}, pairs('a=2020-01-01'), { a: '2020-01-01' }],
+  [
+    'replace, then apply, then pairs',
+    { old: 1 },
+    { replace: { a: 1, b: { c: 1 } }, apply: { b: { c: null, d: 2 } }, pairs: ['a=3'] },
+    { a: 3, b: { d: 2 } },
+  ],
+  [
+    'a merge leaves what has the same text',
+    { a: 5, b: '5' },
+    { replace: null, apply: { a: '5', b: 5 }, pairs: [] },
+    { a: 5, b: '5' },
+  ],
+  ['new keys are taken whole', {}, { replace: null, apply: { a: { b: null } }, pairs: [] }, { a: { b: null } }],
+]
+
+for (const [title, before, changes, after] of MERGES) {
+  test(`8.8 ${title}`, () => assert.equal(JSON.stringify(changedConfig(before, changes)), JSON.stringify(after)))
+}
+
+test('8.8 a parameter of PostgreSQL that is misspelled is refused, one that nobody knows is told', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const refused = await world.run('edit-config', 'orders', '--pg', 'wrk_mem=8MB', '--pg', 'my.own=1')
+  assert.equal(refused.code, 1)
+  assert.match(refused.err, /postgresql\.parameters\.wrk_mem: PostgreSQL has no such parameter; is work_mem meant\?/)
+  assert.doesNotMatch(refused.err, /my\.own/)
+  assert.deepEqual(world.written, [])
+  const told = await world.run('edit-config', 'orders', '--force', '--pg', 'of_our_own_build=1')
+  assert.match(told.err, /of_our_own_build: PostgreSQL has no such parameter$/m)
+  assert.equal(world.written.length, 1)
+})
+
+test('a timing that Patroni would raise is warned of while it runs a member', async () => {
+  const argv = ['edit-config', '-q', '--force', '-s', 'ttl=5', '-s', 'loop_wait=1', '-s', 'retry_timeout=2']
+  const ours = { version: '5.0.0' }
+  const mixed = { ...ORDERS, 'members/db1': ours, 'members/db2': ours }
+  const { err } = await testWorld({ orders: mixed }).run(...argv)
+  assert.match(err, /ttl: Patroni \(db3\) uses 20, not 5/)
+  assert.match(err, /retry_timeout: Patroni \(db3\) uses 3, not 2/)
+  assert.doesNotMatch(err, /loop_wait/)
+  assert.equal((await testWorld({ orders: { ...mixed, 'members/db3': ours } }).run(...argv)).err, '')
+})

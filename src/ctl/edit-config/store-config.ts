@@ -1,0 +1,22 @@
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { type Place, tryStore } from '../dcs/reading.ts'
+import { CtlError } from '../errors.ts'
+import type { ClusterStore, Session } from '../session.ts'
+
+/** Replaces the dynamic configuration that was read at `version`. @throws {CtlError} */
+export async function storeConfig(
+  session: Session,
+  place: Place,
+  document: JsonObject,
+  version: Parameters<ClusterStore['writeConfig']>[1],
+): Promise<void> {
+  const { description } = session.stores
+  const written = await tryStore(session, place, (store, budget) => store.writeConfig(document, version, budget))
+  if (written.kind === 'refused' && 'isFinal' in written)
+    throw new CtlError(`${description} rejected the configuration: ${written.reason}`)
+  if (written.kind === 'refused') throw new CtlError('Config modification aborted due to concurrent changes')
+  if (written.kind === 'unknown')
+    throw new CtlError(
+      `${description} did not answer, the configuration may or may not have been changed: ${written.reason}`,
+    )
+}

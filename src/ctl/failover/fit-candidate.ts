@@ -1,0 +1,35 @@
+import type { Member } from '../../cluster/keys/member.ts'
+import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { failoverPriority } from '../../cluster/keys/tags.ts'
+import { unfitness } from '../../cluster/reports/fitness.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { type Group, promotionCandidates } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+
+/**
+ * Keeps a switchover away from an unfit member. The agents do not refuse one: operators and rolling updates of any release have to
+ * get through an update of the C library, during which every updated replica is unfit.
+ * @param named empty or `null`: any member will do
+ * @returns the candidate to send: `named`, or a fit one where the cluster might choose an unfit one
+ * @throws {CtlError} where the switchover would end on an unfit member
+ */
+export function fitCandidate(group: Group, named: string | null, site: string | null): string | null {
+  const { view, settings } = group
+  const candidates = promotionCandidates(group)
+  const isPossible = ({ name, data }: Member): boolean =>
+    candidates.includes(name) &&
+    data.state === 'running' &&
+    (!site || data.site === site) &&
+    (syncMode(settings) === 'off' || view.sync.leader === null || isVoter(view.sync, name))
+  const possible = view.members.filter((member) => (named ? member.name === named : isPossible(member)))
+  const reasons = possible.flatMap(({ name }) => unfitness(view, name).map(({ text }) => `${name} is unfit: ${text}`))
+  if (reasons.length === 0) return named
+  const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
+  const [best] = possible
+    .filter(({ name }) => unfitness(view, name).length === 0)
+    .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
+  if (best) return best.name
+  throw new CtlError(
+    `${reasons.join('\n')}\nRepair that and run matriarchctl doctor, which checks again, or use --allow-unfit`,
+  )
+}

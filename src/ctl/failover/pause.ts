@@ -1,0 +1,91 @@
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
+import { type Group, loopWaitSeconds, type Target } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
+import { leaderFirst } from '../members/roles.ts'
+import { poll } from '../poll.ts'
+import type { MemberAnswer, MemberCall, Session } from '../session.ts'
+import { makeSureOfPrimary } from './resume-check.ts'
+
+const POLL_MS = 1000
+
+export interface PauseOptions {
+  readonly cluster: string
+  readonly group: number | null
+  /** Not before every member knows is it over. */
+  readonly wait: boolean
+  /** Resumes although a second primary may begin. */
+  readonly force?: boolean
+}
+
+/** Switches automatic failover off or on (spec ctl.md 8.9). */
+export async function setPause(
+  session: Session,
+  paused: boolean,
+  { cluster, group: given, wait, force = false }: PauseOptions,
+): Promise<void> {
+  const { terminal } = session
+  const group = groupOrConfigured(session, given)
+  const before = (await readSnapshot(session, cluster, group)).groups[0]
+  if (before.settings.paused === paused) throw new CtlError(`Cluster is ${paused ? 'already paused' : 'not paused'}`)
+  if (!paused) await makeSureOfPrimary(session, before, force)
+  const body = { pause: paused ? true : null }
+  const answer = await firstAnswer(session, before, { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS })
+  if (answer.status !== 200) {
+    const details = `status code=${answer.status}, (${answerText(answer.body)})`
+    terminal.write(`Failed: ${paused ? 'pause' : 'resume'} cluster management ${details}\n`)
+    session.noteFailure()
+    return
+  }
+  const isSure = !wait || (await waitForAll(session, before, paused, { cluster, group }))
+  if (isSure) terminal.write(`Success: cluster management is ${paused ? 'paused' : 'resumed'}\n`)
+}
+
+type Answered = Extract<MemberAnswer, { kind: 'answered' }>
+
+/** Asks one member after the other, the leader first, until one answers whatever it is. */
+export async function firstAnswer(session: Session, group: Group, call: MemberCall): Promise<Answered> {
+  for (const target of leaderFirst(group)) {
+    const answer = await callMember(session, target, call)
+    if (answer.kind === 'answered') return answer
+    session.log.warning(answer.reason)
+    session.log.warning(`Member ${target.name} is not accessible`)
+  }
+  throw new CtlError('Can not find accessible cluster member')
+}
+
+/** @returns whether to announce success; members that did not say so by then are named on standard error */
+async function waitForAll(
+  session: Session,
+  before: Group,
+  paused: boolean,
+  { cluster, group }: { readonly cluster: string; readonly group: number | null },
+): Promise<boolean> {
+  const { terminal, log } = session
+  const action = paused ? 'pause' : 'resume'
+  terminal.write(`'${action}' request sent, waiting until it is recognized by all nodes\n`)
+  const seconds = loopWaitSeconds(before)
+  const asked = leaderFirst(before)
+  let [now, open] = [before, asked]
+  const isKnown = await poll(session, { everyMs: POLL_MS, limitMs: (seconds + 1) * 1000 }, async () => {
+    now = (await readSnapshot(session, cluster, group)).groups[0]
+    open = asked.filter(({ name }) => memberNamed(now.view, name)?.data.paused === !paused)
+    return open.length === 0
+  })
+  if (isKnown) return true
+  const touched = open.filter((target) => isTouched(target, now))
+  if (touched.length === 0) {
+    log.warning(`No word yet from ${open.map(({ name }) => name).join(', ')}`)
+    return true
+  }
+  const names = touched.map(({ name }) => name).join(', ')
+  terminal.write(`${names} members didn't recognized pause state after ${seconds} seconds\n`)
+  session.noteFailure()
+  return false
+}
+
+/** Whether the member has written its key since the request: then it does know, or should. */
+function isTouched(target: Target, now: Group): boolean {
+  return memberNamed(now.view, target.name)?.version !== target.member.version
+}

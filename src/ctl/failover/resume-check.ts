@@ -1,0 +1,47 @@
+import { agentKind } from '../../cluster/agent-kind.ts'
+import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import type { Group } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+import { callMember, QUICK_MS } from '../members/calls.ts'
+import type { Session } from '../session.ts'
+import { confirm } from '../term/prompts.ts'
+
+/**
+ * In pause a primary may have been left without its agent, and go on taking writes. Members that Matriarch runs ask its server before one
+ * of them takes over; those that Patroni runs do not, so with them a cluster that is resumed now may get a second primary.
+ * @throws {CtlError} when the operator does not want that
+ */
+export async function makeSureOfPrimary(session: Session, group: Group, force: boolean): Promise<void> {
+  const { log, terminal } = session
+  for (const { name, data } of group.view.members) {
+    const refusal = data.problems.find(({ code }) => code === 'cannot_log_in')
+    if (refusal) log.warning(`${name}: ${refusal.text}. Automatic failover is not reliable until that is corrected`)
+  }
+  const fault = await silentLeader(session, group)
+  if (fault === null) return
+  const owner = lockOwner(group.view)
+  const others = group.view.members.filter(({ name, data }) => name !== owner && agentKind(data) !== 'matriarch')
+  if (others.length === 0) {
+    log.warning(`${fault}. A primary that runs without its agent? Start its agent at once, or stop it`)
+    return
+  }
+  const names = others.map(({ name }) => name).join(', ')
+  log.warning(
+    `${fault}. If PostgreSQL still runs there, start its agent first: members that Patroni runs (${names}) take over without asking it, and two primaries would take writes`,
+  )
+  if (!force && !(await confirm(terminal, 'Resume all the same?'))) throw new CtlError('The cluster stays paused')
+}
+
+/** @returns what is wrong with the leader; `null`: its agent answers */
+async function silentLeader(session: Session, group: Group): Promise<string | null> {
+  const member = leaderMember(group.view)
+  const owner = lockOwner(group.view)
+  if (owner === null) return 'No member has the lock'
+  if (!member) return `${owner} has the lock, and its agent is gone`
+  const answer = await callMember(
+    session,
+    { name: owner, member },
+    { method: 'GET', endpoint: 'patroni', body: null, limitMs: QUICK_MS },
+  )
+  return answer.kind === 'answered' ? null : `The agent of ${owner}, which leads, does not answer (${answer.reason})`
+}

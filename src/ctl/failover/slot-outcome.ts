@@ -1,0 +1,49 @@
+import { ofSlot } from '../../cluster/keys/logical-slots.ts'
+import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy } from '../../cluster/text/values.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import type { Group } from '../dcs/snapshot.ts'
+import { isSameValue } from '../edit-config/config-edit.ts'
+import type { Session } from '../session.ts'
+
+const POLL_MS = 500
+/** Beyond `loop_wait`: the attempt itself, and the member key. */
+const MARGIN_MS = 3000
+
+function slotProblem(view: ClusterView): string | null {
+  return leaderMember(view)?.data.problems.find(({ code }) => code === 'slot_unusable')?.text ?? null
+}
+
+/** Only the primary knows whether the database and the plugin of a logical slot exist: waits for its next cycle. */
+export async function tellSlotOutcome(
+  session: Session,
+  cluster: string,
+  before: Group,
+  after: JsonObject,
+): Promise<void> {
+  const { clock, log, signal } = session
+  const old = before.settings.permanentSlots
+  const changed = Object.entries(clusterSettings(after, DEFAULT_TIMING).permanentSlots)
+    .filter(
+      ([name, slot]) => isObject(slot) && isTruthy(slot['plugin']) && !isSameValue(slot, ofSlot(old, name) ?? null),
+    )
+    .map(([name]) => name)
+  const had = leaderMember(before.view)?.data.logicalSlots
+  if (changed.length === 0 || !had || before.settings.standbyCluster) return
+  const since = clock.now()
+  let { view } = before
+  while (elapsedMs(since, clock.now()) < before.settings.loopWaitMs + MARGIN_MS && !signal.aborted) {
+    await clock.sleep(POLL_MS, signal)
+    // The change is stored: a DCS that fails now does not make it fail.
+    const snapshot = await readSnapshot(session, cluster, before.number).catch(() => null)
+    view = snapshot?.groups[0].view ?? view
+    const has = leaderMember(view)?.data.logicalSlots
+    if (changed.every((name) => !ofSlot(had, name) && ofSlot(has, name))) return
+    if (slotProblem(view) !== null && slotProblem(view) !== slotProblem(before.view)) break
+  }
+  const problem = slotProblem(view)
+  if (problem !== null) log.warning(problem)
+}

@@ -1,0 +1,66 @@
+import { withHint } from '../../cluster/connections/connection-hints.ts'
+import type { Target } from '../dcs/snapshot.ts'
+import type { MemberAnswer, MemberCall, Session } from '../session.ts'
+import { withProgress } from '../term/progress.ts'
+
+/** For requests that a member answers at once. */
+export const QUICK_MS = 10_000
+
+/** One request to a member's REST server; a member without an address is as good as one that cannot be reached. */
+export async function callMember(
+  session: Session,
+  target: Pick<Target, 'name' | 'member'>,
+  call: MemberCall,
+): Promise<MemberAnswer> {
+  const { apiUrl } = target.member.data
+  if (apiUrl === null) return { kind: 'not sent', reason: `member ${target.name} has no REST address` }
+  const answer = await withProgress(session, `Waiting for member ${target.name}`, call.limitMs, () =>
+    session.members.call(apiUrl, call),
+  )
+  return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
+}
+
+/** As `callMember`, for an address that the store does not know, without a word on the terminal. */
+export async function callAt(
+  { members }: Session,
+  apiUrl: string,
+  call: Omit<MemberCall, 'body'> & Partial<Pick<MemberCall, 'body'>>,
+): Promise<MemberAnswer> {
+  const answer = await members.call(apiUrl, { body: null, ...call })
+  return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
+}
+
+/** What a server says; some refusals come as a page for browsers, of which one line counts. */
+export function answerText(body: string): string {
+  const message = /<p>Message: ([^<]*?)\.?<\/p>/.exec(body)?.[1]
+  const explanation = /<p>Error code explanation: \d+ - ([^<]*?)\.?<\/p>/.exec(body)?.[1]
+  if (message === undefined) return body.trimEnd()
+  const text = explanation === undefined ? message : `${message}: ${explanation}`
+  return text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&')
+}
+
+/** Prints what became of a request that did not succeed; the exit code stays what it is (spec ctl.md 7). */
+export function reportFailure(session: Session, what: string, answer: MemberAnswer): void {
+  const details =
+    answer.kind === 'answered' ? `status code=${answer.status}, (${answerText(answer.body)})` : answer.reason
+  session.terminal.write(`Failed: ${what}, ${details}\n`)
+  const hint = answer.kind === 'answered' ? statusHint(answer.status) : null
+  if (hint !== null) session.log.warning(hint)
+  session.noteFailure()
+}
+
+export function isAnswer(answer: MemberAnswer, ...statuses: readonly number[]): boolean {
+  return answer.kind === 'answered' && statuses.includes(answer.status)
+}
+
+/** What to do about a refusal; `null`: the answer says it all. */
+function statusHint(status: number): string | null {
+  switch (status) {
+    case 401:
+      return 'The member wants a name and a password: set ctl.authentication, or restapi.authentication, in the configuration'
+    case 403:
+      return 'The member lets this host or this certificate change nothing: see restapi.allowlist and restapi.verify_client there'
+    default:
+      return null
+  }
+}

@@ -1,0 +1,46 @@
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
+import type { Target } from '../dcs/snapshot.ts'
+
+/** A standby never runs with less than its leader: PostgreSQL would not let it replay. */
+const NOT_BELOW_LEADER = [
+  'max_connections',
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+  'max_worker_processes',
+  'max_wal_senders',
+]
+
+type Change = 'raised' | 'lowered' | 'other'
+
+/**
+ * Replicas come first, so that a change that cannot start never reaches the leader. Only where such a setting is lowered, and none
+ * raised, the leader has to precede them. One replica then tries the other changes before it, and so is listed twice.
+ */
+export function inRestartOrder(members: readonly Target[]): readonly Target[] {
+  const changes = new Set(members.flatMap(changesOf))
+  const isLeader = ({ name, group }: Target): boolean => lockOwner(group.view) === name
+  const leaders = members.filter(isLeader)
+  const replicas = members.filter((one) => !isLeader(one))
+  if (!changes.has('lowered') || changes.has('raised') || leaders.length === 0) return [...replicas, ...leaders]
+  const trial = replicas.filter((one) => changesOf(one).includes('other')).slice(0, 1)
+  return [...trial, ...leaders, ...replicas]
+}
+
+/** @param reasons a member's `pending_restart_reason` */
+export function loweredLimits(reasons: Json | undefined): string[] {
+  return Object.entries(isObject(reasons) ? reasons : {})
+    .filter((entry) => changeOf(entry) === 'lowered')
+    .map(([name]) => name)
+}
+
+function changesOf({ member }: Target): Change[] {
+  const reasons = member.data.raw['pending_restart_reason']
+  return Object.entries(isObject(reasons) ? reasons : {}).map(changeOf)
+}
+
+function changeOf([name, reason]: readonly [string, Json | undefined]): Change {
+  if (!NOT_BELOW_LEADER.includes(name) || !isObject(reason)) return 'other'
+  const [before, after] = [Number(reason['old_value']), Number(reason['new_value'])]
+  return after > before ? 'raised' : after < before ? 'lowered' : 'other'
+}

@@ -1,0 +1,101 @@
+import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { parseProblems } from '../../cluster/reports/member-problem.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
+import { type Group, promotionCandidates, type Target } from '../dcs/snapshot.ts'
+import { isInService, isLeading } from '../follow.ts'
+import { nameList } from '../members/selection.ts'
+import { printServerVersion } from '../members/server-version.ts'
+import { loweredLimits } from './restart-order.ts'
+
+/*
+ * Invariant: a member is stopped only while all members are in service, and the leader only by a switchover. Each step follows
+ * from what the members say now, so a command that was interrupted goes on where it was when it is run again.
+ */
+
+export interface LiveMember extends Target {
+  /** Its `GET /patroni`, which is newer than its key in the DCS; `null`: no answer. */
+  readonly status: JsonObject | null
+}
+
+export interface RollingOrder {
+  /** Empty: all members. */
+  readonly names: readonly string[]
+  readonly onlyPending: boolean
+}
+
+export type RollingStep =
+  | { readonly kind: 'finished' }
+  | { readonly kind: 'wait'; readonly reason: string }
+  | { readonly kind: 'refuse'; readonly reason: string }
+  | { readonly kind: 'restart'; readonly member: LiveMember }
+  /** Without a candidate the leader chooses. */
+  | { readonly kind: 'switchover'; readonly member: LiveMember; readonly candidate: string | null }
+
+export function isPending({ status }: LiveMember): boolean {
+  return status?.['pending_restart'] === true
+}
+
+export function isOrdered(member: LiveMember, { names, onlyPending }: RollingOrder): boolean {
+  return (names.length === 0 || names.includes(member.name)) && (!onlyPending || isPending(member))
+}
+
+/** @param due those of `members` that are still to be restarted */
+export function nextRollingStep(group: Group, members: readonly LiveMember[], due: readonly LiveMember[]): RollingStep {
+  const leaderName = lockOwner(group.view)
+  const leader = due.find(({ name }) => name === leaderName)
+  const refusal = group.settings.paused ? 'the cluster is paused' : leader && leaderObstacle(leader)
+  if (refusal) return { kind: 'refuse', reason: refusal }
+  const unrest = unsettled(group, members)
+  if (unrest) return { kind: 'wait', reason: unrest }
+  const replica = due.find((one) => one !== leader)
+  if (replica) return { kind: 'restart', member: replica }
+  return leader ? switchover(leader, members) : { kind: 'finished' }
+}
+
+/** Known before the first replica is restarted. */
+function leaderObstacle({ name, group, status }: LiveMember): string | null {
+  const inPlace = `restart ${name} in place, without --rolling`
+  const lowered = loweredLimits(status?.['pending_restart_reason'])
+  if (lowered.length > 0) return `no replica can lower ${lowered.join(', ')} before its leader has: ${inPlace}`
+  if (promotionCandidates(group).length === 0) return `no member can take over from ${name}: ${inPlace}`
+  return group.view.failover?.scheduledAt ? 'a switchover is scheduled: wait for it, or flush it' : null
+}
+
+function unsettled({ view }: Group, members: readonly LiveMember[]): string | null {
+  const leader = lockOwner(view)
+  if (leader === null) return 'the cluster has no leader'
+  if (view.failover && !view.failover.scheduledAt && (view.failover.leader || view.failover.candidate))
+    return 'a switchover is under way'
+  for (const { name, status } of members) {
+    if (status === null) return `${name} does not answer`
+    if (isInService(status) && isLeading(status) === (name === leader)) continue
+    const words = [status['role'], status['state']].filter(isTruthy).map((word) => textForm(word))
+    const problems = parseProblems(status['problems']).map(({ text }) => `; ${text}`)
+    return `${name} is not in service (${words.join(', ')}${problems.join('')})`
+  }
+  return null
+}
+
+/** An older minor version may be unable to replay what a newer one writes, and the update would be undone for the clients. */
+function switchover(leader: LiveMember, members: readonly LiveMember[]): RollingStep {
+  const { group } = leader
+  const wanted = versionAfterRestart(leader)
+  const promotable = promotionCandidates(group)
+  const candidates = members.filter(({ name }) => promotable.includes(name))
+  const updated = candidates.filter(({ status }) => Number(status?.['server_version'] ?? 0) >= wanted)
+  if (updated.length === candidates.length) return { kind: 'switchover', member: leader, candidate: null }
+  const candidate = updated.find(({ name }) => isVoter(group.view.sync, name)) ?? updated[0]
+  if (candidate) return { kind: 'switchover', member: leader, candidate: candidate.name }
+  const reason = `no replica runs PostgreSQL ${printServerVersion(wanted)} yet: install it on ${nameList(candidates)} first`
+  return { kind: 'refuse', reason }
+}
+
+function versionAfterRestart({ status }: LiveMember): number {
+  const running = Number(status?.['server_version'] ?? 0)
+  const reasons = status?.['pending_restart_reason']
+  const update = isObject(reasons) ? reasons['server_version'] : null
+  const minor = isObject(update) ? /^\d+\.(\d+)$/.exec(textForm(update['new_value']))?.[1] : undefined
+  return minor === undefined ? running : running - (running % 100) + Number(minor)
+}

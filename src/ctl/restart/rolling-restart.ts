@@ -1,0 +1,73 @@
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { parseProblems } from '../../cluster/reports/member-problem.ts'
+import type { Target } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+import { follow, isInService, isLeading, statusOf, type Work } from '../follow.ts'
+import { answerText, isAnswer } from '../members/calls.ts'
+import { nameList } from '../members/selection.ts'
+import type { MemberAnswer, Session } from '../session.ts'
+
+export const COME_BACK_MS = 600_000
+
+const COMING_BACK: Work = {
+  announcement: 'Waiting for members to be in service again: ',
+  finished: (name) => `Member ${name} is in service again`,
+  isDone: (_name, status) => isInService(status),
+  limitMs: COME_BACK_MS,
+}
+
+/** The answer of a member that `--pending` or `--pg-version` does not apply to. */
+export const NOT_MEANT = 'restart conditions are not satisfied'
+const FAILED = 'restart failed'
+
+export type Restart = (target: Target) => Promise<MemberAnswer>
+
+/**
+ * Restarts one member after the other, each only when the one before it is back.
+ * @param wait also for the last one
+ * @throws {CtlError} when a failure leaves members out
+ */
+export async function restartInTurn(
+  session: Session,
+  members: readonly Target[],
+  restart: Restart,
+  wait: boolean,
+): Promise<void> {
+  for (const [i, target] of members.entries()) {
+    const rest = [...new Set(members.slice(i + 1))].filter((one) => one !== target)
+    const answer = await restart(target)
+    if (rest.length > 0) {
+      const failure = await awaitReturn(session, target, answer)
+      if (failure) throw new CtlError(`Stopped because ${failure}. Not restarted: ${nameList(rest)}`)
+    } else if (textOf(answer) === FAILED) await tellReason(session, target)
+    else if (wait && isAnswer(answer, 200)) await follow(session, [target], COMING_BACK)
+  }
+}
+
+/** Sees a restart through, given its answer. @returns why no other member may be stopped now */
+export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
+  if (textOf(answer) === NOT_MEANT) return null
+  if (textOf(answer) === FAILED) await tellReason(session, target)
+  if (!isAnswer(answer, 200)) return `${target.name} failed to restart`
+  return (await follow(session, [target], asBefore(target))) ? null : `${target.name} is not back in service`
+}
+
+export function textOf(answer: MemberAnswer): string | null {
+  return answer.kind === 'answered' ? answerText(answer.body) : null
+}
+
+/** A replica that streamed has to stream again: replay from the archive confirms no commit. Any other member has to run. */
+function asBefore({ name, member, group }: Target): Work {
+  const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name
+  return {
+    ...COMING_BACK,
+    isDone: (_name, status) =>
+      status['state'] === 'running' && (!streamed || isLeading(status) || status['replication_state'] === 'streaming'),
+  }
+}
+
+export async function tellReason(session: Session, target: Target): Promise<void> {
+  const problems = parseProblems((await statusOf(session, target))?.['problems'])
+  for (const { code, text } of problems)
+    if (code === 'parameters_reverted' || code === 'cannot_start') session.log.warning(`${target.name}: ${text}`)
+}

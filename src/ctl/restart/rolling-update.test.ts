@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import type { MemberAnswer } from '../session.ts'
+import { answered, type Keys, memberKey, ORDERS, testWorld } from '../testing/world.ts'
+
+const NAMES = ['db1', 'db2', 'db3']
+const OLD = { server_version: 170005 }
+const NEW = { server_version: 170006 }
+const pendingFor = (name: string, old_value: string, new_value: string): JsonObject => ({
+  ...OLD,
+  pending_restart: true,
+  pending_restart_reason: { [name]: { old_value, new_value } },
+})
+const PENDING = pendingFor('server_version', '17.5', '17.6')
+
+/** Three members, of which db1 leads. A restart or a switchover gives a member the new version. */
+function cluster(states: Readonly<Record<string, JsonObject>> = {}, keys: Keys = {}) {
+  const world = testWorld({ orders: { ...ORDERS, ...keys } })
+  const members: Record<string, JsonObject> = { db1: PENDING, db2: PENDING, db3: PENDING, ...states }
+  const posts: string[] = []
+  /** Given in place of the next successes. */
+  const refusals: MemberAnswer[] = []
+  world.answer = ({ method, url, body }) => {
+    const name = `db${/0\.1(\d):/.exec(url)?.[1]}`
+    const role = world.clusters.get('orders')?.['leader'] === name ? 'primary' : 'replica'
+    if (method === 'GET')
+      return answered(200, JSON.stringify({ state: 'running', role, replication_state: 'streaming', ...members[name] }))
+    const candidate = typeof body?.['candidate'] === 'string' ? body['candidate'] : null
+    const isSwitchover = url.endsWith('/switchover')
+    posts.push(isSwitchover ? `switchover to ${candidate ?? 'any'}` : name)
+    const refusal = refusals.shift()
+    if (refusal) return refusal
+    members[name] = NEW
+    if (isSwitchover) world.clusters.set('orders', { ...ORDERS, ...keys, leader: candidate ?? 'db2' })
+    return answered(200, 'done')
+  }
+  const run = (...more: string[]) => world.run('restart', ...more, '--rolling', '--force')
+  return { world, members, posts, refusals, run }
+}
+
+test('the replicas restart, and a switchover restarts the leader; a second run does nothing', async () => {
+  const { run, posts } = cluster()
+  const { code, out } = await run()
+  assert.deepEqual([code, posts], [0, ['db2', 'db3', 'switchover to any']])
+  assert.match(out, /\[1\/3\] Restarting db2 \(server_version: 17.5 -> 17.6\)\n.*\[3\/3\] Switching over from db1/s)
+  assert.match((await run()).err, /No member has a pending restart/)
+  assert.equal(posts.length, 3)
+})
+
+test('after an interruption it waits for the member that is restarting, and goes on with the others', async () => {
+  const { run, posts, world, members } = cluster({ db2: { state: 'restarting' } })
+  world.onWait = (ms) => {
+    if (ms > 20_000) members['db2'] = NEW
+    else assert.deepEqual(posts, [])
+  }
+  const { code, err } = await run()
+  assert.deepEqual([code, posts], [0, ['db3', 'switchover to any']])
+  assert.match(err, /db2 is not in service \(replica, restarting\)/)
+})
+
+test('a busy replica and a switchover without a candidate are asked again, for a limited time', async () => {
+  const busy = cluster()
+  busy.refusals.push(answered(503, 'restart already in progress'))
+  assert.deepEqual([(await busy.run()).code, busy.posts], [0, ['db2', 'db2', 'db3', 'switchover to any']])
+  for (const [times, code] of [
+    [3, 0],
+    [100, 1],
+  ] as const) {
+    const { run, refusals } = cluster({ db2: NEW, db3: NEW })
+    refusals.push(...Array.from({ length: times }, () => answered(412, 'can not find sync_standby')))
+    const result = await run()
+    assert.equal(result.code, code)
+    assert.equal(/after 120 s the switchover is refused: can not find sync_standby/.test(result.err), code === 1)
+  }
+})
+
+test('the first failure ends it', async () => {
+  const { run, posts, refusals } = cluster()
+  refusals.push(answered(503, 'restart failed'))
+  const { code, err } = await run()
+  assert.deepEqual([code, posts], [1, ['db2']])
+  assert.match(err, /db2 failed to restart. Not restarted: db1, db3\n$/)
+})
+
+test('only a replica with the new version takes over', async () => {
+  const { run, posts } = cluster({ db2: OLD })
+  assert.deepEqual([(await run()).code, posts], [0, ['db3', 'switchover to db3']])
+})
+
+test('named members restart without being pending', async () => {
+  const { run, posts } = cluster({ db1: NEW, db2: NEW, db3: NEW })
+  assert.deepEqual([(await run('orders', ...NAMES)).code, posts], [0, ['db2', 'db3', 'switchover to any']])
+})
+
+test('where it cannot succeed, it stops no member', async () => {
+  const tags = { tags: { nofailover: true } }
+  const noCandidate = { 'members/db2': memberKey('10.20.0.12', tags), 'members/db3': memberKey('10.20.0.13', tags) }
+  const scheduled = { failover: { leader: 'db1', scheduled_at: '2031-01-01T00:00:00+00:00' } }
+  for (const [{ run, posts }, reason] of [
+    [cluster({ db2: OLD, db3: OLD }), /no replica runs PostgreSQL 17.6 yet: install it on db2, db3 first/],
+    [cluster({ db1: pendingFor('max_connections', '200', '100') }), /no replica can lower max_connections/],
+    [cluster({ db3: { state: 'start failed' } }), /after 600 s db3 is not in service/],
+    [cluster({}, { config: { pause: true } }), /the cluster is paused/],
+    [cluster({}, noCandidate), /no member can take over from db1/],
+    [cluster({}, scheduled), /a switchover is scheduled/],
+  ] as const) {
+    const { code, err } = await run()
+    assert.deepEqual([code, posts], [1, []])
+    assert.match(err, reason)
+  }
+  assert.match((await cluster().run('--any')).err, /--rolling cannot be combined/)
+  const { code, err } = await cluster().world.run('restart', '--force')
+  assert.deepEqual([code, /Missing argument 'CLUSTER_NAME'/.test(err)], [2, true])
+})

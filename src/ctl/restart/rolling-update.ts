@@ -1,0 +1,179 @@
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { readSnapshot } from '../dcs/reading.ts'
+import { allTargets, type Group, loopWaitSeconds, type Snapshot } from '../dcs/snapshot.ts'
+import { CtlError } from '../errors.ts'
+import { statusOf } from '../follow.ts'
+import { answerText, callMember, isAnswer, reportFailure } from '../members/calls.ts'
+import { nameList } from '../members/selection.ts'
+import type { Session } from '../session.ts'
+import { memberTable } from '../table/member-table.ts'
+import { ProgressDisplay } from '../term/progress-display.ts'
+import { confirm } from '../term/prompts.ts'
+import {
+  isOrdered,
+  isPending,
+  type LiveMember,
+  nextRollingStep,
+  type RollingOrder,
+  type RollingStep,
+} from './rolling-plan.ts'
+import { awaitReturn, COME_BACK_MS, NOT_MEANT, type Restart, tellReason, textOf } from './rolling-restart.ts'
+
+const POLL_MS = 2000
+/** A replica that has just restarted needs some cycles to be a synchronous standby, and to have its logical slots. */
+const CANDIDATE_MS = 120_000
+
+type Action = Extract<RollingStep, { readonly member: LiveMember }>
+
+type Outcome =
+  | { readonly kind: 'done'; readonly name: string }
+  | { readonly kind: 'failed'; readonly name: string; readonly reason: string }
+  | { readonly kind: 'delayed'; readonly reason: string; readonly limitMs: number }
+
+const delayed = (reason: string, limitMs = COME_BACK_MS): Outcome => ({ kind: 'delayed', reason, limitMs })
+
+/**
+ * `restart --rolling`: restarts the replicas and switches over, which restarts the old leader. One Citus group after the other.
+ * @throws {CtlError} at the first failure
+ */
+export async function rollingUpdate(
+  session: Session,
+  snapshot: Snapshot,
+  order: RollingOrder & { readonly force: boolean },
+  restart: Restart,
+): Promise<void> {
+  const { terminal, log } = session
+  const { cluster, extent, groups } = snapshot
+  const question = `Are you sure you want to restart ${order.names.join(', ') || 'the members with a pending restart'}, with a switchover for the leader?`
+  if (!order.force && !(await confirm(terminal, question))) throw new CtlError('Aborted restart')
+  let restarted = 0
+  for (const { number } of groups) restarted += await updateGroup(session, cluster, number, order, restart)
+  if (restarted > 0) {
+    const after = await readSnapshot(session, cluster, extent === 'formation' ? null : groups[0].number)
+    terminal.write(`${await memberTable(after)}Success: rolling restart finished\n`)
+  } else
+    log.warning(
+      `No member has a pending restart, none is restarted. After a change or an update the mark comes within ${loopWaitSeconds(groups[0])} s. Members that you name are restarted without it`,
+    )
+}
+
+/** @returns how many members it has restarted */
+async function updateGroup(
+  session: Session,
+  cluster: string,
+  number: number | null,
+  order: RollingOrder,
+  restart: Restart,
+): Promise<number> {
+  const { terminal, clock, signal } = session
+  const display = new ProgressDisplay(session)
+  const done = new Set<string>()
+  /** By limit, since the last step that succeeded: a long wait for a member leaves the switchover its own time. */
+  const delayedSince = new Map<number, Instant>()
+  let announced = ''
+  const take = (step: Action, total: number): Promise<Outcome> => {
+    const heading = `[${done.size + 1}/${total}] ${headingOf(step)}\n`
+    if (heading !== announced) terminal.write(heading)
+    announced = heading
+    return step.kind === 'restart' ? restartReplica(session, step, restart) : handOver(session, step)
+  }
+  for (;;) {
+    const { group, members } = await look(session, cluster, number)
+    const due = members.filter((one) => !done.has(one.name) && isOrdered(one, order))
+    const step = nextRollingStep(group, members, due)
+    if (step.kind !== 'wait') display.clear()
+    if (step.kind === 'finished') {
+      await requireApplied(
+        session,
+        members.filter((one) => done.has(one.name) && isPending(one)),
+      )
+      return done.size
+    }
+    if (step.kind === 'refuse') throw stopped(step.reason, due)
+    const outcome = step.kind === 'wait' ? delayed(step.reason) : await take(step, done.size + due.length)
+    if (outcome.kind === 'failed')
+      throw stopped(
+        outcome.reason,
+        due.filter(({ name }) => name !== outcome.name),
+      )
+    if (outcome.kind === 'done') {
+      done.add(outcome.name)
+      delayedSince.clear()
+      continue
+    }
+    const { reason, limitMs } = outcome
+    const since = delayedSince.get(limitMs) ?? clock.now()
+    delayedSince.set(limitMs, since)
+    const [waited, limit] = [Math.round(elapsedMs(since, clock.now()) / 1000), limitMs / 1000]
+    if (waited >= limit) {
+      display.clear()
+      throw stopped(`after ${limit} s ${reason}`, due)
+    }
+    display.show([`Waiting (${waited} s of at most ${limit} s): ${reason}`])
+    await clock.sleep(POLL_MS, signal)
+    signal.throwIfAborted()
+  }
+}
+
+function stopped(reason: string, left: readonly LiveMember[]): CtlError {
+  return new CtlError(`Stopped because ${reason}${left.length > 0 ? `. Not restarted: ${nameList(left)}` : ''}`)
+}
+
+async function look(
+  session: Session,
+  cluster: string,
+  number: number | null,
+): Promise<{ readonly group: Group; readonly members: readonly LiveMember[] }> {
+  const snapshot = await readSnapshot(session, cluster, number)
+  const members: LiveMember[] = []
+  for (const target of allTargets(snapshot)) members.push({ ...target, status: await statusOf(session, target) })
+  return { group: snapshot.groups[0], members }
+}
+
+function headingOf({ kind, member }: Action): string {
+  const what =
+    kind === 'restart' ? `Restarting ${member.name}` : `Switching over from ${member.name}, which restarts it`
+  return isPending(member) ? `${what} (${pendingText(member)})` : what
+}
+
+function pendingText({ status }: LiveMember): string {
+  const reasons = status?.['pending_restart_reason']
+  const change = (reason: JsonObject): string =>
+    `: ${textForm(reason['old_value'])} -> ${textForm(reason['new_value'])}`
+  return Object.entries(isObject(reasons) ? reasons : {})
+    .map(([name, reason]) => name + (isObject(reason) ? change(reason) : ''))
+    .join(', ')
+}
+
+async function restartReplica(session: Session, { member }: Action, restart: Restart): Promise<Outcome> {
+  const { name } = member
+  const answer = await restart(member)
+  const text = textOf(answer) ?? ''
+  // It has become the leader, or is at the restart that an interrupted command has asked for.
+  if (text === NOT_MEANT || text.endsWith('already in progress')) return delayed(`${name} answers: ${text}`)
+  if (!isAnswer(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
+  const reason = await awaitReturn(session, member, answer)
+  return reason === null ? { kind: 'done', name } : { kind: 'failed', name, reason }
+}
+
+/** Unlike `switchover`, it writes no request into the DCS for a leader that it cannot reach. */
+async function handOver(session: Session, { member, candidate }: Action & { kind: 'switchover' }): Promise<Outcome> {
+  const { name } = member
+  const body = { leader: name, ...(candidate === null ? {} : { candidate }) }
+  const call = { method: 'POST', endpoint: 'switchover', body, limitMs: COME_BACK_MS } as const
+  const answer = await callMember(session, member, call)
+  const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
+  if (isAnswer(answer, 412)) return delayed(`the switchover is refused: ${text}`, CANDIDATE_MS)
+  if (!isAnswer(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
+  session.terminal.write(`${text}\n`)
+  return { kind: 'done', name }
+}
+
+/** The old leader may have fallen back to its last good parameters, which no answer to a restart has shown. */
+async function requireApplied(session: Session, stillPending: readonly LiveMember[]): Promise<void> {
+  for (const member of stillPending) await tellReason(session, member)
+  const texts = stillPending.map((member) => `${member.name} (${pendingText(member)})`)
+  if (texts.length > 0) throw new CtlError(`Restarted, but still pending: ${texts.join('; ')}`)
+}

@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runCycle } from '../cycle.ts'
+import { Scene } from '../testing/scene.ts'
+import { bootstrapOnRequest } from './bootstrap.ts'
+
+test('4.1 a wiped store is no new cluster: a member that lost its data leaves ttl to those who have some', async () => {
+  const s = new Scene().leader('b')
+  await s.cycle()
+  s.newCluster()
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  assert.ok(!s.did('initialize'))
+  s.nowMs += 29_000
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  s.nowMs += 1000
+  assert.equal((await s.cycle()).rule, 'bootstrap', 'nobody has any')
+})
+
+test('4.1 the time is counted anew where somebody has written the key in between', async () => {
+  const s = new Scene().leader('b')
+  await s.cycle()
+  await s.newCluster().cycle()
+  s.nowMs += 29_000
+  s.keys.set('initialize', '7000000000000000001')
+  await s.cycle()
+  s.newCluster().nowMs += 2000
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+})
+
+test('4.1 nobody begins a new cluster while another member shows that it has data', async () => {
+  const s = new Scene().newCluster().member('c', { role: 'replica' })
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  s.nowMs += 600_000
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  s.keys.delete('members/c')
+  assert.equal((await s.cycle()).rule, 'bootstrap', 'its agent is gone')
+})
+
+function listing(...members: string[]): Scene {
+  const s = new Scene().newCluster()
+  Object.assign(s.ha.bootstrap, { listedMembers: () => members })
+  return s
+}
+
+const request = (s: Scene) => bootstrapOnRequest(s.ha, new AbortController().signal)
+
+test('no cluster is created until every listed member is present and empty', async () => {
+  const s = listing('a', 'b', 'c', 'd')
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  assert.match(s.problems.list[0]?.text ?? '', /: d is absent .* matriarchctl bootstrap$/)
+  s.member('d', { role: 'uninitialized', problems: [{ code: 'data_unusable', text: 'EIO' }] })
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  assert.match(s.problems.list[0]?.text ?? '', /d cannot read its data directory/)
+  s.member('d', { role: 'uninitialized' })
+  assert.equal((await s.cycle()).rule, 'bootstrap')
+  assert.deepEqual(s.problems.list, [])
+})
+
+test('a member that this agent has seen outside the Raft group is not absent, even before a member key says so', async () => {
+  const s = listing('d')
+  s.problems.report('raft_outsider', 'stays out')
+  assert.match((await request(s)).text, /a member has the Raft log of an earlier group/)
+  await s.cycle()
+  assert.doesNotMatch(JSON.stringify(s.problems.list), /absent/)
+})
+
+test('a member may be listed by the host of its REST address', async () => {
+  const s = listing('2001:db8::d')
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  s.member('d', { role: 'uninitialized', api_url: 'https://[2001:db8::d]:8008/patroni' })
+  assert.equal((await s.cycle()).rule, 'bootstrap')
+})
+
+test('a request overrules an absent member, but neither data nor an existing cluster', async () => {
+  const withData = listing('d').member('c', { role: 'replica' })
+  assert.deepEqual(await request(withData), { ok: false, text: 'No new cluster is created: c has data' })
+  const existing = listing('d')
+  existing.keys.set('initialize', '7000000000000000001')
+  assert.equal((await request(existing)).ok, false)
+  assert.ok(!withData.did('initialize') && !existing.did('initialize'))
+  assert.deepEqual(await request(listing('d')), { ok: true, text: 'trying to bootstrap a new cluster' })
+})
+
+test('the Raft log of an earlier group blocks a bootstrap, also where no member is listed', async () => {
+  const s = listing()
+  s.member('b', { role: 'uninitialized', problems: [{ code: 'raft_outsider', text: '192.0.2.3:2380 stays out' }] })
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+})
+
+for (const [sign, appear] of Object.entries({
+  'publishes its key': (s: Scene) => s.member('c', { role: 'replica' }),
+  'writes initialize': (s: Scene) => s.keys.set('initialize', '7999999999999999999'),
+})) {
+  test(`a bootstrap ends in the middle of a step when a member with data ${sign}`, async () => {
+    const s = listing()
+    const create = (signal: AbortSignal) => new Promise((end) => signal.addEventListener('abort', () => end(false)))
+    Object.assign(s.ha.bootstrap, { create })
+    assert.equal((await runCycle(s.ha, new AbortController().signal)).rule, 'bootstrap')
+    appear(s)
+    assert.equal((await runCycle(s.ha, new AbortController().signal)).rule, 'bootstrap-failed')
+    assert.ok(s.did('stop immediate') && !s.did('take'))
+  })
+}
+
+test('a new cluster takes no lock when another member has replaced initialize first', async () => {
+  const s = new Scene().primary().leader(null).remembers('bootstrap', { active: true, result: true })
+  for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
+  s.keys.set('initialize', '')
+  s.answers.initialize = 'refused'
+  assert.equal((await s.cycle()).rule, 'initialize-lost')
+  assert.ok(!s.did('take'))
+})

@@ -1,0 +1,48 @@
+import type { Member } from '../../cluster/keys/member.ts'
+import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
+import { splitHostPort } from '../../cluster/text/host-port.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
+
+/** What a member with an empty data directory knows when the DCS shows no cluster. */
+export interface EarlierDataFacts {
+  readonly name: string
+  readonly members: readonly Member[]
+  /** `bootstrap.members`: names, or hosts of REST addresses. */
+  readonly listed: readonly string[]
+  /** Its member key shows them only a cycle later. */
+  readonly ownProblems: readonly MemberProblem[]
+}
+
+export interface BootstrapObstacle {
+  /** `data`: a member shows a sign of an earlier cluster. `absent`: nobody knows, so the operator may overrule it. */
+  readonly kind: 'data' | 'absent'
+  readonly member: string | null
+  readonly text: string
+}
+
+/** An empty DCS does not prove that there never was a cluster: only empty members do. `null`: a cluster may be created. */
+export function bootstrapObstacle({ name, members, listed, ownProblems }: EarlierDataFacts): BootstrapObstacle | null {
+  const others = members.filter((member) => member.name !== name)
+  const holder = others.find(({ data }) => data.role !== null && data.role !== 'uninitialized')
+  if (holder) return { kind: 'data', member: holder.name, text: `${holder.name} has data` }
+  const problems = [...ownProblems, ...members.flatMap(({ data }) => data.problems)]
+  if (problems.some(({ code }) => code === 'raft_outsider'))
+    return { kind: 'data', member: null, text: 'a member has the Raft log of an earlier group, and may have its data' }
+  const unreadable = others.find(
+    (member) =>
+      listed.some((entry) => isMeant(member, entry)) &&
+      member.data.problems.some(({ code }) => code === 'data_unusable'),
+  )
+  if (unreadable)
+    return { kind: 'data', member: unreadable.name, text: `${unreadable.name} cannot read its data directory` }
+  const absent = listed.filter((entry) => entry !== name && !members.some((member) => isMeant(member, entry)))
+  if (absent.length === 0) return null
+  const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
+  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster. Start ${its}. To create an empty cluster all the same: matriarchctl bootstrap`
+  return { kind: 'absent', member: null, text }
+}
+
+function isMeant({ name, data }: Member, entry: string): boolean {
+  const address = data.apiUrl?.split('/')[2]
+  return name === entry || (address !== undefined && splitHostPort(address, null).host === entry)
+}

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { newMemory } from '../new-memory.ts'
+import { type DemotionFacts, demotionPlan } from './demotion-plan.ts'
+
+const SYNC = { synchronous_mode: true, primary_stop_timeout: 7 }
+const settings = newMemory(SYNC, DEFAULT_TIMING).settings
+const standby = newMemory({ ...SYNC, standby_cluster: { host: 'source' } }, DEFAULT_TIMING).settings
+const swapping = { ...standby, clusterSwap: { phase: 'demoted' } } as typeof standby
+const cluster = (given: typeof settings, isArchiving: boolean): DemotionFacts => ({
+  mode: 'demote-cluster',
+  settings: given,
+  isArchiving,
+})
+
+/** Stop mode, CHECKPOINT first, stop limit, at the shutdown checkpoint, last position, lock, restart. */
+const PLANS: readonly (readonly [string, DemotionFacts, string])[] = [
+  [
+    'a switchover',
+    { mode: 'graceful', settings },
+    'fast|true|7000|release lock|previous|release|after divergence check',
+  ],
+  ['a step-down', { mode: 'immediate', settings }, 'immediate|false|7000|nothing||release|at once'],
+  ['a lost lock', { mode: 'immediate-nolock', settings }, 'immediate|false|7000|nothing||leave|at once'],
+  ['a DCS outage', { mode: 'offline', settings }, 'fast|false|7000|nothing||leave|without upstream'],
+  ['a cluster', cluster(standby, false), 'fast|false||release lock|checkpoint|keep|after divergence check'],
+  ['an archiving cluster', cluster(standby, true), 'fast|false||nothing|checkpoint|keep|after divergence check'],
+  ['a swap', cluster(swapping, false), 'fast|true||publish for swap|checkpoint|keep|after divergence check'],
+  ['an archiving swap', cluster(swapping, true), 'fast|true||publish for swap|checkpoint|keep|after divergence check'],
+]
+
+for (const [name, facts, expected] of PLANS) {
+  test(`the demotion plan for ${name}`, () => {
+    const { stop, atCheckpoint, lastPosition, lock, restart, holdsClients, isLongAction } = demotionPlan(facts)
+    assert.equal(
+      [stop.mode, stop.checkpoint, stop.limitMs, atCheckpoint, lastPosition, lock, restart].join('|'),
+      expected,
+    )
+    assert.equal(holdsClients, facts.mode === 'graceful')
+    assert.equal(isLongAction, facts.mode === 'graceful' || facts.mode === 'demote-cluster')
+  })
+}

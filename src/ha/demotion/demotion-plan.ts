@@ -1,0 +1,82 @@
+/**
+ * What a demotion does, decided before it begins (spec ha.md 10.1, 10.2).
+ *
+ * Invariant: the leader key is given away only when the server takes no more writes. That is after the stop, or during it once a
+ * successor has the shutdown checkpoint. An immediate stop writes no such checkpoint, so it never releases early.
+ */
+import { isDemotedBySwap } from '../../cluster/keys/cluster-swap.ts'
+import { type ClusterSettings, primaryStopLimitMs } from '../../cluster/settings/settings.ts'
+import type { StopRequest } from '../../ports/postgres.ts'
+import type { ShutdownPositions } from '../../ports/postgres-data.ts'
+import { stopStallLimitMs } from './handover.ts'
+
+/** Why and how one member stops being the primary. */
+export type DemotionMode = 'offline' | 'graceful' | 'immediate' | 'immediate-nolock'
+
+export type DemotionFacts =
+  | { readonly mode: DemotionMode; readonly settings: ClusterSettings }
+  /** The whole cluster becomes a standby cluster. */
+  | { readonly mode: 'demote-cluster'; readonly settings: ClusterSettings; readonly isArchiving: boolean }
+
+export interface DemotionPlan {
+  readonly mode: DemotionFacts['mode']
+  readonly stop: Pick<StopRequest, 'mode' | 'checkpoint' | 'limitMs' | 'stallLimitMs'>
+  /** Routers hold their clients during the stop. Other demotions are urgent, or leave nobody who can be written to. */
+  readonly holdsClients: boolean
+  /** Once the shutdown checkpoint is written, while the postmaster may still be archiving. */
+  readonly atCheckpoint: 'release lock' | 'publish for swap' | 'nothing'
+  /** Which position of the shutdown the DCS gets as the last one; `null`: none is read. */
+  readonly lastPosition: keyof ShutdownPositions | null
+  /** After the stop, unless it was released at the checkpoint. */
+  readonly lock: 'release' | 'keep' | 'leave'
+  /** It runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
+  readonly isLongAction: boolean
+  /** How the server starts again. `without upstream`: the DCS is not asked for one. */
+  readonly restart: 'after divergence check' | 'at once' | 'without upstream'
+}
+
+export function demotionPlan(facts: DemotionFacts): DemotionPlan {
+  const { mode, settings } = facts
+  const limits = { limitMs: primaryStopLimitMs(settings), stallLimitMs: stopStallLimitMs(settings) }
+  if (facts.mode === 'demote-cluster')
+    return clusterPlan(facts.isArchiving, isDemotedBySwap(settings), limits.stallLimitMs)
+  if (mode === 'graceful') {
+    return {
+      mode,
+      stop: { mode: 'fast', checkpoint: true, ...limits },
+      holdsClients: true,
+      atCheckpoint: 'release lock',
+      lastPosition: 'previous',
+      lock: 'release',
+      isLongAction: true,
+      restart: 'after divergence check',
+    }
+  }
+  return {
+    mode,
+    stop: { mode: mode === 'offline' ? 'fast' : 'immediate', checkpoint: false, ...limits },
+    holdsClients: false,
+    atCheckpoint: 'nothing',
+    lastPosition: null,
+    lock: mode === 'immediate' ? 'release' : 'leave',
+    isLongAction: false,
+    restart: mode === 'offline' ? 'without upstream' : 'at once',
+  }
+}
+
+function clusterPlan(isArchiving: boolean, isSwap: boolean, stallLimitMs: number | null): DemotionPlan {
+  // A standby cluster wants a leader too: whoever has everything may be it while this server comes back.
+  const withoutSwap = isArchiving ? 'nothing' : 'release lock'
+  return {
+    mode: 'demote-cluster',
+    // A cluster that follows by the archive alone needs all of it, so the server may take its time.
+    stop: { mode: 'fast', checkpoint: isSwap, limitMs: null, stallLimitMs },
+    holdsClients: false,
+    // In a swap the lock stays with the one member that certainly has all WAL, for a rollback.
+    atCheckpoint: isSwap ? 'publish for swap' : withoutSwap,
+    lastPosition: 'checkpoint',
+    lock: 'keep',
+    isLongAction: true,
+    restart: 'after divergence check',
+  }
+}

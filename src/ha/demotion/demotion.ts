@@ -1,0 +1,191 @@
+import { longAction } from '../../cluster/reports/long-action.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import type { StopRequest } from '../../ports/postgres.ts'
+import type { ShutdownPositions } from '../../ports/postgres-data.ts'
+import { forgetLease, isLeader } from '../lock/lease.ts'
+import { renewLock } from '../lock/lock.ts'
+import { requestDivergenceCheck } from '../recovery/divergence.ts'
+import { type RepairScope, repairDivergence } from '../recovery/rejoin.ts'
+import { writeLastLsn } from '../status.ts'
+import { setNames } from '../sync/names.ts'
+import { chooseUpstream } from '../upstream.ts'
+import { freshCycle, type StoreReader } from '../view-loading.ts'
+import { awaitPromotion } from '../waiting.ts'
+import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
+import { publishShutdownForSwap } from './cluster-swap.ts'
+import { type DemotionMode, type DemotionPlan, demotionPlan } from './demotion-plan.ts'
+import { endOfShutdown } from './handover.ts'
+import { LockHandover } from './lock-handover.ts'
+import { whileClientsWait } from './waiting-clients.ts'
+
+/** How long the others get to take a key that was given back, before this member looks at the cluster again. */
+const SUCCESSION_MS = 2000
+
+/** What an operator's request adds to a graceful demotion. */
+export interface DemotionTerms {
+  readonly limits?: Pick<StopRequest, 'stallLimitMs' | 'checkpointLimitMs' | 'seemsHung'>
+  /** No commit may be lost. Where that is not certain after the stop, the lock stays and this is called with the reason. */
+  readonly resume?: (because: string) => Promise<void>
+}
+
+/** One demotion while it runs. */
+interface Demotion {
+  readonly plan: DemotionPlan
+  readonly handover: LockHandover
+  readonly signal: AbortSignal
+}
+
+/**
+ * Stops being a primary, lets somebody else become one, and comes back as a standby (spec ha.md 10.2). Only an operator's
+ * request calls this directly; the agent's own reasons go through step-down.ts.
+ * @returns false when the server could not be stopped: then it is what it was
+ */
+export async function demote(
+  c: Cycle,
+  mode: DemotionMode,
+  signal: AbortSignal,
+  { limits, resume }: DemotionTerms = {},
+): Promise<boolean> {
+  announce(c, mode)
+  const plan = demotionPlan({ mode, settings: c.settings })
+  const handover = new LockHandover(c, plan, resume !== undefined)
+  const demotion = { plan, handover, signal }
+  if (!(await stopPrimary(c, demotion, limits))) return false
+  const positions = await lastPositions(c, demotion)
+  const objection = resume && !handover.isDone ? await handover.withoutLoss(positions, signal) : null
+  if (resume && objection !== null) {
+    if (isLeader(c) && !signal.aborted) await resume(objection)
+    else c.postgres.becomes('demoted')
+    return true
+  }
+  c.postgres.becomes('demoted')
+  await settleLock(c, demotion, positions)
+  if (await prepareRestart(c, demotion)) await comeBack(c, demotion)
+  return true
+}
+
+/** The primary of a cluster that has become a standby cluster turns into its standby leader. @returns as `demote` */
+export async function demoteCluster(c: Cycle, signal: AbortSignal): Promise<boolean> {
+  const { settings, recovery } = c
+  announce(c, 'demote-cluster')
+  const isArchiving = await recovery.isArchiving(signal)
+  const plan = demotionPlan({ mode: 'demote-cluster', settings, isArchiving })
+  const demotion = { plan, handover: new LockHandover(c, plan, false), signal }
+  if (!(await stopPrimary(c, demotion))) return false
+  const positions = await lastPositions(c, demotion)
+  c.postgres.becomes('demoted')
+  if (plan.atCheckpoint === 'publish for swap' && positions)
+    await publishShutdownForSwap({ ...c, signal }, positions.checkpoint)
+  await settleLock(c, demotion, positions)
+  if (!(await prepareRestart(c, demotion))) return true
+  if (isArchiving)
+    did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
+  else c.log.info('Not archiving latest checkpoint WAL file. Archiving is not configured.')
+  await comeBack(c, demotion)
+  return true
+}
+
+function announce(c: Pick<Cycle, 'log' | 'journal'>, mode: DemotionPlan['mode']): void {
+  c.log.info(`Demoting self (${mode})`)
+  did(c, 'demote', { mode })
+}
+
+async function stopPrimary(
+  c: Pick<Cycle, 'name' | 'settings' | 'memory' | 'clock' | 'dcs' | 'fence' | 'journal' | 'log'> &
+    Pick<Cycle, 'postgres' | 'lifecycle' | 'dataDirectory' | 'routers' | 'coordinator'>,
+  { plan, handover, signal }: Demotion,
+  limits?: DemotionTerms['limits'],
+): Promise<boolean> {
+  const { lifecycle, clock, fence } = c
+  const atCheckpoint: Record<DemotionPlan['atCheckpoint'], Pick<StopRequest, 'onShutdownCheckpoint'>> = {
+    'release lock': { onShutdownCheckpoint: (positions) => handover.atCheckpoint(positions, signal) },
+    'publish for swap': {
+      onShutdownCheckpoint: ({ checkpoint }) => publishShutdownForSwap({ ...c, signal }, checkpoint),
+    },
+    nothing: {},
+  }
+  const request: StopRequest = {
+    ...plan.stop,
+    untilFenced: true,
+    blocksWrites: () => plan.holdsClients && !handover.isDone,
+    ...limits,
+    onSafePoint: () => fence.disable(),
+    ...atCheckpoint[plan.atCheckpoint],
+  }
+  const stop = (hook: Pick<StopRequest, 'beforeSignal'>): ReturnType<typeof lifecycle.stop> =>
+    lifecycle.stop({ ...request, ...hook }, signal)
+  const begun = clock.now()
+  const outcome = await (plan.holdsClients ? whileClientsWait(c, 'switchover', stop) : stop({}))
+  did(c, 'stop PostgreSQL', { mode: plan.stop.mode, outcome, tookMs: Math.round(elapsedMs(begun, clock.now())) })
+  // While it may still take writes the key stays, the guard stays, and commits go on waiting for their standbys.
+  if (outcome !== 'stopped') c.log.error('PostgreSQL could not be stopped for the demotion')
+  return outcome === 'stopped'
+}
+
+async function lastPositions(
+  c: Pick<Cycle, 'dataDirectory' | 'postgres'>,
+  { plan, handover, signal }: Demotion,
+): Promise<ShutdownPositions | null> {
+  const isWanted = plan.lastPosition !== null && !handover.isDone && !c.postgres.hasKilledProcesses
+  return isWanted ? endOfShutdown(c, signal) : null
+}
+
+async function settleLock(
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'log' | 'fastFailover'>,
+  { plan, handover, signal }: Demotion,
+  positions: ShutdownPositions | null,
+): Promise<void> {
+  if (plan.lock === 'keep' && !handover.isDone) {
+    if ((await renewLock(c)) === 'done' && positions) await writeLastLsn(c, positions.checkpoint)
+    return
+  }
+  forgetLease(c.memory)
+  if (plan.lock === 'release' && !handover.isDone) await handover.release(positions, signal)
+}
+
+/** @returns false: the rest needs the data disk, so the cycle recovers the server when its processes are gone */
+async function prepareRestart(
+  c: Pick<Cycle, 'memory' | 'clock' | 'dcs' | 'postgres' | 'recovery'>,
+  { handover, signal }: Demotion,
+): Promise<boolean> {
+  if (c.postgres.hasKilledProcesses) return false
+  if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal)
+  await requestDivergenceCheck(c, signal)
+  return true
+}
+
+async function comeBack(c: RepairScope & Pick<Cycle, 'configuration'>, { plan, signal }: Demotion): Promise<void> {
+  if (syncMode(c.settings) !== 'off') await setNames(c, null)
+  if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
+  const fresh = await freshCycle(c, signal)
+  if (fresh && (await needsRepair(fresh))) return
+  const upstream = fresh ? chooseUpstream(fresh) : null
+  const role = plan.lock === 'keep' && fresh && holdsLock(fresh) ? 'standby_leader' : 'replica'
+  await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
+}
+
+function startAsLongAction(
+  c: RepairScope & StoreReader & Pick<Cycle, 'lifecycle' | 'actions' | 'identity'>,
+  { restart }: DemotionPlan,
+): void {
+  const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {
+    const fresh = restart === 'without upstream' ? null : await freshCycle(c, begun)
+    const upstream = fresh ? chooseUpstream(fresh) : null
+    const outcome = await c.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)
+    return outcome !== 'failed'
+  })
+  if (started.kind === 'busy') c.log.info(`Starting after demotion is left to the next cycle: ${started.running.text}`)
+}
+
+/** The slot is ours while we demote in the background, so a rewind cannot begin: the next cycle recovers. */
+async function needsRepair(c: RepairScope): Promise<boolean> {
+  await repairDivergence(c)
+  return c.memory.divergence.state === 'needed'
+}
+
+/** For work that must end before a demotion, whoever runs it. */
+export async function endLongAction(ha: Pick<Ha, 'actions' | 'lifecycle'>): Promise<void> {
+  await ha.lifecycle.cancelStart()
+  await ha.actions.cancel()
+}

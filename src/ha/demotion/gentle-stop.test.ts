@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import type { OpenTransaction } from '../../ports/postgres-sql.ts'
+import { beginRestart } from '../requests/restart.ts'
+import { Scene } from '../testing/scene.ts'
+
+const OLD: OpenTransaction = { pid: 7, user: 'shop', application: 'psql', state: 'idle in transaction', ageMs: 9000 }
+const DOWN = { routers: 1, held: 0, open: 0, tookMs: 5, unheld: ['app1'] }
+const BUSY = { routers: 1, held: 0, open: 2, tookMs: 5000, unheld: [] }
+
+/** A leader that is asked to go; the action has ended. */
+async function asked(request: object, config: object, scene: (s: Scene) => void = () => {}): Promise<Scene> {
+  const s = new Scene()
+    .primary()
+    .config(config as JsonObject)
+    .peer('b', { lsn: lsn(1120) })
+  scene(s)
+  await s.cycle()
+  s.calls.length = 0
+  s.keys.set('failover', JSON.stringify({ leader: 'a', member: 'b', ...request }))
+  await s.cycle()
+  for (let i = 0; i < 100; i += 1) await Promise.resolve()
+  return s
+}
+
+const REQUIRED = { routing: { required: ['app1'] } }
+const CASES: readonly (readonly [
+  title: string,
+  request: object,
+  config: object,
+  scene: (s: Scene) => void,
+  refusal: RegExp | null,
+])[] = [
+  ['nobody asked for care', {}, {}, (s) => Object.assign(s, { held: BUSY, openTransactions: [OLD] }), null],
+  ['gentle, and clients wait', { gentle: true }, {}, () => {}, null],
+  [
+    'gentle, with a transaction open for long',
+    { gentle: true },
+    {},
+    (s) => Object.assign(s, { openTransactions: [OLD] }),
+    /process 7 of shop with psql \(idle in transaction, 9 s\)/,
+  ],
+  [
+    'gentle, and transactions do not end',
+    { gentle: true },
+    {},
+    (s) => Object.assign(s, { held: BUSY }),
+    /2 transactions have not ended at the poolers/,
+  ],
+  ['the required router holds', {}, REQUIRED, () => {}, null],
+  ['it holds all but some transactions', {}, REQUIRED, (s) => Object.assign(s, { held: BUSY }), null],
+  [
+    'the required router cannot hold',
+    {},
+    REQUIRED,
+    (s) => Object.assign(s, { held: DOWN }),
+    /clients do not wait at app1/,
+  ],
+  [
+    'a required router is not there',
+    {},
+    { routing: { required: ['app1', 'app2'] } },
+    () => {},
+    /routing.required names app2/,
+  ],
+]
+
+for (const [title, request, config, scene, refusal] of CASES)
+  test(`${title}: ${refusal ? 'the primary stays, and clients go on' : 'the primary goes'}`, async () => {
+    const s = await asked(request, config, scene)
+    assert.equal(s.did('stop fast'), refusal === null)
+    assert.equal(s.did('failover'), refusal !== null, 'the request is taken back')
+    if (refusal) assert.ok(s.log.some((line) => refusal.test(line)))
+    if (s.did('let clients wait: switchover')) assert.ok(s.did('end the handover'))
+  })
+
+test('a primary is not restarted without the routers that are required; a replica is', async () => {
+  for (const [scene, restarts] of [
+    [new Scene().primary(), false],
+    [new Scene().leader('b'), true],
+  ] as const) {
+    scene.config({ routing: { required: ['app2'] } })
+    await scene.cycle()
+    const begun = beginRestart(scene.ha, null)
+    assert.ok(begun.kind === 'begun')
+    await begun.ended
+    assert.equal(scene.did('restart'), restarts)
+  }
+})

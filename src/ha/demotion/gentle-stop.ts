@@ -1,0 +1,70 @@
+import type { HandoverReason } from '../../cluster/reports/routing.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import type { OpenTransaction } from '../../ports/postgres-sql.ts'
+import { repeatCheckpoint } from '../../ports/repeat-checkpoint.ts'
+import type { HoldReport } from '../../ports/routers.ts'
+import type { Ha } from '../world.ts'
+import { letClientsWait } from './waiting-clients.ts'
+
+/** `isGentle`: the operator wants no client to notice anything. */
+export interface PlannedStop {
+  readonly because: HandoverReason
+  readonly isGentle: boolean
+}
+
+/** Beside the poolers: statements of monitoring come and go, and nobody waits for them. */
+const PASSING_MS = 1000
+
+/** Why no primary is stopped as planned with the routers that are there; `null`: it may be. */
+export function missingRouters(
+  { routingRequired }: Pick<ClusterSettings, 'routingRequired'>,
+  isGentle: boolean,
+  present: readonly string[],
+): string | null {
+  const missing = routingRequired.filter((router) => !present.includes(router))
+  if (missing.length > 0) return `routing.required names ${missing.join(', ')}, and no such router is there`
+  return isGentle && present.length === 0 ? 'no router is there that could let clients wait' : null
+}
+
+/**
+ * Lets clients wait for a planned stop of this primary that must not go wrong for them. Nothing has been stopped when it
+ * objects, and clients go on. @returns why the primary stays; `null`: clients wait now, or nobody asked for such care
+ */
+export async function objectionToStop(
+  ha: Pick<Ha, 'memory' | 'clock' | 'journal' | 'log' | 'postgres' | 'routers' | 'sql'>,
+  stop: PlannedStop,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { memory, postgres, sql, routers } = ha
+  const { routingHoldLimitMs: limitMs, routingRequired } = memory.settings
+  if (postgres.role !== 'primary' || (!stop.isGentle && routingRequired.length === 0)) return null
+  const missing = missingRouters(memory.settings, stop.isGentle, routers.present)
+  if (missing !== null) return missing
+  const unended = async (sinceMs: number): Promise<readonly OpenTransaction[]> =>
+    stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= sinceMs) : []
+  // All others would wait for the whole limit, and in vain.
+  const long = await unended(limitMs)
+  if (long.length > 0) return unendedWords(long)
+  // The stop itself has little left to write then, while clients wait.
+  await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
+  const report = await letClientsWait(ha, stop.because, limitMs, signal)
+  const objection = objectionTo(report, routingRequired, stop.isGentle) ?? unendedWords(await unended(PASSING_MS))
+  if (objection !== null) routers.release()
+  return objection
+}
+
+function objectionTo({ unheld, open }: HoldReport, required: readonly string[], isGentle: boolean): string | null {
+  const failed = isGentle ? unheld : unheld.filter((router) => required.includes(router))
+  if (failed.length > 0) return `clients do not wait at ${failed.join(', ')}`
+  if (!isGentle || open === 0) return null
+  return `${open} ${open === 1 ? 'transaction has' : 'transactions have'} not ended at the poolers`
+}
+
+function unendedWords(transactions: readonly OpenTransaction[]): string | null {
+  if (transactions.length === 0) return null
+  const each = transactions.map(({ pid, user, application, state, ageMs }) => {
+    const program = application === '' ? '' : ` with ${application}`
+    return `process ${pid} of ${user}${program} (${state}, ${Math.round(ageMs / 1000)} s)`
+  })
+  return `these transactions have not ended: ${each.join(', ')}`
+}

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { type JsonObject, printJson } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { Scene } from '../testing/scene.ts'
+
+const SWITCHOVER = { leader: 'a', member: 'b' }
+/** The scene's shutdown checkpoint starts at 1000. */
+const ALL = 1120
+
+async function asked(
+  request: JsonObject,
+  candidateAt: number,
+  change: (s: Scene) => unknown = () => {},
+): Promise<Scene> {
+  const s = new Scene()
+    .primary()
+    .request(request)
+    .peer('b', { lsn: lsn(candidateAt) })
+  change(s)
+  assert.equal((await s.cycle()).rule, 'demoting-for-request')
+  await setImmediate()
+  return s
+}
+
+const steps = (s: Scene): readonly string[] => s.calls.filter((call) => /^(stop|release|failover|start as)/.test(call))
+const RESUMED = ['stop fast', 'failover', 'start as primary']
+
+const WAYS: Readonly<Record<string, readonly [JsonObject, ((s: Scene) => unknown)?]>> = {
+  'to a candidate': [SWITCHOVER],
+  'without a candidate': [{ leader: 'a' }],
+  'that was scheduled': [{ ...SWITCHOVER, scheduled_at: '2026-01-02T12:00:00+00:00' }],
+  'in pause': [SWITCHOVER, (s) => s.config({ pause: true })],
+  'of a Citus worker': [SWITCHOVER, (s) => Object.assign(s.coordinator, { isThere: true })],
+}
+
+for (const [way, [request, change]] of Object.entries(WAYS)) {
+  test(`a switchover ${way} releases the lock only for a member with the shutdown checkpoint`, async () => {
+    assert.deepEqual(steps(await asked(request, 900, change)), ['failover'])
+    assert.deepEqual(steps(await asked(request, 1000, change)), RESUMED)
+    assert.deepEqual(steps(await asked(request, ALL, change)), ['release', 'stop fast'])
+  })
+}
+
+test('the primary resumes when the candidate dies during the stop', async () => {
+  const s = await asked(SWITCHOVER, ALL, (scene) =>
+    Object.assign(scene.coordinator, { hold: async () => scene.peers.clear() }),
+  )
+  assert.deepEqual(steps(s), RESUMED)
+  assert.ok(s.said('(b: unreachable)'))
+})
+
+test('the primary resumes when its last position cannot be written to the DCS', async () => {
+  const writeStatus = async (): Promise<object> => ({ kind: 'unknown', reason: 'no answer' })
+  assert.deepEqual(steps(await asked(SWITCHOVER, ALL, (s) => Object.assign(s.ha.dcs, { writeStatus }))), RESUMED)
+})
+
+test('without readable WAL the control file decides whether the shutdown was clean', async () => {
+  const ending = (state: string) => (s: Scene) => {
+    Object.assign(s.ha.dataDirectory, { shutdownPositions: async () => null })
+    const stop = async (): Promise<string> => {
+      s.stopped(state)
+      return 'stopped'
+    }
+    Object.assign(s.ha.lifecycle, { stop })
+  }
+  assert.deepEqual(steps(await asked(SWITCHOVER, ALL, ending('shut down'))), ['release'])
+  assert.deepEqual(steps(await asked(SWITCHOVER, ALL, ending('shutting down'))), ['failover', 'start as primary'])
+})
+
+test('a manual failover waits neither for a lagging candidate nor for a required router', async () => {
+  const s = await asked({ member: 'b' }, 900, (scene) => scene.config({ routing: { required: ['gone'] } }))
+  assert.deepEqual(steps(s), ['stop fast', 'release'])
+})
+
+test('a replica that lacks WAL of a clean shutdown takes the lock on a manual failover only', async () => {
+  const takesLock = async (request: JsonObject, config: JsonObject = {}): Promise<boolean> => {
+    const s = new Scene().leader(null).config(config).request(request)
+    s.keys.set('status', printJson({ optime: 1008, shutdown_lsn: 1008 }))
+    await s.cycle()
+    return s.did('acquire')
+  }
+  for (const request of [
+    {},
+    { leader: 'b' },
+    { leader: 'b', member: 'a' },
+    { leader: 'b', member: 'c' },
+    { member: 'c' },
+  ])
+    assert.equal(await takesLock(request), false, printJson(request))
+  assert.equal(await takesLock({}, { standby_cluster: { host: 'far' } }), false)
+  assert.equal(await takesLock({ member: 'a' }), true)
+})
+
+test('a primary that does not come back from a restart publishes its shutdown position before it releases the lock', async () => {
+  const s = new Scene().primary().stopped('shut down').remembers('start', { isUnverified: true })
+  assert.equal((await s.cycle()).rule, 'lock-removed-start-failed')
+  assert.deepEqual(s.calls.slice(-2), ['status 1000', 'release'])
+})

@@ -1,0 +1,79 @@
+import { type ClusterSettings } from '../../cluster/settings/settings.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import { type Lsn, lsn, printLsn } from '../../cluster/wal/lsn.ts'
+import type { ShutdownPositions } from '../../ports/postgres-data.ts'
+import type { Considered } from '../leadership/rule.ts'
+import { type SuccessorSearch, successionAt, successorHas } from '../leadership/successors.ts'
+import { isSyncActive } from '../sync/active.ts'
+import type { Cycle } from '../world.ts'
+
+const FIRST_PAUSE_MS = 15
+const LONGEST_PAUSE_MS = 500
+/** The primary is down and sends nothing more: only WAL in transit, or behind a cascading standby, can still arrive. */
+const IN_TRANSIT_MS = 1000
+
+/** For how long a planned stop of the primary may make no progress before the server is killed; `null`: no limit. */
+export function stopStallLimitMs({ primaryStallTimeoutMs }: ClusterSettings): number | null {
+  return primaryStallTimeoutMs || null
+}
+
+/** Why the primary is not stopped for a switchover; `null`: a successor has caught up to `flushed`. Clients go on meanwhile. */
+export async function objectionBeforeStop(c: SuccessorSearch, flushed: Lsn): Promise<string | null> {
+  const { retryTimeoutMs } = c.settings
+  const lacking = await awaitSuccessor(c, flushed, retryTimeoutMs)
+  return (
+    lacking &&
+    `no candidate caught up to ${printLsn(flushed)} within ${retryTimeoutMs / 1000} s (${lacking}); check replication`
+  )
+}
+
+/** Why the stopped primary keeps the lock; `null`: a successor has every acknowledged commit. */
+export async function objectionAfterStop(c: SuccessorSearch, end: ShutdownPositions | null): Promise<string | null> {
+  // `primary_stop_timeout` kills the server in synchronous mode: the candidate has what was acknowledged.
+  if (end === null)
+    return isSyncActive(c) ? null : 'PostgreSQL did not shut down cleanly, so the candidate may lack commits'
+  const lacking = await awaitSuccessor(c, past(end.checkpoint), IN_TRANSIT_MS)
+  return (
+    lacking &&
+    `no candidate received the shutdown checkpoint at ${printLsn(end.checkpoint)} (${lacking}); check replication`
+  )
+}
+
+/** Whether a successor has received the shutdown checkpoint. */
+export function successorHasCheckpoint(c: SuccessorSearch, checkpoint: Lsn): Promise<boolean> {
+  return successorHas(c, past(checkpoint))
+}
+
+/** A member that stands at the start of a record does not have it. */
+const past = (record: Lsn): Lsn => lsn(record + 1)
+
+/** Where the WAL of a stopped primary ends; `null`: it was not shut down cleanly. The control file will do where pg_waldump fails. */
+export async function endOfShutdown(
+  { dataDirectory }: Pick<Cycle, 'dataDirectory'>,
+  signal: AbortSignal,
+): Promise<ShutdownPositions | null> {
+  const positions = await dataDirectory.shutdownPositions(signal)
+  if (positions) return positions
+  const control = await dataDirectory.controlData(signal)
+  const checkpoint = control?.clusterState === 'shut down' ? control.checkpointLsn : null
+  return checkpoint === null ? null : { checkpoint, previous: checkpoint }
+}
+
+/** @returns what the candidates lack when the time is over; `null`: one of them has `required` */
+async function awaitSuccessor(c: SuccessorSearch, required: Lsn, limitMs: number): Promise<string | null> {
+  const { clock, signal } = c
+  const deadline = later(clock.now(), limitMs)
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    const { possible, considered } = await successionAt(c, required)
+    if (possible) return null
+    const leftMs = elapsedMs(clock.now(), deadline)
+    if (leftMs <= 0 || signal.aborted) return considered.map(shortfall).join(', ') || 'no member is eligible'
+    await clock.sleep(Math.min(pauseMs, leftMs), signal)
+  }
+}
+
+function shortfall({ member, verdict, detail }: Considered): string {
+  if (verdict === 'too-far-behind') return `${member} is at ${printLsn(lsn(detail?.lsn ?? 0))}`
+  if (verdict === 'fit') return `${member} alone is no quorum`
+  return `${member}: ${verdict.replaceAll('-', ' ')}`
+}

@@ -1,0 +1,38 @@
+import { isStarting } from '../../cluster/instance.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { isFailoverPossible } from '../leadership/successors.ts'
+import { observation } from '../local-server.ts'
+import { type CycleResult, result } from '../messages.ts'
+import type { Idleness } from '../state/idleness.ts'
+import type { Cycle } from '../world.ts'
+import { stepDown } from './step-down.ts'
+
+export const NOT_IDLE: Idleness = { since: null }
+
+/**
+ * A lock holder whose server never becomes a primary must not keep the lock for ever. It gets as long as a start may take, and
+ * gives up only where another member can take over. For a primary that stalls see progress/stalled-primary.ts.
+ */
+export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
+  const { memory, settings, postgres, clock } = c
+  const isExempt = settings.paused || settings.standbyCluster !== null || isStarting(postgres.state)
+  // The wait for standbys has limits of its own, and a successor would lack WAL.
+  if (isExempt || memory.sync.catchUp !== null || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
+    memory.idleness = NOT_IDLE
+    return null
+  }
+  const now = clock.now()
+  const since = memory.idleness.since ?? now
+  memory.idleness = { since }
+  if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) return null
+  if (!(await isFailoverPossible(c))) return null
+  memory.idleness = NOT_IDLE
+  await stepDown(c, 'serves no clients')
+  return result('stopped-idle-primary')
+}
+
+/** Of a server that does not answer. Clients may fill every connection slot before the agent has seen the promotion end. */
+function isUnpromoted({ postgres, memory }: Pick<Cycle, 'postgres' | 'memory'>): boolean {
+  if (postgres.role === 'promoted') return memory.progress.signals.slotsFull === null
+  return postgres.role !== 'primary'
+}

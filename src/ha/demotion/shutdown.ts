@@ -1,0 +1,145 @@
+import { EMPTY_VIEW, isLocked, lockOwner } from '../../cluster/keys/view.ts'
+import { primaryStopLimitMs } from '../../cluster/settings/settings.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { ShutdownPositions } from '../../ports/postgres-data.ts'
+import { isLeader } from '../lock/lease.ts'
+import { deleteLock, renewLock } from '../lock/lock.ts'
+import { publishMember } from '../member-key.ts'
+import { asAsynchronous, type LeavingSync } from '../requests/restart.ts'
+import { writeLastLsn } from '../status.ts'
+import { freshCycle, newCycle, type StoreReader } from '../view-loading.ts'
+import { deadlineEvent } from '../waiting.ts'
+import { did, type Ha, holdsLock } from '../world.ts'
+import { endOfShutdown, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
+
+/** How long the agent of a stopped leader stays for the questions of its successors. */
+const STAY_MS = 5000
+const LOOK_AGAIN_MS = 250
+
+/**
+ * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes
+ * a free lock only when the old leader says that it has stopped, or after `ttl` (race-rules.ts). A rolling update ends the
+ * leader at just that time. In any mode the same holds for a leader whose member key has gone early, as that of a deleted pod.
+ */
+export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
+  return !ha.memory.settings.paused && leads(ha)
+}
+
+function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
+  const { view } = ha.memory.store
+  return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
+}
+
+/** The agent ends in good order (spec ha.md 20). Call it when no cycle runs any more. */
+export async function shutdown(
+  ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { memory, actions, lifecycle, postgres, fence, log } = ha
+  await lifecycle.cancelStart()
+  await actions.cancel()
+  if (memory.settings.paused) {
+    log.info('Leader key is not deleted and Postgresql is not stopped due paused state')
+    await fence.disable()
+    return
+  }
+  if (memory.bootstrap.joinAborted) return
+  const leader = leads(ha)
+  const stays = leader && memory.settings.failsafeMode
+  const stop = (): Promise<void> => stopServer(ha, leader, signal)
+  // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
+  await (postgres.isAlive() ? asAsynchronous(ha, signal, stop) : stop())
+  if (stays) await waitForSuccessor(ha, signal)
+}
+
+/** Ends early where the store does not answer, or no other member runs. */
+function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortSignal): Promise<void> {
+  return withBudget(ha.clock, STAY_MS, signal, async (budget) => {
+    while (!budget.signal.aborted && ha.clock.now() < budget.deadline) {
+      const read = await ha.dcs.load(budget)
+      if (read.kind !== 'done') return
+      const view = read.value
+      if (isLocked(view) && lockOwner(view) !== ha.name) return
+      if (!view.members.some(({ name, data }) => name !== ha.name && data.state === 'running')) return
+      await deadlineEvent(ha, LOOK_AGAIN_MS, budget.signal, ['leader'])
+    }
+  })
+}
+
+/** No cycle runs any more. A lock that expired during a long shutdown checkpoint would go to a replica that may lack commits. */
+async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal, signal: AbortSignal): Promise<void> {
+  const { clock, memory } = ha
+  while (isLeader(ha) && !end.aborted) {
+    const pauseMs = Math.max(LOOK_AGAIN_MS, elapsedMs(clock.now(), memory.lease.until) / 3)
+    await withBudget(
+      clock,
+      pauseMs,
+      end,
+      (pause) => new Promise((over) => pause.signal.addEventListener('abort', over, { once: true })),
+    )
+    const c = end.aborted ? null : await freshCycle(ha, signal)
+    if (c && holdsLock(c)) await renewLock(c)
+  }
+}
+
+async function stopServer(
+  ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
+  leader: boolean,
+  signal: AbortSignal,
+): Promise<void> {
+  const { memory, lifecycle, postgres, fence, log } = ha
+  const view = memory.store.view ?? EMPTY_VIEW
+  const { role } = postgres
+  let released = false
+  const checkpointed = new AbortController()
+  let renewing = Promise.resolve()
+  const endRenewals = (): Promise<void> => {
+    checkpointed.abort()
+    return renewing
+  }
+  const release = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
+    if (released) return true
+    // The archiver may keep the postmaster for long. This role tells the successors that it takes no more writes.
+    postgres.becomes('demoted')
+    await endRenewals()
+    if (!(await successorHasCheckpoint(newCycle(ha, view, signal), checkpoint))) {
+      await writeLastLsn({ ...ha, signal }, previous)
+      return false
+    }
+    released = true
+    await deleteLock(ha, signal, previous)
+    return true
+  }
+  const stallLimitMs = leader ? stopStallLimitMs(memory.settings) : null
+  const stopped = await lifecycle.stop(
+    {
+      mode: 'fast',
+      checkpoint: false,
+      limitMs: primaryStopLimitMs(memory.settings),
+      untilFenced: true,
+      callbackRole: role,
+      stallLimitMs,
+      onSafePoint: () => fence.disable(),
+      beforeSignal: async () => {
+        if (stallLimitMs !== null) renewing = renewUntil(ha, checkpointed.signal, signal)
+      },
+      ...(leader ? { onShutdownCheckpoint: release } : {}),
+    },
+    signal,
+  )
+  await endRenewals()
+  postgres.becomes(role)
+  did(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
+  if (stopped !== 'stopped') {
+    log.error(
+      `PostgreSQL shutdown failed, leader key not removed.${fence.isRunning ? ' Leaving watchdog running.' : ''}`,
+    )
+    return
+  }
+  if (leader && !released) {
+    const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
+    await deleteLock(ha, signal, positions?.previous ?? null)
+  }
+  await publishMember(ha, signal)
+}

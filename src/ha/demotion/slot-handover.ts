@@ -1,0 +1,56 @@
+import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
+import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { judgeSlots } from '../leadership/slot-rules.ts'
+import { currentSlotRecords } from '../status.ts'
+import { freshCycle, type StoreReader } from '../view-loading.ts'
+import { type Cycle, inStore } from '../world.ts'
+
+/** A standby sends its feedback every 10 s by default, and needs one to verify a copy. */
+const VERIFYING_LIMIT_MS = 15_000
+/** A copy that was made a moment ago is not in the member key yet. */
+const MISSING_LIMIT_MS = 3000
+const POLL_MS = 250
+
+/** `reassigned`: the request names a candidate now, and the next cycle takes it up again. */
+export type SlotHandover =
+  | { readonly kind: 'ready' | 'reassigned' }
+  | { readonly kind: 'refused'; readonly because: string }
+
+/** Sees to it that a switchover ends on a member that has the logical slots. Clients go on meanwhile. */
+export async function handOverSlots(
+  c: StoreReader & Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'clock' | 'slots' | 'dcs' | 'log'>,
+  request: FailoverRequest,
+  seen: Observation | null,
+): Promise<SlotHandover> {
+  const { clock, log, name, settings, signal } = c
+  if (request.allowSlotLoss || settings.standbyCluster) return { kind: 'ready' }
+  const required = requiredSlots(seen ? currentSlotRecords(c, seen) : c.view.status.logicalSlots)
+  const since = clock.now()
+  let { view } = c
+  for (let round = 0; ; round++) {
+    const verdict = judgeSlots({ view: { ...view, failover: request }, settings }, name, required)
+    if (verdict.kind === 'ready') return verdict
+    if (verdict.kind === 'choose') return reassign(c, request, verdict.candidate)
+    const limitMs = verdict.isVerifying ? VERIFYING_LIMIT_MS : MISSING_LIMIT_MS
+    if (signal.aborted || elapsedMs(since, clock.now()) >= limitMs)
+      return { kind: 'refused', because: `${verdict.because}; try again later, or use --allow-slot-loss` }
+    if (round === 0) log.info(`switchover: waiting at most ${limitMs / 1000} s: ${verdict.because}`)
+    await clock.sleep(POLL_MS, signal)
+    view = (await freshCycle(c, signal))?.view ?? view
+  }
+}
+
+async function reassign(
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'log'>,
+  request: FailoverRequest,
+  candidate: string,
+): Promise<SlotHandover> {
+  c.log.info(`switchover: choosing ${candidate}, which has the logical slots`)
+  const named = { ...request, candidate, scheduledAt: null }
+  const outcome = await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))
+  return outcome.kind === 'done'
+    ? { kind: 'reassigned' }
+    : { kind: 'refused', because: `the candidate ${candidate} could not be written to the DCS: ${outcome.reason}` }
+}

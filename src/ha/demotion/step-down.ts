@@ -1,0 +1,81 @@
+import type { LongActionKind } from '../../cluster/reports/long-action.ts'
+import type { Cycle } from '../world.ts'
+import { demote, endLongAction } from './demotion.ts'
+import type { DemotionMode } from './demotion-plan.ts'
+
+/**
+ * How often a stall may move the lock. If the next member stalls as well, the cause is probably shared (the load, a slow
+ * `restore_command`), and passing the lock on only prolongs the outage. A stalled primary counts per cluster, in the DCS, because
+ * each of its failovers may lose commits. A stuck promotion counts per member: its handover loses none, so each member gets a try.
+ */
+export const STALL_STEP_DOWN_INTERVAL_MS = 600_000
+
+/**
+ * The record has the wall clock of another host. One from the far future must not bar failovers for ever.
+ * @param lastAt the last failover of its kind as the DCS has it, in seconds since 1970
+ */
+export function failoverBarredForMs(lastAt: number | undefined, wallMs: number): number {
+  if (lastAt === undefined) return 0
+  const ageMs = wallMs - lastAt * 1000
+  return Math.abs(ageMs) < STALL_STEP_DOWN_INTERVAL_MS ? STALL_STEP_DOWN_INTERVAL_MS - ageMs : 0
+}
+
+interface StepDown {
+  /** `immediate` gives the lock to the others; in the other modes it is lost or out of reach already. */
+  readonly mode: Exclude<DemotionMode, 'graceful'>
+  /** Which long action is ended first. `any start`: also a start of PostgreSQL that has outlived its action. */
+  readonly ends?: 'any' | 'any start' | readonly LongActionKind[]
+  /** A server that cannot end by itself gets little time to. */
+  readonly seemsHung?: true
+  /** For the log. Without it the caller has logged details, or the cycle's result says it all. */
+  readonly says?: readonly [level: 'info' | 'warning', text: string]
+}
+
+/** Every reason for which an agent stops its primary without an operator's request. */
+const REASONS = {
+  crashed: { mode: 'immediate', says: ['info', 'Primary crashed. Failing over.'] },
+  'failover is faster than crash recovery': { mode: 'immediate', ends: 'any' },
+  'crash recovery too slow': {
+    mode: 'immediate',
+    ends: 'any',
+    says: ['info', 'Demoting self because crash recovery is taking too long'],
+  },
+  'start too slow': { mode: 'immediate', says: ['info', 'Demoting self because primary startup is taking too long'] },
+  'promotion stuck': {
+    mode: 'immediate',
+    says: ['warning', 'Promotion is stuck and another member has the same WAL. Demoting self.'],
+  },
+  'serves no clients': {
+    mode: 'immediate',
+    says: ['warning', 'PostgreSQL holds the lock and serves no clients, another member can. Demoting self.'],
+  },
+  stalled: { mode: 'immediate', ends: 'any' },
+  'disk hangs': { mode: 'immediate', ends: 'any', seemsHung: true },
+  'fence cannot be activated': { mode: 'immediate' },
+  'lock not held': { mode: 'immediate-nolock' },
+  'renewal refused': { mode: 'immediate-nolock' },
+  'lock lost while starting': {
+    mode: 'immediate-nolock',
+    says: ['info', 'Lost lock while starting up. Demoting self.'],
+  },
+  'lock lost during a long action': { mode: 'immediate-nolock', ends: ['restart', 'start-primary', 'wait-for-disk'] },
+  'DCS unreachable': {
+    mode: 'offline',
+    ends: 'any start',
+    says: ['info', 'demoting self because DCS is not accessible and I was a leader'],
+  },
+} as const satisfies Record<string, StepDown>
+
+/** Stops this member's primary within the cycle, and starts it again as a standby. */
+export async function stepDown(c: Cycle, reason: keyof typeof REASONS): Promise<void> {
+  const { mode, ends, says, seemsHung }: StepDown = REASONS[reason]
+  if (says) c.log[says[0]](says[1])
+  if (ends !== undefined && mustEndAction(c, ends)) await endLongAction(c)
+  await demote(c, mode, c.signal, seemsHung ? { limits: { seemsHung } } : {})
+}
+
+function mustEndAction({ actions }: Pick<Cycle, 'actions'>, ends: NonNullable<StepDown['ends']>): boolean {
+  if (ends === 'any start') return true
+  const { running } = actions
+  return running !== null && (ends === 'any' || ends.includes(running.kind))
+}

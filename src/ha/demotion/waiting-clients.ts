@@ -1,0 +1,149 @@
+import { isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
+import type { HandoverReason } from '../../cluster/reports/routing.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { StopRequest } from '../../ports/postgres.ts'
+import { repeatCheckpoint } from '../../ports/repeat-checkpoint.ts'
+import type { HoldReport } from '../../ports/routers.ts'
+import { isLeader } from '../lock/lease.ts'
+import { deadlineEvent } from '../waiting.ts'
+import { did, type Ha } from '../world.ts'
+
+/**
+ * Stops a primary with the clients of the poolers waiting, and of a Citus worker those of the coordinator. They are let go as soon as
+ * the server can be written to again, here or elsewhere; who leads them sees that for himself.
+ * @param work gets the hook for the moment before the server is told to stop
+ */
+export async function whileClientsWait<T>(
+  ha: Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | 'coordinator'>,
+  because: HandoverReason,
+  work: (hook: Pick<StopRequest, 'beforeSignal'>) => Promise<T>,
+): Promise<T> {
+  const { postgres, routers, coordinator, memory } = ha
+  if (postgres.role !== 'primary') return work({})
+  try {
+    return await work({
+      beforeSignal: async (signal) => {
+        await Promise.all([
+          letClientsWait(ha, because, memory.settings.routingHoldLimitMs, signal),
+          coordinator.hold(memory.settings.ttlMs, signal),
+        ])
+      },
+    })
+  } finally {
+    routers.release()
+  }
+}
+
+/**
+ * Before the agent of a leader ends: while its REST server can still be asked. Nobody renews the lease any more, so that it
+ * takes a part of what is left of it at most.
+ */
+export async function letClientsWaitForShutdown(
+  ha: Pick<
+    Ha,
+    'name' | 'memory' | 'clock' | 'dcs' | 'journal' | 'log' | 'postgres' | 'routers' | 'sql' | 'coordinator'
+  >,
+  signal: AbortSignal,
+): Promise<void> {
+  const { memory, postgres, sql, routers, coordinator, clock } = ha
+  // A worker without a successor is often back within ttl, and until then the coordinator could only fail its queries.
+  const asksRouters = routers.present.length > 0 && hasSuccessor(ha)
+  if (!asksRouters && !coordinator.isThere) return
+  if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
+  if (!isLockInForce(ha)) return
+  const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
+  await whileLocked(ha, signal, async (locked) => {
+    // A short shutdown checkpoint: clients wait for it.
+    await withBudget(ha.clock, leftMs() / 4, locked, (budget) =>
+      repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
+    )
+    if (locked.aborted) return
+    const limitMs = leftMs() / 3
+    await Promise.all([
+      asksRouters && letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), locked),
+      coordinator.hold(limitMs, locked),
+    ])
+  })
+}
+
+/** How often the store is asked even if no event came. */
+const LOOK_AGAIN_MS = 1000
+
+/**
+ * The server takes writes during this work, and no cycle watches the lock any more. A store may end it before its time: then
+ * the work is ended too, and the server can be stopped before another member is promoted.
+ */
+async function whileLocked(
+  ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>,
+  parent: AbortSignal,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const ending = new AbortController()
+  const end = (): void => ending.abort()
+  parent.addEventListener('abort', end, { once: true })
+  const watching = endWhenLockIsLost(ha, ending)
+  try {
+    await work(ending.signal)
+  } finally {
+    parent.removeEventListener('abort', end)
+    end()
+    await watching
+  }
+}
+
+async function endWhenLockIsLost(
+  ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>,
+  ending: AbortController,
+): Promise<void> {
+  const { dcs, log, memory, name } = ha
+  const { signal } = ending
+  while (!signal.aborted) {
+    const read = await withBudget(ha.clock, memory.settings.retryTimeoutMs, signal, (budget) => dcs.load(budget))
+    if (signal.aborted) return
+    if (read.kind === 'done' && lockOwner(read.value) !== name) {
+      log.warning('The lock was lost while clients were asked to wait: PostgreSQL is stopped at once')
+      ending.abort()
+      return
+    }
+    await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['leader'])
+  }
+}
+
+/** Otherwise another member leads already, or none can. */
+function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
+  const { view } = memory.store
+  if (!view || (lockOwner(view) ?? self) !== self) return false
+  // The agents of all members end on a foreign identifier.
+  const { systemIdentifier } = memory.bootstrap
+  return (
+    !isSystemIdentifier(view.initialize) ||
+    !isSystemIdentifier(systemIdentifier) ||
+    view.initialize === systemIdentifier
+  )
+}
+
+/** Without one, the clients of a pooler would wait for nothing. */
+function hasSuccessor({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
+  return memory.store.view?.members.some(({ name, data }) => name !== self && data.state === 'running') ?? false
+}
+
+/** Asks the routers for it. Whoever does so releases them at the end. */
+export async function letClientsWait(
+  ha: Pick<Ha, 'journal' | 'log' | 'routers'>,
+  because: HandoverReason,
+  limitMs: number,
+  signal: AbortSignal,
+): Promise<HoldReport> {
+  const { routers, log } = ha
+  const report = await routers.hold(because, Math.max(0, limitMs), signal)
+  if (report.routers === 0) return report
+  const { held, open, tookMs, unheld } = report
+  log.info(
+    `Clients wait at ${held} of ${report.routers} poolers after ${Math.round(tookMs)} ms, ${open} transactions have not ended`,
+  )
+  if (unheld.length > 0)
+    log.warning(`Clients do not wait at ${unheld.join(', ')}: no answer in time, or it cannot do it`)
+  did(ha, 'let clients wait', { because, routers: report.routers, held, open, tookMs: Math.round(tookMs) })
+  return report
+}

@@ -1,0 +1,35 @@
+import { type Instant, LONG_AGO } from '../../cluster/time.ts'
+import type { Memory } from '../memory.ts'
+import type { OwnLease } from '../state/own-lease.ts'
+import type { Ha } from '../world.ts'
+
+export const NO_LEASE: OwnLease = { until: LONG_AGO, termMs: 0, taken: false }
+
+type Known = Pick<Memory, 'lease'>
+
+/** This member is the leader, as far as it knows by its own clock. */
+export function isLeader({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): boolean {
+  return memory.lease.until > clock.now()
+}
+
+export function extendLease(memory: Known, until: Instant, termMs: number): void {
+  memory.lease = { ...memory.lease, until, termMs }
+}
+
+/** Tells the fence until when this server may write. */
+export function guardLease({ memory, fence }: Pick<Ha, 'memory' | 'fence'>): Promise<void> {
+  return fence.keepAlive(memory.lease.until, memory.lease.termMs)
+}
+
+export function noteLockTaken(memory: Known): void {
+  memory.lease = { ...memory.lease, taken: true }
+}
+
+/** Another member may have led since the lease ran out, and a restored DCS would not show it. */
+export function noteLeaseLapsed(memory: Known): void {
+  memory.lease = { ...memory.lease, taken: false }
+}
+
+export function forgetLease(memory: Known): void {
+  memory.lease = NO_LEASE
+}

@@ -1,0 +1,153 @@
+import { pending } from '../../cluster/keys/failover-request.ts'
+import type { Status } from '../../cluster/keys/status.ts'
+import { isSyncMember } from '../../cluster/keys/sync-state.ts'
+import type { Asked } from '../../cluster/reports/journal-event.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Budget } from '../../ports/clock.ts'
+import type { Lease, StoreOutcome } from '../../ports/dcs.ts'
+import { noteGivenBack } from '../leadership/free-lock.ts'
+import { type OwnMember, publishMember } from '../member-key.ts'
+import { restartRetention } from '../retention/retention.ts'
+import { publishStatus, type StatusScope, statusForRenewal, writeLastLsn } from '../status.ts'
+import { forgetView } from '../view-loading.ts'
+import { type Cycle, did, type Ha, inStore } from '../world.ts'
+import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
+
+/**
+ * The lock (spec ha.md 8). The lease runs from the moment the request left, so it ends here before it ends in the
+ * store; and never longer than the store has granted it. `unknown` leaves it as it was: neither lost nor longer.
+ */
+function remember(
+  ha: Pick<Ha, 'memory' | 'clock' | 'journal'>,
+  what: keyof Asked,
+  outcome: StoreOutcome<Lease>,
+  election: { readonly asSynchronous?: true } = {},
+): StoreOutcome<Lease>['kind'] {
+  if (outcome.kind === 'done') {
+    const { sentAt, lastsMs, termMs = lastsMs } = outcome.value
+    const { ttlMs } = ha.memory.settings
+    extendLease(ha.memory, later(sentAt, Math.min(lastsMs, ttlMs)), Math.min(termMs, ttlMs))
+  }
+  if (outcome.kind === 'refused') forgetLease(ha.memory)
+  ha.journal.record({
+    kind: 'asked',
+    what,
+    detail:
+      outcome.kind === 'done'
+        ? { answer: 'done', tookMs: Math.round(elapsedMs(outcome.value.sentAt, ha.clock.now())), ...election }
+        : { answer: outcome.kind, reason: outcome.reason },
+  })
+  return outcome.kind
+}
+
+function createKey(
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'fastFailover'>,
+  write: (budget: Budget) => Promise<StoreOutcome<Lease>>,
+): Promise<StoreOutcome<Lease>> {
+  return inStore(c, (budget) => c.fastFailover?.gateCreation(budget, () => write(budget)) ?? write(budget))
+}
+
+/**
+ * Only as long as the store has the very `sync` key and `status` that the election was decided by, and the very record of
+ * those whose consent a primary without a store has: our view of them may be old. Only a leader writes `status`: another
+ * one than was read is the word of a leader that we have not heard of.
+ */
+export async function acquireLock(
+  c: Pick<
+    Cycle,
+    'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'
+  >,
+): Promise<StoreOutcome<Lease>['kind']> {
+  const { sync, status, failsafe } = c.view
+  const basis = {
+    sync: sync.version,
+    status: status.version,
+    ...(c.settings.failsafeMode ? { failsafe: failsafe?.version ?? null } : {}),
+  }
+  const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pending(c.view.failover)
+  const outcome = await createKey(c, (budget) => c.dcs.acquire(budget, basis))
+  const answer = remember(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
+  if (answer === 'done') {
+    noteLockTaken(c.memory)
+    restartRetention(c)
+    await guardLease(c)
+  }
+  return answer
+}
+
+/**
+ * Keeps the lock. Nothing else is asked of the store before: the renewal must not wait behind other work. A key that has
+ * vanished is ours only while the lease runs: after it somebody else may have been leader, and be gone again.
+ */
+export async function renewLock(
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'>,
+  status?: Status,
+): Promise<StoreOutcome<Lease>['kind']> {
+  const mayCreate = isLeader(c)
+  if (!mayCreate) noteLeaseLapsed(c.memory)
+  const outcome = await inStore(c, (budget) => {
+    const renew = (isAllowed: boolean): Promise<StoreOutcome<Lease>> =>
+      c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
+    return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
+  })
+  const answer = remember(c, 'renew lock', outcome)
+  if (answer === 'done') await guardLease(c)
+  return answer
+}
+
+/** Keeps the lock, and then tells the others how far the WAL and the slots are. */
+export async function renewLockWithStatus(
+  c: StatusScope & Pick<Cycle, 'fence' | 'journal' | 'fastFailover'>,
+): Promise<StoreOutcome<Lease>['kind']> {
+  const answer = await renewLock(c, await statusForRenewal(c))
+  if (answer === 'done') await publishStatus(c)
+  return answer
+}
+
+/** Writes the leader key whoever has it: the end of a bootstrap, when nobody else can. */
+export async function takeLock(
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'fastFailover'>,
+): Promise<StoreOutcome<Lease>['kind']> {
+  const answer = remember(c, 'take lock', await createKey(c, (budget) => c.dcs.take(budget)))
+  if (answer === 'done') noteLockTaken(c.memory)
+  return answer
+}
+
+/** Gives the key back if it is ours; before that, says how far the WAL goes. */
+export async function deleteLock(
+  ha: Pick<Ha, 'memory' | 'clock' | 'dcs' | 'log' | 'journal'>,
+  signal: AbortSignal,
+  lastLsn: Lsn | null,
+): Promise<void> {
+  forgetLease(ha.memory)
+  const scope = { ...ha, signal }
+  // Without that position a lagging replica could win the race. The lock is left to expire: this member may be back before.
+  const publish = async (): Promise<boolean> => lastLsn === null || writeLastLsn(scope, lastLsn)
+  const isPublished = await publish().then((isDone) => isDone || publish())
+  if (!isPublished) return
+  const outcome = await inStore(scope, (budget) => ha.dcs.release(budget))
+  if (outcome.kind !== 'done') ha.log.warning(`Failed to delete the leader key: ${outcome.reason}`)
+  forgetView(ha.memory)
+  did(ha, 'delete leader key', { outcome: outcome.kind })
+}
+
+/** Gives the key back and tells everybody why by the member key. */
+export async function releaseLock(ha: OwnMember & Pick<Ha, 'dcs'>, signal: AbortSignal): Promise<void> {
+  await deleteLock(ha, signal, null)
+  await publishMember(ha, signal)
+  ha.log.info('Leader key released')
+}
+
+/**
+ * Gives the lock back because this member cannot be promoted, and leaves the next race to the others (own-rules.ts, race-rules.ts): it
+ * would take the lock again at once, and fail again.
+ */
+export async function stepAside(
+  c: OwnMember & Pick<Cycle, 'dcs' | 'signal'>,
+  failed: 'promotion' | 'fence',
+): Promise<void> {
+  noteGivenBack(c.memory, failed, c.clock.now())
+  await releaseLock(c, c.signal)
+}

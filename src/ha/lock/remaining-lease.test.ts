@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Instant } from '../../cluster/time.ts'
+import { NO_LEASE } from './lease.ts'
+import { timeToRetryMs } from './remaining-lease.ts'
+
+const at = (seconds: number): Instant => (seconds * 1000) as Instant
+const LEASE = { ...NO_LEASE, until: at(20), termMs: 20_000 }
+
+test('a primary waits for the DCS until a quarter of its lease is left', () => {
+  assert.equal(timeToRetryMs(LEASE, at(19), at(5)), 10_000)
+  assert.equal(timeToRetryMs(LEASE, at(19), at(16)), 0)
+})
+
+test('it stops waiting 3 s before an earlier watchdog would reset the host', () => {
+  assert.equal(timeToRetryMs(LEASE, at(10), at(5)), 2000)
+})
+
+test('without a fence it does not wait', () => {
+  assert.equal(timeToRetryMs(LEASE, null, at(5)), 0)
+})

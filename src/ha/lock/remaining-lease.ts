@@ -1,0 +1,46 @@
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { OwnLease } from '../state/own-lease.ts'
+import { freshCycle, type StoreReader } from '../view-loading.ts'
+import { type Cycle, holdsLock } from '../world.ts'
+import { renewLock } from './lock.ts'
+
+/** The share of the lease that is kept for a clean shutdown, in which the replicas get the last WAL. */
+const SHUTDOWN_SHARE = 0.25
+/** The fence is switched off as soon as the clients are disconnected. A watchdog that fired before would reset the host. */
+const BEFORE_FENCE_MS = 3000
+const PAUSE_MS = 250
+
+/**
+ * How much longer a primary may wait for the DCS before it begins to shut down.
+ * @param firesAt `null`: no fence would end a shutdown that hangs, so the shutdown gets all the time that is left
+ */
+export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | null, now: Instant): number {
+  if (firesAt === null) return 0
+  const limits = [later(until, -termMs * SHUTDOWN_SHARE), later(firesAt, -BEFORE_FENCE_MS)]
+  return Math.max(0, Math.min(...limits.map((limit) => elapsedMs(now, limit))))
+}
+
+/**
+ * Tries to renew the lock for as long as the lease allows. Within this cycle and under one deadline: another cycle could wait for
+ * `retry_timeout` several times.
+ * @returns whether the lock was renewed
+ */
+export async function renewWithinLease(c: StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>): Promise<boolean> {
+  const { clock, log } = c
+  const limitMs = timeToRetryMs(c.memory.lease, c.fence.firesAt ?? null, clock.now())
+  if (limitMs === 0) return false
+  log.warning(
+    `The lease is still valid: staying primary and retrying the DCS for up to ${(limitMs / 1000).toFixed(1)} s`,
+  )
+  return withBudget(clock, limitMs, c.signal, async ({ signal }) => {
+    while (!signal.aborted) {
+      const fresh = await freshCycle(c, signal)
+      if (fresh && !holdsLock(fresh)) return false
+      const answer = fresh ? await renewLock(fresh) : 'unknown'
+      if (answer !== 'unknown') return answer === 'done'
+      await clock.sleep(PAUSE_MS, signal)
+    }
+    return false
+  })
+}

@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Scene } from '../testing/scene.ts'
+import { isOnDeadTimeline, reportDeadTimeline } from './dead-timeline.ts'
+
+/** The cluster left timeline 1 at 900; this replica stands at `lsn` on timeline 1 and does not stream. */
+function leftAt900(lsn: number): Scene {
+  const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2 })
+  s.keys.set('history', '[[1,900,"no recovery target specified"]]')
+  Object.assign(s.server, { lsn, streams: false })
+  return s
+}
+
+test('a replica with WAL from beyond the end of its timeline is on a dead one: its readers see what the cluster does not have', async () => {
+  for (const [lsn, dead] of [
+    [800, false],
+    [900, false],
+    [901, true],
+  ] as const) {
+    const s = leftAt900(lsn)
+    await s.cycle()
+    assert.equal(isOnDeadTimeline(s.ha), dead, `at ${lsn}`)
+  }
+})
+
+test('the password of the rewind user is wrong: the replica says so and whom it tried to be, instead of following in silence', async () => {
+  const s = leftAt900(1000)
+  const reason = 'cannot log in as rewind_user: password authentication failed for user "rewind_user"'
+  s.server.rewindSource = { kind: 'unreachable', reason, refused: true }
+  await s.cycle()
+  await s.cycle()
+  assert.ok(s.said(`WARNING The history of b cannot be compared with the local one: ${reason}`))
+  assert.deepEqual(
+    s.problems.list.map(({ code }) => code),
+    ['cannot_rewind'],
+  )
+  assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*It may hold the real data/)
+  assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
+})
+
+test('a replica that has diverged where pg_rewind is off or missing says what is in the way', async () => {
+  const s = leftAt900(1000)
+  s.server.canRewind = false
+  await s.cycle()
+  await s.cycle()
+  assert.match(s.problems.list[0]?.text ?? '', /timeline 1, 0\/3E8.*use_pg_rewind is off/)
+})
+
+test('after an ordinary failover nothing is told of a replica that has yet to follow', async () => {
+  const s = leftAt900(900)
+  s.server.canRewind = false
+  await s.cycle()
+  await s.cycle()
+  assert.deepEqual(s.problems.list, [])
+})
+
+test('a server that does not start for another reason is not said to have diverged', async () => {
+  for (const [obstacle, told] of [
+    ['pg_controldata: error: could not read file: Input/output error', /^a disk error .* kernel log$/],
+    ['use_pg_rewind is off', /^$/],
+  ] as const) {
+    const s = new Scene().leader('b').stopped('shut down')
+    s.server.starts = false
+    s.problems.report('cannot_start', 'PostgreSQL does not start: FATAL: could not create any TCP/IP sockets')
+    Object.assign(s.ha.recovery, { rewindObstacle: async () => obstacle })
+    for (let i = 0; i < 3; i++) await s.cycle()
+    assert.match(s.problems.list.find(({ code }) => code === 'cannot_rewind')?.text ?? '', told)
+  }
+})
+
+test('a replica that may hold the real data logs once that it cannot follow the leader, and its problem says so too', async () => {
+  const s = leftAt900(1000)
+  s.server.canRewind = false
+  await s.cycle()
+  await s.cycle()
+  const { memory } = s.ha
+  assert.ok(memory.divergence.judged)
+  memory.divergence = { ...memory.divergence, judged: { ...memory.divergence.judged, verdict: 'more-wal' } }
+  s.problems.report('cannot_rewind', null)
+  reportDeadTimeline(s.ha)
+  assert.match(s.log.at(-1) ?? '', /^ERROR This member cannot follow the leader: use_pg_rewind is off/)
+  assert.match(s.problems.list[0]?.text ?? '', /^it cannot follow the leader: use_pg_rewind is off/)
+})

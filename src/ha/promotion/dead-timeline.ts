@@ -1,0 +1,73 @@
+import { clusterTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import { printLsn } from '../../cluster/wal/lsn.ts'
+import { type Timeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { streamedTimeline, walPosition } from '../local-server.ts'
+import { adviceOn, mayHoldRealData } from '../recovery/data-verdict.ts'
+import { noteFollowing } from '../recovery/divergence.ts'
+import type { Ha } from '../world.ts'
+
+const REASON_MAX = 160
+/** Leaves room for the longer advice within a problem's text. */
+const SHORT_REASON_MAX = 80
+/** The problem's text needs these words; the log line has them already. */
+const CANNOT_FOLLOW = 'it cannot follow the leader: '
+const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
+
+/**
+ * Whether the cluster has left this standby behind: it has WAL of a timeline from beyond the point where the cluster
+ * went on to the next one. No leader can stream to it any more, and its readers see what the cluster does not have.
+ * Example: the cluster left timeline 1 at 0/5000000, and this standby is on timeline 1 at 0/5000060. At 0/5000000 it would
+ * only have to follow, as all standbys do in the first second after a failover.
+ * @returns `null`: the store does not say where the cluster went on
+ */
+export function isLeftBehind(
+  { memory }: Pick<Ha, 'memory'>,
+  seen: Observation,
+  timeline: Timeline | null,
+): boolean | null {
+  const position = walPosition(seen)
+  const history = memory.store.view?.history ?? null
+  if (!history) return null
+  const follows = (streamedTimeline(seen) ?? UNKNOWN_TIMELINE) >= clusterTimeline(history)
+  if (follows) noteFollowing(memory)
+  return timeline !== null && position > sharedWalEnd(history, timeline, position)
+}
+
+/** Readers must not be sent here. */
+export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
+  return memory.report.isLeftBehind || memory.divergence.state === 'needed'
+}
+
+/** Tells in the log and in the member key why a server whose data have left the cluster's history is not repaired. */
+export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 'problems'>): void {
+  const { log, problems, postgres } = ha
+  const text = postgres.role === 'primary' || postgres.role === 'promoted' ? null : unrepairedText(ha)
+  if (problems.report('cannot_rewind', text))
+    log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
+}
+
+function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
+  const { divergence, position, start } = ha.memory
+  const hasDiverged = isOnDeadTimeline(ha) || divergence.state === 'failed'
+  const verdict = divergence.judged?.verdict
+  if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
+  const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
+  const advice = adviceOn(verdict, 'A new copy helps: matriarchctl reinit')
+  const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
+  if (diskError)
+    return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
+  if (mayHoldRealData(verdict)) return `${CANNOT_FOLLOW}${because}. ${advice}`
+  if (hasDiverged) {
+    const where =
+      position.timeline === null || position.lsn === null
+        ? ''
+        : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
+    return `its data${where} are not in the leader's history, and were not repaired: ${because}. ${advice}`
+  }
+  // A failed start alone proves no divergence, least of all where its reason is known to be another.
+  const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
+  if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
+  return `PostgreSQL does not start, and cannot be rewound: ${because}. ${advice}`
+}

@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Scene } from '../testing/scene.ts'
+
+/** The numbers of timelines that were taken in the store. */
+function reservations(s: Scene): number[] {
+  const { dcs } = s.ha
+  const write = dcs.writeStatus.bind(dcs)
+  const taken: number[] = []
+  Object.assign(dcs, {
+    writeStatus: async (...[status, budget]: Parameters<typeof write>) => {
+      if (status.timeline !== undefined && status.timeline !== taken.at(-1)) taken.push(status.timeline)
+      s.keys.set('status', JSON.stringify({ optime: status.lastLsn, timeline: status.timeline }))
+      return write(status, budget)
+    },
+  })
+  return taken
+}
+
+test('9 a pre_promote script that says no uses up no number of a timeline', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'fails'
+  const taken = reservations(s)
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.equal((await s.cycle()).rule, 'pre-promote-failed')
+  assert.deepEqual(taken, [])
+  assert.ok(!s.did('promote'))
+})
+
+test('9 a pre_promote script is asked once for each promotion, and the next cycle promotes', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
+  const taken = reservations(s)
+  await s.cycle()
+  assert.ok(s.did('pre_promote') && !s.did('promote'))
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+  assert.ok(s.did('promote'))
+  assert.equal(s.calls.filter((call) => call === 'pre_promote').length, 1)
+  assert.deepEqual(taken, [2])
+})
+
+test('9 what a pre_promote script said counts for one lock only', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
+  await s.cycle()
+  s.leader('b')
+  await s.cycle()
+  s.leader(null)
+  await s.cycle()
+  assert.equal(s.calls.filter((call) => call === 'pre_promote').length, 2)
+})
+
+test('9 a promotion that is postponed because the sync key cannot be written takes one number, however often it is tried', async () => {
+  const s = new Scene().config({ synchronous_mode: true }).leader(null)
+  s.keys.set('sync', '{"leader":"b","sync_standby":"a"}')
+  const taken = reservations(s)
+  Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'somebody else wrote it' }) })
+  for (let i = 0; i < 3; i++) assert.match((await s.cycle()).rule, /^promotion-postponed-sync$/)
+  assert.deepEqual(taken, [2])
+})
+
+const UNKNOWN = async () => ({ kind: 'unknown', reason: 'timed out' })
+const NOT_PROMOTED: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'its timeline cannot be reserved': (s) => Object.assign(s.ha.dcs, { writeStatus: UNKNOWN }),
+  'the sync key cannot be written': (s) => {
+    s.config({ synchronous_mode: true }).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
+    Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'another member wrote it' }) })
+  },
+  'the pre_promote script says no': (s) => Object.assign(s.server, { prePromoteScript: 'fails' }),
+}
+
+for (const [because, arrange] of Object.entries(NOT_PROMOTED)) {
+  test(`the fence does not end a standby that had the lock and was not promoted: ${because}`, async () => {
+    const s = new Scene().leader(null)
+    arrange(s)
+    await s.cycle()
+    await s.cycle()
+    s.leader('b')
+    await s.cycle()
+    assert.ok(!s.did('promote'))
+    assert.equal(s.ha.fence.isRunning, false)
+  })
+}
+
+test('the fence is on for the promotion that follows a pre_promote script', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
+  await s.cycle()
+  await s.cycle()
+  assert.ok(s.did('promote'))
+  assert.equal(s.ha.fence.isRunning, true)
+})
+
+const FAILED_REQUESTS: readonly (readonly [string, Partial<Scene['server']>, isFenced: boolean])[] = [
+  ['is off if the request never reached the standby', {}, false],
+  ['stays on if PostgreSQL got the request', { role: 'promoted' }, true],
+  ['stays on if PostgreSQL does not show that it is still a standby', { reachable: false }, true],
+]
+
+for (const [title, after, isFenced] of FAILED_REQUESTS) {
+  test(`after a failed promotion the fence ${title}`, async () => {
+    const s = new Scene().leader(null)
+    s.ha.lifecycle.promote = async () => {
+      Object.assign(s.server, after)
+      return 'failed'
+    }
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+    assert.equal(s.ha.memory.promotion.failed, true)
+    assert.equal(s.ha.fence.isRunning, isFenced)
+  })
+}

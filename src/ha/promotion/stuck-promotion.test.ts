@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Instant } from '../../cluster/time.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { Scene } from '../testing/scene.ts'
+
+/** The rules of a minute of cycles of a member that was told to promote and stays in recovery. */
+async function promoting(each: (s: Scene) => unknown): Promise<{ readonly s: Scene; readonly rule: string }> {
+  const s = new Scene().primary().peer('b')
+  Object.assign(s.server, { role: 'promoted', inRecovery: true })
+  let rule = 'leader-with-lock'
+  for (let i = 0; i < 6 && rule === 'leader-with-lock'; i++) {
+    each(s)
+    rule = (await s.cycle()).rule
+    s.nowMs += 10_000
+  }
+  return { s, rule }
+}
+
+test('a stuck promotion is first unblocked, then handed to a member with the same WAL', async () => {
+  const { s, rule } = await promoting(() => {})
+  assert.equal(rule, 'stuck-promotion-handed-over')
+  const steps = s.calls.filter((call) => /^(unblock|stop|release)/.test(call))
+  assert.deepEqual([...new Set(steps)], ['unblock replay', 'stop immediate', 'release'])
+})
+
+test('a promotion whose replay moves is left alone', async () => {
+  const { s, rule } = await promoting(({ server }) => server.lsn++)
+  assert.deepEqual([rule, s.did('unblock replay')], ['leader-with-lock', false])
+})
+
+const KEPT: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'the other member lacks one byte': (s) => s.peer('b', { lsn: lsn(999) }),
+  'primary_stall_timeout is 0': (s) => s.config({ primary_stall_timeout: 0 }),
+  'this member has just handed one over': (s) => s.remembers('promotion', { handedOverAt: 900_000 as Instant }),
+  'no synchronous standby is known to have every commit': (s) =>
+    s.config({ synchronous_mode: true }).keys.set('sync', '{"leader":"a","sync_standby":null}'),
+}
+for (const [because, arrange] of Object.entries(KEPT))
+  test(`a stuck promotion is not handed over if ${because}`, async () => {
+    const { s, rule } = await promoting(arrange)
+    assert.deepEqual([rule, s.did('unblock replay')], ['leader-with-lock', true])
+  })

@@ -1,0 +1,69 @@
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../demotion/step-down.ts'
+import { noteGivenBack } from '../leadership/free-lock.ts'
+import { type SuccessorSearch, successorHas } from '../leadership/successors.ts'
+import { observation, walPosition } from '../local-server.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { nameCaughtUpStandbys } from '../sync/handover.ts'
+import type { SyncScope } from '../sync/scope.ts'
+import { type Cycle, did, saw } from '../world.ts'
+import { noteHandover, noteReplay } from './promotion.ts'
+
+/** No client can write meanwhile, so a query that blocks replay gets no longer than this. */
+const BLOCKED_MS = 1000
+
+/**
+ * A promotion ends only after all received WAL is replayed. If replay stands still, this terminates the sessions that block it;
+ * if that does not help, it hands the lock to a member that has the same WAL. @returns `null`: this member keeps the lock
+ */
+export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
+  const { memory, settings, clock } = c
+  const seen = await observation(c)
+  if (!seen?.inRecovery || settings.paused) return null
+  const now = clock.now()
+  const { replay, handedOverAt } = memory.promotion
+  const since = replay?.lsn === seen.replayedLsn ? replay.since : now
+  const stalledMs = Math.round(elapsedMs(since, now))
+  const isStalled = stalledMs >= BLOCKED_MS
+  noteReplay(memory, { lsn: seen.replayedLsn, since, isReported: isStalled || replay?.isReported === true })
+  if (stalledMs < settings.retryTimeoutMs) c.alarm.set(later(now, BLOCKED_MS))
+  if (!isStalled) return null
+  if (!replay?.isReported) {
+    const pendingBytes = walPosition(seen) - seen.replayedLsn
+    c.log.warning(`Promotion has not finished and WAL replay stands still, with ${pendingBytes} bytes left to replay`)
+    saw(c, 'promotion stalled', { stalledMs, pendingBytes })
+  }
+  const pids = await c.sql.unblockReplay(c.signal)
+  if (pids.length > 0) {
+    c.log.warning(`Terminated the sessions that blocked WAL replay during promotion: pid ${pids.join(', ')}`)
+    did(c, 'terminate sessions blocking replay', { pids })
+  }
+  const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
+  const limitMs = settings.primaryStallTimeoutMs
+  if (!mayHandOver || limitMs === 0 || stalledMs < limitMs || !(await prepareHandover(c, seen))) return null
+  noteHandover(memory, clock.now())
+  noteGivenBack(memory, 'promotion', clock.now())
+  await stepDown(c, 'promotion stuck')
+  return result('stuck-promotion-handed-over')
+}
+
+/** @returns whether another member can take over without losing any WAL */
+async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
+  // Until it has streamed, a restarted standby does not show how much WAL is on its disk.
+  if (seen.receivedLsn === 0) return false
+  if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c)
+  if (!(await successorHas(c, walPosition(seen)))) return false
+  // The promotion may have finished while the other members were asked.
+  c.sql.forgetObservation()
+  const again = await observation(c)
+  return again?.inRecovery === true && again.replayedLsn === seen.replayedLsn
+}
+
+/** The server has left recovery. The journal's `promote` step only says when the agent stopped waiting for that. */
+export function finishSlowPromotion(c: Pick<Cycle, 'memory' | 'journal'>): void {
+  if (c.memory.promotion.replay === null) return
+  noteReplay(c.memory, null)
+  saw(c, 'promotion finished')
+}

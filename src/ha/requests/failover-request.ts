@@ -1,0 +1,164 @@
+import { isStarting } from '../../cluster/instance.ts'
+import {
+  actionName,
+  bareAction,
+  type FailoverRequest,
+  pending,
+  titleCase,
+} from '../../cluster/keys/failover-request.ts'
+import { type LongAction, longAction } from '../../cluster/reports/long-action.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-primary.ts'
+import { type DemotionTerms, demote, endLongAction } from '../demotion/demotion.ts'
+import { objectionToStop } from '../demotion/gentle-stop.ts'
+import { objectionBeforeStop } from '../demotion/handover.ts'
+import { handOverSlots } from '../demotion/slot-handover.ts'
+import { cleanRequest } from '../leadership/operator-request.ts'
+import { isSwitchoverPossible } from '../leadership/successors.ts'
+import { isPrimary, observation, type ServerScope } from '../local-server.ts'
+import { isLeader } from '../lock/lease.ts'
+import { beginOrBusy } from '../long-action.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { awaitReplay } from '../promotion/replay-wait.ts'
+import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
+import { type Cycle, did } from '../world.ts'
+import { whenDue } from './schedule.ts'
+
+const HURRIED_QUERY_MS = 700
+
+/** The lock owner looks whether it is asked to go (spec ha.md 12.2). `null`: no, or not now. */
+export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
+  const { view, settings, name } = c
+  const request = pending(view.failover)
+  if (!request || (settings.paused && !(await isPrimary(c)))) return null
+  const action = actionName(request)
+  if (request.scheduledAt !== null) {
+    if (settings.paused) return null
+    const due = whenDue(c, request.scheduledAt, bareAction(action))
+    if (due === 'not-yet') return null
+    if (due !== 'now') return dismiss(c, null)
+  }
+  if (request.leader !== null && request.leader !== name)
+    return dismiss(c, `${action}: leader name does not match: ${request.leader} != ${name}`)
+  if (request.candidate === name)
+    return dismiss(c, `${action}: I am already the leader, no need to ${bareAction(action)}`)
+  if (request.candidate === null && settings.paused)
+    return dismiss(c, `${titleCase(action)} is possible only to a specific candidate in a paused state`)
+  if (!(await isSwitchoverPossible(c)))
+    return dismiss(c, `${action}: no healthy members found, ${bareAction(action)} is not possible`)
+  return accept(c, request, await observation(c))
+}
+
+function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverRequest | null {
+  const request = pending(view.failover)
+  return request?.leader === null && request.scheduledAt === null && request.candidate !== name ? request : null
+}
+
+/** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. @returns whether one is */
+export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<boolean> {
+  if (!manualFailover(c)) return false
+  await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
+  return true
+}
+
+/** A manual failover does not queue behind a restart, a switchover or a disk that hangs. `null`: the action goes on. */
+export async function interruptForFailover(c: Cycle, action: LongAction): Promise<CycleResult | null> {
+  const request = manualFailover(c)
+  if (!request) return null
+  const isPlanned = action.kind === 'restart' || action.text === longAction('demote-for-request', 'switchover').text
+  const { since } = c.actions
+  const isOverdue = isPlanned && since !== null && elapsedMs(since, c.clock.now()) >= c.settings.retryTimeoutMs
+  if (!isOverdue && action.kind !== 'wait-for-disk') return null
+  if (!(await isSwitchoverPossible(c))) return null
+  c.log.warning(`Cancelling "${action.text}" for a manual failover`)
+  await endLongAction(c)
+  return accept(c, request, null)
+}
+
+/** @param seen `null`: PostgreSQL does not answer */
+function accept(c: Cycle, request: FailoverRequest, seen: Observation | null): CycleResult {
+  const action = actionName(request)
+  c.log.debug(`${action} accepted`)
+  did(c, 'accept request', { action, candidate: request.candidate })
+  const work = async (signal: AbortSignal): Promise<boolean> => {
+    const scope = { ...c, signal }
+    try {
+      return await (action === 'switchover'
+        ? switchOver(scope, request, seen)
+        : demote(scope, 'graceful', signal, failoverTerms(c, seen)))
+    } finally {
+      c.routers.release()
+    }
+  }
+  return beginOrBusy(c, longAction('demote-for-request', action), result('demoting-for-request', action), work)
+}
+
+/** An order: a clean shutdown while it makes progress, else the server is killed. The lock is released either way. */
+function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observation | null): DemotionTerms {
+  const { retryTimeoutMs } = c.settings
+  const seemsHung = seen === null && !isStarting(c.postgres.state)
+  const limits = { stallLimitMs: retryTimeoutMs, checkpointLimitMs: retryTimeoutMs, seemsHung }
+  return { limits }
+}
+
+/** Loses no commit: either a successor has all WAL, or this member stays the primary. */
+async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation | null): Promise<boolean> {
+  const { signal } = c
+  const { gentle } = request
+  // Its data may be ahead of every replica, and its stop would write no shutdown checkpoint to prove the opposite.
+  if (seen?.inRecovery && !c.settings.standbyCluster) {
+    await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
+    return true
+  }
+  const slots = await handOverSlots(c, request, seen)
+  if (slots.kind === 'refused') await stayLeader(c, slots.because)
+  if (slots.kind !== 'ready') return true
+  const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
+  const lacking = flushed === null ? null : await objectionBeforeStop(c, flushed)
+  if (lacking === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
+  const objection = lacking ?? (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
+  if (objection !== null) {
+    await stayLeader(c, objection)
+    return true
+  }
+  // The source of a standby cluster keeps all WAL.
+  if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
+  return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
+}
+
+type Refuser = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
+
+async function stayLeader(c: Refuser, because: string): Promise<void> {
+  await c.mutex.runUnlessAborted(async () => {
+    await dismiss(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
+  }, c.signal)
+}
+
+/** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
+async function resume(
+  c: Refuser & StoppedPrimary & Pick<Cycle, 'settings' | 'postgres'>,
+  because: string,
+): Promise<void> {
+  await stayLeader(c, because)
+  if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
+  const permission = await permissionToLaunch(c)
+  if (!permission || !isLeader(c) || c.signal.aborted) return
+  noteStartOrdered(c.memory)
+  const timeoutMs = c.settings.primaryStartTimeoutMs || null
+  if (await startReadOnlyIfAhead(c, null, timeoutMs, c.signal)) return
+  await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, c.signal)
+}
+
+async function dismiss(
+  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>,
+  why: string | null,
+  refusal?: string,
+): Promise<null> {
+  if (why !== null) c.log.warning(why)
+  c.log.info('Cleaning up failover key')
+  did(c, 'dismiss request', { because: why })
+  await cleanRequest(c, refusal)
+  return null
+}

@@ -1,0 +1,76 @@
+import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
+import { lastSlotsWords } from '../../cluster/last-slots.ts'
+import { longAction } from '../../cluster/reports/long-action.ts'
+import type { RequestAnswer } from '../../ports/request-answer.ts'
+import type { Upstream } from '../../ports/upstream.ts'
+import { usableSlots } from '../member-key.ts'
+import { type CopyScope, chooseCloneSource, isPromotionAhead, obstacleToCopy } from '../recovery/clone.ts'
+import { reinitializeFrom } from '../recovery/replace-data.ts'
+import { freshCycle, type StoreReader } from '../view-loading.ts'
+import { type Ha, holdsLock } from '../world.ts'
+
+export interface ReinitializeRequest {
+  /** End whatever long action runs. */
+  readonly force: boolean
+  readonly fromLeader: boolean
+  /** Give up logical slots that the primary lacks. By default as `force`. */
+  readonly allowSlotLoss?: boolean
+}
+
+/** Between the end of one action and the start of the copy, a cycle can begin another, such as a rewind. */
+const CANCELLATIONS_MAX = 3
+
+/** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
+export async function reinitialize(
+  ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>,
+  request: ReinitializeRequest,
+  signal: AbortSignal,
+  attempt = 1,
+): Promise<RequestAnswer> {
+  if (request.force) {
+    const plan = await ha.mutex.run(() => planCopy(ha, request, signal))
+    if (plan.kind === 'refused') return plan.answer
+    // Not under the mutex: what is to end may be waiting for it.
+    await ha.actions.cancel()
+  }
+  const answer = await ha.mutex.run(async (): Promise<RequestAnswer | null> => {
+    const plan = await planCopy(ha, request, signal)
+    if (plan.kind === 'refused') return plan.answer
+    const begun = ha.actions.begin(longAction('reinitialize'), (running) =>
+      reinitializeFrom(ha, plan.source, running, request.fromLeader),
+    )
+    if (begun.kind === 'busy' && request.force && attempt < CANCELLATIONS_MAX) return null
+    if (begun.kind === 'busy') return refusal(`${begun.running.text} already in progress`)
+    if (plan.lastSlots !== null) ha.log.warning(`Reinitializing as requested, although ${plan.lastSlots}`)
+    return { ok: true, text: 'reinitialize started' }
+  })
+  return answer ?? reinitialize(ha, request, signal, attempt + 1)
+}
+
+type CopyPlan =
+  | { readonly kind: 'copy'; readonly source: Upstream; readonly lastSlots: string | null }
+  | { readonly kind: 'refused'; readonly answer: RequestAnswer }
+
+async function planCopy(
+  ha: StoreReader & Pick<Ha, 'copies' | 'random' | 'identity' | 'slots'>,
+  { force, fromLeader, allowSlotLoss = force }: ReinitializeRequest,
+  signal: AbortSignal,
+): Promise<CopyPlan> {
+  const refused = (text: string): CopyPlan => ({ kind: 'refused', answer: refusal(text) })
+  const c = await freshCycle(ha, signal)
+  if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
+  if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
+  if (isPromotionAhead(c)) return refused('Can not reinitialize: the leader is not promoted yet; try again')
+  const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
+  if (lastSlots !== null && !allowSlotLoss)
+    return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)
+  const leader = leaderMember(c.view)
+  const source = fromLeader ? leader && { kind: 'member' as const, member: leader } : chooseCloneSource(c)?.source
+  if (!source) return refused('Cluster has no leader, can not reinitialize')
+  const obstacle = await obstacleToCopy(ha, source, { basebackupOnly: fromLeader }, signal)
+  return obstacle === null ? { kind: 'copy', source, lastSlots } : refused(`Can not reinitialize: ${obstacle}`)
+}
+
+function refusal(text: string): RequestAnswer {
+  return { ok: false, text }
+}

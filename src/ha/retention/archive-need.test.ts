@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { Scene } from '../testing/scene.ts'
+import { archiveFacts, archiveNeed } from './archive-need.ts'
+
+const LAST_LEADER = { name: 'b', conn_url: '', api_url: '', version: '4.1.0', lease_ms: 0 }
+
+/** Member a is at 1000 and has run one cycle. */
+async function needOf(leader: string | null, published: number, config: JsonObject = {}, keys: JsonObject = {}) {
+  const s = new Scene().config({ maximum_lag_on_failover: 1e9, ...config }).leader(leader)
+  s.server.lsn = 1000
+  for (const [key, value] of Object.entries({ status: { optime: published, last_leader: LAST_LEADER }, ...keys }))
+    s.keys.set(key, JSON.stringify(value))
+  const { rule } = await s.cycle()
+  return [archiveNeed(s.ha), rule.startsWith('promote')]
+}
+
+test('a promotion needs the archive only for WAL that the last primary may have acknowledged', async () => {
+  assert.deepEqual(await needOf(null, 1000), ['nothing', true])
+  assert.deepEqual(await needOf(null, 5000), ['missing WAL', true])
+  const sync = { leader: 'b', sync_standby: 'a' }
+  assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, { sync }), ['nothing', true])
+  const ordered = { sync: { leader: 'b', sync_standby: 'c' }, failover: { member: 'a' } }
+  assert.deepEqual(await needOf(null, 5000, { synchronous_mode: true }, ordered), ['missing WAL', true])
+})
+
+test("the cluster's timelines are those of its history and its primary, except in a standby cluster", async () => {
+  const timelinesOf = async (s: Scene, keys: JsonObject = {}) => {
+    for (const [key, value] of Object.entries(keys)) s.keys.set(key, JSON.stringify(value))
+    await s.cycle()
+    return archiveFacts(s.ha).timelines()
+  }
+  const ledBy = (role: string): Scene => new Scene().leader('b').member('b', { role, timeline: 4 })
+  const history = [[2, 5000, '']]
+  const status = { last_leader: LAST_LEADER, timeline: 2 }
+  assert.equal(archiveFacts(new Scene().ha).timelines(), 'unknown')
+  assert.equal(await timelinesOf(ledBy('replica')), 'any')
+  assert.equal(
+    await timelinesOf(ledBy('standby_leader').config({ standby_cluster: { host: 'far' } }), { history }),
+    'any',
+  )
+  assert.deepEqual(await timelinesOf(ledBy('replica'), { status }), { current: 1, parent: 1, hasPrimary: false })
+  assert.deepEqual(await timelinesOf(ledBy('primary'), { history }), { current: 4, parent: 2, hasPrimary: true })
+})
+
+test('without a record of the last primary the archive is needed until the promotion has ended', async () => {
+  const nothingKnown = new Scene().config({ synchronous_mode: true }).leader(null)
+  const formerStandbyLeader = new Scene().config({ synchronous_mode: true }).leader('a')
+  formerStandbyLeader.keys.set('status', JSON.stringify({ optime: 1000 }))
+  for (const s of [nothingKnown, formerStandbyLeader]) {
+    s.server.lsn = 1000
+    assert.match((await s.cycle()).rule, /^promote/)
+    s.keys.set('status', JSON.stringify({ optime: 1000, last_leader: { ...LAST_LEADER, name: 'a' } }))
+    await s.cycle()
+    assert.equal(archiveNeed(s.ha), 'missing WAL')
+  }
+})
+
+test("the record that a winner writes does not replace what it knew of the last primary's", async () => {
+  const s = new Scene().leader(null)
+  s.server.lsn = 1000
+  for (const name of ['b', 'a']) {
+    s.keys.set('status', JSON.stringify({ optime: 1000, last_leader: { ...LAST_LEADER, name } }))
+    await s.cycle()
+    assert.equal(archiveNeed(s.ha), 'nothing')
+  }
+})
+
+test('a standby cluster and a paused cluster keep their archive', async () => {
+  assert.equal((await needOf('b', 5000))[0], 'beside a leader')
+  assert.equal((await needOf('b', 1000, { standby_cluster: { restore_command: 'fetch' } }))[0], 'only source')
+  assert.equal((await needOf('b', 1000, { pause: true }))[0], 'only source')
+})

@@ -1,0 +1,49 @@
+import { elapsedMs } from '../../cluster/time.ts'
+import {
+  type ArchiverFacts,
+  type Archiving,
+  archivingOf,
+  archivingProblem,
+  isArchiverFailing,
+} from '../../cluster/wal/archiving.ts'
+import { maxLsn } from '../../cluster/wal/lsn.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import type { ArchiveMemory } from '../state/own-report.ts'
+import type { Ha } from '../world.ts'
+
+/** Backup tools retry an unreachable bucket for minutes before PostgreSQL sees a failure. Larger segments get more time. */
+function patienceMs({ segmentBytes }: ArchiverFacts): number {
+  return 30_000 * Math.min(10, Math.max(1, segmentBytes / 2 ** 24))
+}
+
+/** Tells of a server whose WAL does not reach the archive: nobody notices otherwise until the disk is full, or a restore is needed. */
+export function reportArchiving(
+  ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'problems' | 'probes'>,
+  seen: Observation,
+): ArchiveMemory | null {
+  const { log, problems } = ha
+  const archive = seen.archiver?.isOn ? archiveMemory(ha, seen, seen.archiver) : null
+  const refused = archive?.now.file
+  const text = archivingProblem(archive?.now ?? null, (refused && ha.probes.archiveError?.(refused)) || null)
+  if (problems.report('archive_fails', text)) log.error(String(text))
+  return archive
+}
+
+function archiveMemory(
+  { memory, clock }: Pick<Ha, 'memory' | 'clock'>,
+  seen: Observation,
+  facts: ArchiverFacts,
+): ArchiveMemory {
+  const before = memory.report.archive
+  const position = maxLsn(seen.primaryLsn, seen.receivedLsn, seen.replayedLsn)
+  const isInSegmentOf = (other: number): boolean =>
+    Math.floor(other / facts.segmentBytes) === Math.floor(position / facts.segmentBytes)
+  const goesOn = !before || before.count !== facts.archivedCount || isInSegmentOf(before.position)
+  const waitsSince = goesOn ? null : (before.waitsSince ?? clock.now())
+  const stillMs = waitsSince === null ? 0 : elapsedMs(waitsSince, clock.now())
+  const state = isArchiverFailing(facts) ? 'failing' : stillMs >= patienceMs(facts) ? 'standing still' : 'working'
+  const beganMs = state === 'failing' ? (facts.lastFailed?.atMs ?? 0) : clock.wallMs() - stillMs
+  const sinceMs = before?.now.state === state ? before.now.sinceMs : beganMs
+  const now: Archiving = { ...archivingOf(facts, position, seen.inRecovery ? null : seen.timeline), state, sinceMs }
+  return { count: facts.archivedCount, waitsSince, position: goesOn ? position : before.position, now }
+}

@@ -1,0 +1,106 @@
+import type { ConnectionOptions } from 'node:tls'
+import { invalidKeyword, requiresTls, sslMode, unenforceableKeyword } from '../../cluster/connections/libpq-security.ts'
+import { authenticationPolicy } from '../../pg-client/authentication.ts'
+import { type ClientOptions, LoginRefused } from '../../pg-client/client.ts'
+import { errorText } from '../files.ts'
+import { protocolOptions, tlsOptions } from './connection-tls.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import { lookUpPassword } from './password-lookup.ts'
+
+/** One host of a connection string, and the ways to speak with it in their order: with these TLS options, or in clear. */
+export interface HostAttempts {
+  readonly host: string
+  readonly port: string
+  readonly ways: readonly (ConnectionOptions | 'plain')[]
+}
+
+/** The hosts in their order, or why there can be no attempt. */
+export type ConnectionAttempts =
+  | { readonly kind: 'attempts'; readonly hosts: readonly HostAttempts[] }
+  | { readonly kind: 'impossible'; readonly reason: string }
+
+/**
+ * Orders the ways to connect as libpq does for `host`, `port` (both may be lists) and `sslmode`
+ * (spec postgres.md 2.7, 13). Certificates are read here, at each connection: a replaced file counts at once.
+ * @param refusesTls servers (`host:port`) that said before that they speak no TLS: `prefer` asks them without it first
+ */
+export async function connectionAttempts(
+  keywords: ConnectionKeywords,
+  refusesTls: ReadonlySet<string>,
+): Promise<ConnectionAttempts> {
+  const refusal = invalidKeyword(keywords) ?? unenforceableKeyword(keywords)
+  if (refusal)
+    return { kind: 'impossible', reason: `${refusal.keyword}=${keywords[refusal.keyword]}: ${refusal.reason}` }
+  const mode = sslMode(keywords)
+  let tls: ConnectionOptions | null = null
+  try {
+    if (mode !== 'disable') tls = await tlsOptions(mode, keywords)
+  } catch (error) {
+    // Optional encryption does not need the files; demanded encryption does.
+    if (requiresTls(keywords)) return { kind: 'impossible', reason: errorText(error) }
+    tls = { ...protocolOptions(keywords), rejectUnauthorized: false }
+  }
+  const ways = (host: string, port: string): HostAttempts['ways'] => {
+    if (tls === null || host.startsWith('/')) return ['plain']
+    // Channel binding cannot succeed without TLS.
+    if (keywords['channel_binding'] === 'require') return [tls]
+    if (mode === 'allow') return ['plain', tls]
+    if (mode !== 'prefer') return [tls]
+    return refusesTls.has(`${host}:${port}`) ? ['plain', tls] : [tls, 'plain']
+  }
+  return {
+    kind: 'attempts',
+    hosts: hosts(keywords).map(({ host, port }) => ({ host, port, ways: ways(host, port) })),
+  }
+}
+
+/** Several hosts share one port, or have one each. */
+function hosts(keywords: ConnectionKeywords): readonly { readonly host: string; readonly port: string }[] {
+  const names = (keywords['hostaddr'] || keywords['host'] || 'localhost').split(',')
+  const ports = (keywords['port'] || '5432').split(',')
+  return names.map((name, i) => ({
+    host: name.trim() || 'localhost',
+    port: (ports.length === 1 ? ports[0] : ports[i])?.trim() || '5432',
+  }))
+}
+
+/** What the client of one attempt is made with. @param noPassword the error where the server asks for a password and there is none */
+export function clientOptions(
+  keywords: ConnectionKeywords,
+  { host, port, way }: Pick<HostAttempts, 'host' | 'port'> & { readonly way: HostAttempts['ways'][number] },
+  { user, noPassword }: { readonly user: string; readonly noPassword: string },
+): ClientOptions {
+  const { password, passfile, options } = keywords
+  const database = keywords['dbname'] || user
+  const name = keywords['application_name'] || keywords['fallback_application_name']
+  return {
+    host,
+    port: Number(port),
+    user,
+    database,
+    // Always a function: the driver must not look into the environment or into files by itself.
+    password: async () => {
+      const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
+      if (!found) throw new LoginRefused(noPassword)
+      return found
+    },
+    ssl: way === 'plain' ? false : way,
+    isDirectTls: keywords['sslnegotiation'] === 'direct',
+    authentication: authenticationPolicy(keywords),
+    connectionTimeoutMillis: 0,
+    ...(name ? { application_name: name } : {}),
+    ...(options ? { options } : {}),
+  }
+}
+
+/** Whether the same host should be asked in the next way: TLS failed, or pg_hba.conf wants the other. */
+export function mayTryNextWay(error: unknown): boolean {
+  const code = (error as { code?: unknown }).code
+  if (code === '28000') return true
+  if (typeof code === 'string' && (code.startsWith('ERR_TLS') || code.startsWith('ERR_SSL'))) return true
+  return error instanceof Error && /SSL connection|certificate/i.test(error.message)
+}
+
+export function saysNoTls(error: unknown): boolean {
+  return error instanceof Error && error.message === 'The server does not support SSL connections'
+}

@@ -1,0 +1,347 @@
+import { Socket } from 'node:net'
+import pg from 'pg'
+import { securityKeywords } from '../../cluster/connections/libpq-security.ts'
+import { type SessionTarget, sessionOptions, sessionSettings } from '../../cluster/connections/session-settings.ts'
+import { defaultUser } from '../../config/system-user.ts'
+import { isGivenUp } from '../../http/failure.ts'
+import { createClient, LoginRefused } from '../../pg-client/client.ts'
+import { aborted, type Budget, budgetOf, type Clock, within } from '../../ports/clock.ts'
+import { errorText } from '../files.ts'
+import { majorNumber, parseVersion, type ServerVersion, UNKNOWN_VERSION } from '../version.ts'
+import {
+  clientOptions,
+  connectionAttempts,
+  type HostAttempts,
+  mayTryNextWay,
+  saysNoTls,
+} from './connection-attempts.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import type { LoginGuard, SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
+
+/** A type of value that JavaScript holds exactly is read; everything else stays the text that PostgreSQL sent. */
+const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
+  16: (text) => text === 't',
+  17: (text) => (text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text),
+  20: (text) => (Number.isSafeInteger(Number(text)) ? Number(text) : text),
+  21: Number,
+  23: Number,
+  26: Number,
+  114: (text) => JSON.parse(text) as unknown,
+  700: Number,
+  701: Number,
+  3802: (text) => JSON.parse(text) as unknown,
+}
+const identity = (text: string): unknown => text
+
+/** Why a `START_REPLICATION` that succeeds has no result: the connection ends with its first data. */
+export const SENDS_WAL = 'the server sends WAL'
+
+/** The login named a parameter that the server does not have, or that the user may not set. */
+const SETTING_REFUSED = /^(42704|42501)$/
+
+/** What the agent expects of the servers that it logs in to. */
+export interface OwnSessions {
+  /** Asked only until that server has told its version. */
+  readonly version: () => ServerVersion
+  readonly isSuperuser: (user: string | undefined) => boolean
+}
+
+/** What the connections of one connector share. Servers are named `host:port`. */
+interface Shared {
+  readonly refusesTls: Set<string>
+  readonly versions: Map<string, ServerVersion>
+  readonly own: OwnSessions | undefined
+}
+
+/**
+ * @param own with it, every session gets `sessionSettings`. The keyword `options` then needs only what differs from them, and `inherits`
+ * lists those to leave out.
+ */
+export function sqlConnector(clock: Clock, own?: OwnSessions): SqlConnector {
+  const shared: Shared = { refusesTls: new Set(), versions: new Map(), own }
+  return {
+    connection: (keywords, guard) =>
+      new PgConnection(typeof keywords === 'function' ? keywords : () => keywords, clock, shared, guard),
+  }
+}
+
+interface Session {
+  readonly client: pg.Client
+  readonly socket: Socket
+}
+
+class PgConnection implements SqlConnection {
+  readonly #keywords: () => ConnectionKeywords
+  readonly #clock: Clock
+  readonly #shared: Shared
+  readonly #guard: LoginGuard | undefined
+  readonly #lostListeners: (() => void)[] = []
+  /** Statements run one after the other: each waits for the one before it. */
+  #last: Promise<unknown> = Promise.resolve()
+  #session: Session | null = null
+  serverVersion: ServerVersion = UNKNOWN_VERSION
+
+  constructor(keywords: () => ConnectionKeywords, clock: Clock, shared: Shared, guard?: LoginGuard) {
+    this.#keywords = keywords
+    this.#clock = clock
+    this.#shared = shared
+    this.#guard = guard
+  }
+
+  get isOpen(): boolean {
+    return this.#session !== null
+  }
+
+  onLost(listener: () => void): void {
+    this.#lostListeners.push(listener)
+  }
+
+  close(): void {
+    const session = this.#session
+    this.#session = null
+    if (!session) return
+    session.client.end().catch(() => {})
+    session.socket.destroySoon() // After the farewell is written; a server that hangs shall not keep the socket.
+  }
+
+  open(budget: Budget): Promise<SqlOutcome | null> {
+    return this.#inTurn(budget, () => this.#connected(budget))
+  }
+
+  query(sql: string, parameters: readonly unknown[], budget: Budget): Promise<SqlOutcome> {
+    return this.#inTurn(budget, async () => {
+      const failure = await this.#connected(budget)
+      const session = this.#session
+      if (failure || !session) return failure ?? { kind: 'unreachable', reason: 'the connection was closed' }
+      return this.#run(session, sql, parameters, budget)
+    })
+  }
+
+  async #inTurn<T>(budget: Budget, work: () => Promise<T | Unreachable>): Promise<T | Unreachable> {
+    const before = this.#last
+    let finish = (): void => {}
+    this.#last = new Promise<void>((resolve) => (finish = resolve))
+    try {
+      const inTime = await within(this.#clock, budget, (signal) =>
+        Promise.race([before.then(() => true), aborted(signal)]),
+      )
+      // The one before it is still busy: it keeps its turn, and those after us wait for it as well.
+      if (!inTime) return over(budget)
+      return await work()
+    } finally {
+      void before.then(finish)
+    }
+  }
+
+  async #connected(budget: Budget): Promise<Unreachable | null> {
+    if (this.#session) return null
+    const reason = this.#guard?.() ?? null
+    if (reason !== null) return { kind: 'unreachable', reason }
+    const keywords = { ...securityKeywords(process.env), ...this.#keywords() }
+    const limitMs = Number(keywords['connect_timeout']) * 1000
+    const own = budgetOf(this.#clock, limitMs > 0 ? limitMs : null, budget.signal)
+    const shorter = own.deadline < budget.deadline ? own : budget
+    return within(this.#clock, shorter, (signal) => this.#tryHosts(keywords, signal))
+  }
+
+  async #tryHosts(keywords: ConnectionKeywords, signal: AbortSignal): Promise<Unreachable | null> {
+    const found = await connectionAttempts(keywords, this.#shared.refusesTls)
+    if (found.kind === 'impossible') return { kind: 'unreachable', reason: found.reason }
+    let failure: Unreachable = { kind: 'unreachable', reason: 'no host to connect to' }
+    for (const host of found.hosts) {
+      if (signal.aborted) break
+      const result = await this.#logIn(keywords, host, signal)
+      if (result.kind === 'unreachable') {
+        failure = result
+        continue
+      }
+      const refusal = await sessionRefusal(result.session, keywords['target_session_attrs'], signal)
+      if (refusal === null) {
+        this.#adopt(result.session, result.version)
+        return null
+      }
+      failure = { kind: 'unreachable', reason: `${host.host}:${host.port}: ${refusal}` }
+      result.session.socket.destroy()
+    }
+    return failure
+  }
+
+  async #logIn(
+    keywords: ConnectionKeywords,
+    host: HostAttempts,
+    signal: AbortSignal,
+  ): Promise<Connected | Unreachable> {
+    const { own, versions } = this.#shared
+    if (!own) return this.#tryWays(keywords, host, null, signal)
+    const key = `${host.host}:${host.port}`
+    const target = { isSuperuser: own.isSuperuser(keywords['user']), inherits: keywords['inherits']?.split(',') ?? [] }
+    const major = majorNumber(versions.get(key) ?? own.version())
+    let result = await this.#tryWays(keywords, host, { ...target, major }, signal)
+    // A wrong expectation must not lock the agent out.
+    if (result.kind === 'unreachable' && result.sourceFile === 'guc.c' && SETTING_REFUSED.test(result.sqlState ?? ''))
+      result = await this.#tryWays(keywords, host, { ...target, major: 0 }, signal)
+    if (result.kind === 'connected') versions.set(key, result.version)
+    return result
+  }
+
+  async #tryWays(
+    keywords: ConnectionKeywords,
+    host: HostAttempts,
+    target: SessionTarget | null,
+    signal: AbortSignal,
+  ): Promise<Connected | Unreachable> {
+    const key = `${host.host}:${host.port}`
+    let failure: Unreachable = { kind: 'unreachable', reason: 'no way to connect' }
+    for (const way of host.ways) {
+      const result = await connectOnce(keywords, { ...host, way }, target, signal)
+      if (result.kind === 'connected') return result
+      // That the server speaks no TLS must not hide why it has refused the login in clear.
+      if (way === host.ways[0] || !saysNoTls(result.error)) failure = describe(result.error)
+      if (saysNoTls(result.error)) this.#shared.refusesTls.add(key)
+      else if (way === 'plain') this.#shared.refusesTls.delete(key)
+      if (signal.aborted || !mayTryNextWay(result.error)) break
+    }
+    return failure
+  }
+
+  #adopt(session: Session, version: ServerVersion): void {
+    this.#session = session
+    if (version !== UNKNOWN_VERSION) this.serverVersion = version
+    session.client.on('end', () => {
+      if (this.#session !== session) return
+      this.#session = null
+      for (const listener of this.#lostListeners) listener()
+    })
+  }
+
+  #run(session: Session, sql: string, parameters: readonly unknown[], budget: Budget): Promise<SqlOutcome> {
+    return within(this.#clock, budget, async (signal) => {
+      try {
+        const answer = await cutAtAbort(session.socket, signal, () =>
+          session.client.query<SqlRow>(sql, parameters.length > 0 ? [...parameters] : undefined),
+        )
+        const results: readonly pg.QueryResult<SqlRow>[] = Array.isArray(answer) ? answer : [answer]
+        return { kind: 'rows', rows: results.at(-1)?.rows ?? [] }
+      } catch (error) {
+        if (signal.aborted) return over(budget)
+        const code = error instanceof pg.DatabaseError ? error.code : undefined
+        // Classes 08 and 57P: this session is at its end, whatever the statement was.
+        if (code !== undefined && !code.startsWith('08') && !code.startsWith('57P'))
+          return { kind: 'error', sqlState: code, message: errorText(error) }
+        if (this.#session === session) session.socket.destroy()
+        return describe(error)
+      }
+    })
+  }
+}
+
+/** PostgreSQL may hang: then only the end of the socket frees us (and a later answer could be taken for another's). */
+async function cutAtAbort<T>(socket: Socket, signal: AbortSignal, work: () => Promise<T>, reason?: Error): Promise<T> {
+  const cut = (): void => void socket.destroy(reason)
+  if (signal.aborted) cut()
+  signal.addEventListener('abort', cut, { once: true })
+  try {
+    return await work()
+  } finally {
+    signal.removeEventListener('abort', cut)
+  }
+}
+
+type Unreachable = Extract<SqlOutcome, { kind: 'unreachable' }>
+
+function describe(error: unknown): Unreachable {
+  const code = error instanceof pg.DatabaseError || error instanceof LoginRefused ? error.code : undefined
+  const reason = errorText(error) || (error as { code?: string }).code || 'connection failed'
+  const noListener = isRefusal(error) ? { noListener: true as const } : {}
+  const origin = error instanceof pg.DatabaseError ? { detail: error.detail ?? '', sourceFile: error.file ?? '' } : {}
+  return { kind: 'unreachable', reason, ...(code === undefined ? {} : { sqlState: code }), ...origin, ...noListener }
+}
+
+/** The server answered that this user may not come in, whatever the reason: `invalid_authorization`, `invalid_catalog_name`. */
+export function isLoginRefused(outcome: SqlOutcome): boolean {
+  return outcome.kind === 'unreachable' && /^(28|3D)/.test(outcome.sqlState ?? '')
+}
+
+/** A name with several addresses fails with the error of each. */
+function isRefusal(error: unknown): boolean {
+  if (error instanceof AggregateError) return error.errors.length > 0 && error.errors.every(isRefusal)
+  return error instanceof Error && 'code' in error && error.code === 'ECONNREFUSED'
+}
+
+function over(budget: Budget): Unreachable {
+  return { kind: 'unreachable', reason: isGivenUp(budget.signal) ? 'cancelled' : 'no answer in time' }
+}
+
+interface Connected {
+  readonly kind: 'connected'
+  readonly session: Session
+  readonly version: ServerVersion
+}
+
+async function connectOnce(
+  keywords: ConnectionKeywords,
+  { host, port, way }: HostAttempts & { readonly way: HostAttempts['ways'][number] },
+  target: SessionTarget | null,
+  signal: AbortSignal,
+): Promise<Connected | { readonly kind: 'failed'; readonly error: unknown }> {
+  if (signal.aborted) return { kind: 'failed', error: new Error('no connection in time') }
+  const socket = new Socket()
+  const user = keywords['user'] || defaultUser()
+  const noPassword = `the server asks for the password of "${user}", and none is configured`
+  const replication = keywords['replication']
+  const client = createClient({
+    ...clientOptions(keywords, { host, port, way }, { user, noPassword }),
+    ...(target ? { options: `${sessionOptions(target)} ${keywords['options'] ?? ''}` } : {}),
+    stream: () => socket,
+    keepAlive: true,
+    keepAliveInitialDelayMillis: 3000,
+    types: { getTypeParser: (oid: number) => (replication ? identity : (PARSERS[oid] ?? identity)) },
+    ...(replication ? { replication } : {}),
+  })
+  if (replication) client.connection.once('copyData', () => socket.destroy(new Error(SENDS_WAL)))
+  let version: ServerVersion = UNKNOWN_VERSION
+  client.connection.on('parameterStatus', (status: { parameterName?: string; parameterValue?: string }) => {
+    if (status.parameterName === 'server_version') version = parseVersion(status.parameterValue ?? '')
+  })
+  try {
+    const logIn = async (): Promise<void> => {
+      await client.connect()
+      const rest = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
+      if (rest) await client.query(rest)
+    }
+    await cutAtAbort(socket, signal, logIn, new Error('no connection in time'))
+    return { kind: 'connected', session: { client, socket }, version }
+  } catch (error) {
+    socket.destroy()
+    return { kind: 'failed', error }
+  }
+}
+
+/** Statements that set what the login left out because the server is newer than expected. Any user may run them. */
+function newerSettings(expected: number, major: number): string {
+  const sent = sessionSettings({ major: expected, isSuperuser: false })
+  return Object.entries(sessionSettings({ major, isSuperuser: false }))
+    .flatMap(([name, value]) => (name in sent ? [] : [`SET ${name} = '${value}'`]))
+    .join('; ')
+}
+
+/** `target_session_attrs` of libpq. @returns why this session is not the wanted one, or `null` */
+async function sessionRefusal(
+  session: Session,
+  wanted: string | undefined,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (wanted === undefined || wanted === 'any' || wanted === '' || wanted === 'prefer-standby') return null
+  try {
+    // SHOW also works on a replication connection.
+    const { rows } = await cutAtAbort(session.socket, signal, () =>
+      session.client.query<{ transaction_read_only: string }>('SHOW transaction_read_only'),
+    )
+    const readOnly = rows[0]?.transaction_read_only === 'on'
+    if (['read-write', 'primary'].includes(wanted) && readOnly) return 'the session is read-only'
+    if (['read-only', 'standby'].includes(wanted) && !readOnly) return 'the session is not read-only'
+    return null
+  } catch (error) {
+    return errorText(error)
+  }
+}

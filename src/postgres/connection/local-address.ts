@@ -1,0 +1,66 @@
+import { isAbsolute } from 'node:path'
+import { tcpHost } from '../../cluster/text/host-port.ts'
+import type { Config } from '../../config/types.ts'
+import { derivedParameters } from '../configuration/derived-parameters.ts'
+import { type Parameters, parametersFrom, valueOf, withParameters } from '../configuration/parameters.ts'
+
+/** Where a server listens: effective values. */
+export interface Listening {
+  readonly listenAddresses: string
+  readonly port: string
+  /** `null`: not set. */
+  readonly unixSocketDirectories: string | null
+}
+
+/** How the agent reaches its own server. `host` may be a socket directory. */
+export interface LocalAddress {
+  readonly superuser: { readonly host: string; readonly port: string }
+  readonly replication: { readonly host: string; readonly port: string }
+  /** The TCP address, whatever the connections above use. */
+  readonly tcp: { readonly host: string; readonly port: string }
+}
+
+export function listeningBy(parameters: Parameters): Listening {
+  return {
+    listenAddresses: valueOf(parameters, 'listen_addresses') ?? '',
+    port: valueOf(parameters, 'port') ?? '5432',
+    unixSocketDirectories: valueOf(parameters, 'unix_socket_directories') ?? null,
+  }
+}
+
+/** Where a server started now would listen. */
+export function configuredListening(config: Config): Listening {
+  return listeningBy(withParameters(parametersFrom(config.postgresql.parameters), derivedParameters(config)))
+}
+
+/** Where Debian puts the socket when nobody says; the running server tells better. */
+const DEFAULT_SOCKET_DIRECTORY = '/var/run/postgresql'
+
+/**
+ * How the agent reaches the server that listens as given (spec postgres.md 2.7).
+ * @param runningSocketDirectory the directory that the running server wrote into postmaster.pid; used where no
+ *        directory is configured, which means libpq's default, and that only libpq knows
+ */
+export function localAddress(
+  config: Config,
+  listening: Listening,
+  runningSocketDirectory: string | null,
+): LocalAddress {
+  const { port } = listening
+  const tcp = { host: tcpHost(listening.listenAddresses), port }
+  const socket = socketDirectory(listening.unixSocketDirectories, runningSocketDirectory)
+  const unix = socket === null ? tcp : { host: socket, port }
+  const { useUnixSocket, useUnixSocketRepl } = config.postgresql
+  return { superuser: useUnixSocket ? unix : tcp, replication: useUnixSocketRepl ? unix : tcp, tcp }
+}
+
+/** `null`: directories are configured, but none is absolute; then only TCP is left. */
+function socketDirectory(configured: string | null, running: string | null): string | null {
+  if (configured === null) return running || DEFAULT_SOCKET_DIRECTORY
+  return (
+    configured
+      .split(',')
+      .map((one) => one.trim())
+      .find(isAbsolute) ?? null
+  )
+}

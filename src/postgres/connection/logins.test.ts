@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import type { Instant } from '../../cluster/time.ts'
+import { Logins, loginFault } from './logins.ts'
+
+test("only lost shared memory and damaged files are the server's own fault", () => {
+  for (const [sqlState, more, fault] of [
+    ['58P01', { sourceFile: 'dsm_impl.c' }, 'shared memory'],
+    ['58P01', { sourceFile: 'md.c' }, 'files'],
+    ['XX001', { sourceFile: 'bufmgr.c' }, 'files'],
+    ['3D000', { detail: 'Das Datenbankunterverzeichnis »base/5« fehlt.' }, 'files'],
+    ['3D000', {}, 'other'],
+    ['58P01', { sourceFile: 'dfmgr.c' }, 'other'],
+    ['XX001', { sourceFile: 'pl_exec.c' }, 'other'],
+    ['58P01', { sourceFile: 'genfile.c' }, 'other'],
+    ['58030', { sourceFile: 'an_extension.c' }, 'other'],
+    ['28P01', {}, 'other'],
+    ['28000', {}, 'other'],
+    ['53200', { sourceFile: 'dsm_impl.c' }, 'other'],
+    ['53300', {}, null],
+    ['57P03', {}, null],
+  ] as const)
+    assert.equal(loginFault({ kind: 'unreachable', reason: 'no', sqlState, ...more }), fault, sqlState)
+  assert.equal(loginFault({ kind: 'unreachable', reason: 'no connection in time' }), null)
+})
+
+test('an error without a SQLSTATE, as of TLS, is reported once it lasts, and until a login succeeds', () => {
+  let now = 0
+  const problems = new MemberProblems()
+  const config = () => ({ postgresql: { superuser: { username: 'admin' } } })
+  const context = { clock: { now: () => now }, config, log: { error: () => {} }, problems }
+  const server = { state: 'running', stateSince: 0 as Instant, isAlive: () => true } as const
+  const logins = new Logins(context as unknown as ConstructorParameters<typeof Logins>[0], server)
+  const failure = { kind: 'unreachable', reason: "Hostname/IP does not match certificate's altnames" } as const
+  logins.note(failure)
+  assert.equal(problems.list.length, 0)
+  now = 2000
+  logins.note(failure)
+  assert.match(problems.list[0]?.text ?? '', /as admin: Hostname\/IP does not match/)
+  assert.equal(logins.failure?.fault, 'other')
+  logins.note(null)
+  assert.deepEqual([problems.list, logins.failure], [[], null])
+})

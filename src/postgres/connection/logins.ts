@@ -1,0 +1,81 @@
+import { inOneLine } from '../../cluster/text/values.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { defaultUser } from '../../config/system-user.ts'
+import type { LoginFailure } from '../../ports/postgres-probes.ts'
+import type { Context } from '../context.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
+import { failureText, type SqlFailure } from './sql.ts'
+
+/** A connection also breaks when the server crashes, which is found out within this time. */
+const BROKEN_MS = 2000
+/** These have reports of their own: a start or shutdown, too many connections, a silent server. */
+const OTHER_STATES = /^(57P0[1-3]|53300)$/
+const NO_ANSWER = /^(cancelled|no (answer|connection) in time|the database system is shutting down)$/
+const DAMAGE = /^(58P01|58030|XX001|XX002)$/
+/** The storage layer. A missing library, an extension or a login trigger raises the same codes from other files. */
+const STORAGE = /^(md|bufmgr|slru|relmapper|postinit|nbtpage|heapam)\.c$/
+const ERROR_MAX = 200
+
+/**
+ * Whose fault a failed login is, by SQLSTATE and PostgreSQL's source file, which no locale translates. Whatever a setting, a
+ * password or the load can cause is `other`: it would follow the clients to the next primary.
+ * @returns `null`: it says nothing about logins
+ */
+export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
+  const { sqlState = '' } = failure
+  if (OTHER_STATES.test(sqlState) || NO_ANSWER.test(failureText(failure))) return null
+  const { detail = '', sourceFile = '' } = failure.kind === 'unreachable' ? failure : {}
+  if (sqlState === '58P01' && sourceFile === 'dsm_impl.c') return 'shared memory'
+  // PostgreSQL has one code for a database that was dropped and for one whose directory is gone.
+  if (sqlState === '3D000') return /\b(base|pg_tblspc)\/\d/.test(detail) ? 'files' : 'other'
+  return DAMAGE.test(sqlState) && STORAGE.test(sourceFile) ? 'files' : 'other'
+}
+
+type Server = Pick<WatchedServer, 'state' | 'stateSince' | 'isAlive'>
+
+/** What has become of the agent's last logins to its own server. The only reporter of `cannot_log_in`. */
+export class Logins {
+  readonly #context: Pick<Context, 'clock' | 'config' | 'log' | 'problems'>
+  readonly #server: Server
+  #failure: LoginFailure | null = null
+
+  constructor(context: Pick<Context, 'clock' | 'config' | 'log' | 'problems'>, server: Server) {
+    this.#context = context
+    this.#server = server
+  }
+
+  /** Of the server that runs now. */
+  get failure(): LoginFailure | null {
+    const { state, stateSince } = this.#server
+    return this.#failure && state === 'running' && this.#failure.since >= stateSince ? this.#failure : null
+  }
+
+  /** @param failure `null`: the login has succeeded, or its server is gone */
+  note(failure: SqlFailure | null): void {
+    const { clock, config, log, problems } = this.#context
+    const fault = failure && this.#server.state === 'running' && this.#server.isAlive() ? loginFault(failure) : null
+    if (failure === null || fault === null) {
+      this.#failure = null
+      problems.report('cannot_log_in', null)
+      return
+    }
+    const at: Instant = clock.now()
+    const since = this.failure?.fault === fault ? this.failure.since : at
+    const error = errorLine(failure)
+    this.#failure = { fault, since, at, error }
+    if (failure.sqlState === undefined && elapsedMs(since, at) < BROKEN_MS) return
+    const user = config().postgresql.superuser.username ?? defaultUser()
+    const isAccess = failure.sqlState === undefined || failure.sqlState.startsWith('28')
+    const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''
+    const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${error}${advice}`
+    if (problems.report('cannot_log_in', text)) log.error(text)
+  }
+}
+
+function errorLine(failure: SqlFailure): string {
+  if (failure.sqlState === undefined) return inOneLine(failureText(failure), ERROR_MAX)
+  const { detail, sourceFile } = failure.kind === 'unreachable' ? failure : {}
+  // The client refuses some logins itself, with a SQLSTATE of its own.
+  const severity = sourceFile === undefined ? '' : 'FATAL: '
+  return inOneLine(`${severity}${failureText(failure)}${detail ? ` (${detail})` : ''}`, ERROR_MAX)
+}

@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict'
+import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { asServerUser, asStranger, needsRoot } from '../../../test/support/other-user.ts'
+import { recordedLog } from '../../../test/support/server.ts'
+import type { Config } from '../../config/types.ts'
+import { PasswordFile, passwordFileProblem, passwordLines } from './password-file.ts'
+import { passwordFromFile } from './password-lookup.ts'
+
+test('2.11 one line per host; a host list with one port shares it, one with as many ports has its own', () => {
+  const who = { user: 'rep', password: 'pw' }
+  assert.deepEqual(passwordLines({ ...who, host: 'a,b', port: '1' }), ['a:1:*:rep:pw', 'b:1:*:rep:pw'])
+  assert.deepEqual(passwordLines({ ...who, host: 'a,b', port: '1,2' }), ['a:1:*:rep:pw', 'b:2:*:rep:pw'])
+})
+
+test('2.11 empty fields are stars, colons and backslashes are escaped', () => {
+  assert.deepEqual(passwordLines({ password: 'a:b\\c' }), ['*:*:*:*:a\\:b\\\\c'])
+  assert.deepEqual(passwordLines({ host: 'fe80::1', port: '5432', user: 'u:v', password: '' }), [
+    'fe80\\:\\:1:5432:*:u\\:v:',
+  ])
+})
+
+test('2.11 a socket directory brings a line for localhost, once', () => {
+  const who = { user: 'u', password: 'p', port: '1' }
+  assert.deepEqual(passwordLines({ ...who, host: '/run' }), ['/run:1:*:u:p', 'localhost:1:*:u:p'])
+  assert.equal(passwordLines({ ...who, host: '/run,localhost' }).length, 2)
+})
+
+test('2.11 without a password there is no line, no file', async () => {
+  assert.deepEqual(passwordLines({ host: 'a', user: 'u' }), [])
+  const path = '/nowhere/pgpass'
+  const file = new PasswordFile(() => ({ postgresql: { pgpass: path } }) as Config, recordedLog())
+  await file.write({ host: 'a' })
+  assert.deepEqual(await file.lend({ host: 'a' }, async (env) => env), {})
+})
+
+test('2.11 what is written is readable by its owner only, and gives the password back', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'pga-'))
+  const file = new PasswordFile(() => ({ postgresql: { pgpass: join(directory, 'pgpass') } }) as Config, recordedLog())
+  const keywords = { host: 'db:1', port: '5432', user: 'rep', password: 'p:w\\d' }
+  await file.write(keywords)
+  const lent = await file.lend(keywords, async ({ PGPASSFILE = '' }) => {
+    for (const path of [file.path, PGPASSFILE]) {
+      assert.equal((await stat(path)).mode & 0o777, 0o600)
+      const text = await readFile(path, 'utf8')
+      assert.equal(passwordFromFile(text, { ...keywords, database: 'x' }), 'p:w\\d')
+    }
+    return PGPASSFILE
+  })
+  await assert.rejects(stat(lent))
+  await rm(directory, { recursive: true })
+})
+
+test('2.1 an agent does not start where its password file would replace a device or a directory', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'pga-'))
+  const path = join(directory, 'pgpass')
+  assert.equal(await passwordFileProblem(path), null, 'it will be made')
+  await writeFile(path, '')
+  assert.equal(await passwordFileProblem(path), null)
+  for (const wrong of ['/dev/null', directory])
+    assert.equal(await passwordFileProblem(wrong), `${wrong} is there and is not a regular file`)
+  await rm(directory, { recursive: true })
+})
+
+test("passwords go elsewhere, and the log says so, where another user's file has the name", {
+  skip: needsRoot,
+}, async () => {
+  const shared = await mkdtemp(join(tmpdir(), 'pga-'))
+  await chmod(shared, 0o1777)
+  const path = join(shared, 'pgpass0')
+  await asStranger(async () => {
+    await writeFile(path, '')
+    await chmod(path, 0o666)
+  })
+  assert.equal(await passwordFileProblem(path), null, 'he keeps no agent from starting')
+  const log = recordedLog()
+  const file = new PasswordFile(() => ({ postgresql: { pgpass: path } }) as Config, log)
+  const keywords = { host: 'db', port: '5432', user: 'rep', password: 'secret' }
+  let standIn = ''
+  await asServerUser(async () => {
+    assert.equal(await file.read(), null)
+    await file.write(keywords)
+    await file.write(keywords)
+    standIn = file.path
+    assert.notEqual(standIn, path)
+    assert.equal(await file.read(), 'db:5432:*:rep:secret\n')
+    assert.equal((await stat(file.path)).mode & 0o777, 0o600)
+  })
+  assert.equal((await stat(path)).size, 0)
+  assert.equal(log.lines.length, 1)
+  assert.match(log.lines[0] ?? '', /^ERROR postgresql\.pgpass cannot be written, so .* is used: .*uid 65534/)
+  await rm(path)
+  await asStranger(() => mkdir(path))
+  await asServerUser(() => file.write(keywords))
+  assert.notEqual(file.path, path, 'his folder is in the way as well')
+  await rm(path, { recursive: true })
+  await asServerUser(() => file.write(keywords))
+  assert.equal(file.path, path, 'as soon as it can be written')
+  await rm(shared, { recursive: true })
+  // Node.js ignores TMPDIR for a user that it has become.
+  await rm(dirname(standIn), { recursive: true })
+})

@@ -1,0 +1,133 @@
+import { createHash } from 'node:crypto'
+import { lstat, mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Config } from '../../config/types.ts'
+import { ForeignFileError, isOurs, readOwn } from '../../files/own-file.ts'
+import { ownPlace } from '../../files/own-place.ts'
+import { putFile } from '../../files/put-file.ts'
+import type { Log } from '../../ports/log.ts'
+import { errorCode, errorText } from '../files.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+
+/** Of a password file that is read back; one line is needed for each host. */
+const BYTES_MAX = 1_000_000
+
+/**
+ * The password files of the adapter (spec postgres.md 2.11): passwords reach tools and the server by them, never by arguments.
+ * `postgresql.pgpass` may lie in a folder where other users may write, `/tmp/pgpass0` in many configurations. Where another
+ * user's file has that name, the passwords go into a folder of our own instead: he can neither read them nor keep a standby down.
+ */
+export class PasswordFile {
+  readonly #config: () => Config
+  readonly #log: Log
+  /** What stands in for a configured file that cannot be used. */
+  #standIn: { readonly configured: string; readonly path: string } | null = null
+
+  constructor(config: () => Config, log: Log) {
+    this.#config = config
+    this.#log = log
+  }
+
+  /** The configured file, or what stands in for it; what `primary_conninfo` names. */
+  get path(): string {
+    const { pgpass } = this.#config().postgresql
+    return this.#standIn?.configured === pgpass ? this.#standIn.path : pgpass
+  }
+
+  /** What is in it; `null` where there is none, or one that another user could have written. */
+  read(): Promise<string | null> {
+    return readOwn(this.path, BYTES_MAX, { othersMay: 'do nothing' }).catch(() => null)
+  }
+
+  /** Writes the configured file, whole. Does nothing without a password. */
+  async write(keywords: ConnectionKeywords): Promise<void> {
+    const lines = passwordLines(keywords)
+    if (lines.length === 0) return
+    const configured = this.#config().postgresql.pgpass
+    try {
+      await putFile(configured, text(lines), 0o600)
+      this.#standIn = null
+    } catch (error) {
+      // A file that is a mount point cannot be replaced either, and passwords are not written into what is there.
+      if (!(error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
+      const name = `pgpass-${createHash('sha256').update(configured).digest('hex').slice(0, 16)}`
+      const { path } = await ownPlace(tmpdir(), name)
+      await putFile(path, text(lines), 0o600)
+      if (this.#standIn?.configured !== configured)
+        this.#log.error(`postgresql.pgpass cannot be written, so ${path} is used: ${errorText(error)}`)
+      this.#standIn = { configured, path }
+    }
+  }
+
+  /** Runs `use` with a file of its own for one run of a tool, so that the standby's file stays as it is. */
+  async lend<T>(
+    keywords: ConnectionKeywords | null,
+    use: (env: Readonly<Record<string, string>>) => Promise<T>,
+  ): Promise<T> {
+    const lines = keywords ? passwordLines(keywords) : []
+    const sslpassword = keywords?.['sslpassword']
+    if (lines.length === 0 && !sslpassword) return use({})
+    const directory = await mkdtemp(join(tmpdir(), 'pgpass-')) // Mode 0700.
+    try {
+      const put = async (name: string, content: readonly string[]): Promise<string> => {
+        await writeFile(join(directory, name), text(content), { mode: 0o600, flag: 'wx' })
+        return join(directory, name)
+      }
+      return await use({
+        ...(lines.length > 0 ? { PGPASSFILE: await put('pgpass', lines) } : {}),
+        // It has no variable, and on the command line every user of the host could read it.
+        ...(sslpassword
+          ? {
+              PGSERVICE: 'matriarch',
+              PGSERVICEFILE: await put('service', ['[matriarch]', `sslpassword=${sslpassword}`]),
+            }
+          : {}),
+      })
+    } finally {
+      await rm(directory, { recursive: true, force: true })
+    }
+  }
+}
+
+/**
+ * The file is replaced as a whole: never something else that the operator put there (spec postgres.md 2.1). What another user
+ * put there keeps no agent from starting: see `write`. @returns `null`: it will do
+ */
+export async function passwordFileProblem(path: string): Promise<string | null> {
+  const found = await lstat(path).catch(() => null)
+  const isOperators = found !== null && (isOurs(found) || found.uid === 0)
+  const isRegular = found?.isSymbolicLink() ? (await stat(path).catch(() => null))?.isFile() !== false : found?.isFile()
+  return isOperators && !isRegular ? `${path} is there and is not a regular file` : null
+}
+
+function text(lines: readonly string[]): string {
+  return lines.map((line) => `${line}\n`).join('')
+}
+
+/** One line per host: `host:port:*:user:password`. Each host has its own port where as many ports as hosts are given. */
+export function passwordLines(keywords: ConnectionKeywords): readonly string[] {
+  const { password, user = '' } = keywords
+  if (password === undefined) return []
+  const hosts = (keywords['host'] ?? '').split(',')
+  const port = keywords['port'] ?? ''
+  const ports = port.split(',')
+  const line = (host: string, itsPort: string): string =>
+    `${[host, itsPort].map(field).join(':')}:*:${field(user)}:${escaped(password)}`
+  const named = hosts
+    .map((host, i) => ({ host: host.trim(), port: ports.length === hosts.length ? (ports[i] ?? '') : port }))
+    .filter(({ host }) => host !== '' || hosts.length === 1)
+  const lines = named.map((one) => line(one.host, one.port))
+  // libpq looks up a socket directory under the name localhost.
+  const socket = named.find(({ host }) => host.startsWith('/'))
+  if (socket && !named.some(({ host }) => host === 'localhost')) lines.push(line('localhost', socket.port))
+  return lines
+}
+
+function field(value: string): string {
+  return value === '' ? '*' : escaped(value)
+}
+
+function escaped(value: string): string {
+  return value.replace(/[\\:]/g, (c) => `\\${c}`)
+}

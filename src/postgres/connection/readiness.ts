@@ -1,0 +1,104 @@
+import { Socket } from 'node:net'
+import { connect } from 'node:tls'
+import { type SessionTarget, sessionOptions } from '../../cluster/connections/session-settings.ts'
+import { type InstanceState, isStarting } from '../../cluster/instance.ts'
+import type { Budget, Clock } from '../../ports/clock.ts'
+import type { PostmasterFile } from '../processes/postmaster-file.ts'
+import type { ServerVersion } from '../version.ts'
+
+/** What pg_isready would answer with 0, 1 and 2 (spec postgres.md 1.6). */
+export type Readiness = 'accepting' | 'rejecting' | 'no-response'
+
+/** In `postmaster.pid`. A server that starts its processes anew after a crash of one of them leaves `ready` there. */
+const NOT_YET: readonly string[] = ['starting', 'standby']
+
+/** The server says itself that it lets nobody in yet. @param file what it has written about itself */
+export function isNotThereYet(file: PostmasterFile | null, state: InstanceState, major: ServerVersion): boolean {
+  // It writes the file before it listens: whoever is on his way now arrives while it starts.
+  if (!file) return isStarting(state)
+  // Servers before 10 never say how far they are, others do some moments after their sockets are there.
+  return file.status === '' ? major >= 100000 : NOT_YET.includes(file.status)
+}
+
+/** `cannot_connect_now`: starting, shutting down, recovering. */
+const CANNOT_CONNECT_NOW = '57P03'
+
+/**
+ * Asks a server whether it accepts connections, as pg_isready does: opens a connection and looks at the first answer,
+ * without logging in. Every answer but "cannot connect now" means that it does, a refusal of this user included.
+ * @param address `host` is a name, an address or a socket directory. With `prefersTls`, a server that has only `hostssl` rules logs no FATAL for the question
+ */
+export function askReadiness(
+  address: { readonly host: string; readonly port: string; readonly prefersTls?: true },
+  user: string,
+  database: string,
+  budget: Budget,
+  clock: Clock,
+  target: SessionTarget = { major: 0, isSuperuser: false },
+): Promise<Readiness> {
+  return new Promise((resolve) => {
+    const socket = new Socket()
+    const { signal, done } = clock.deadline(budget.deadline, budget.signal)
+    let answer = Buffer.alloc(0)
+    const decide = (readiness: Readiness): void => {
+      done()
+      socket.destroy()
+      resolve(readiness)
+    }
+    signal.addEventListener('abort', () => decide('no-response'), { once: true })
+    socket.on('error', () => decide('no-response'))
+    socket.on('close', () => decide('no-response'))
+    const ask = (stream: Socket): void => {
+      stream.on('data', (chunk: Buffer) => {
+        answer = Buffer.concat([answer, chunk])
+        const readiness = readFirstMessage(answer)
+        if (readiness !== null) decide(readiness)
+      })
+      stream.write(startupMessage(user, database, sessionOptions(target)))
+    }
+    const negotiate = (): void => {
+      socket.write(SSL_REQUEST)
+      socket.once('data', (reply: Buffer) => {
+        const kind = reply.toString('latin1', 0, 1)
+        if (kind === 'N') return ask(socket)
+        if (kind !== 'S') return decide(kind === 'E' ? 'accepting' : 'no-response')
+        // No secret is sent, so the certificate does not matter. A server that refuses the handshake has responded.
+
+        const secure = connect({ socket, rejectUnauthorized: false }, () => ask(secure))
+        secure.on('error', () => decide('accepting')).on('close', () => decide('accepting'))
+      })
+    }
+    socket.on('connect', address.prefersTls ? negotiate : () => ask(socket))
+    if (signal.aborted) decide('no-response')
+    else if (address.host.startsWith('/')) socket.connect(`${address.host}/.s.PGSQL.${address.port}`)
+    else socket.connect(Number(address.port), address.host)
+  })
+}
+
+const SSL_REQUEST = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f])
+
+/** Where pg_hba.conf asks for no password, PostgreSQL runs the login triggers before it answers. */
+function startupMessage(user: string, database: string, options: string): Buffer {
+  const parameters = Buffer.from(
+    `user\0${user}\0database\0${database}\0application_name\0Patroni readiness\0options\0${options}\0\0`,
+  )
+  const head = Buffer.alloc(8)
+  head.writeInt32BE(head.length + parameters.length, 0)
+  head.writeInt32BE(196608, 4) // protocol 3.0
+  return Buffer.concat([head, parameters])
+}
+
+/** @returns `null` while the message is not complete */
+export function readFirstMessage(bytes: Buffer): Readiness | null {
+  if (bytes.length < 5) return null
+  const kind = String.fromCharCode(bytes[0] as number)
+  if (kind === 'R') return 'accepting'
+  if (kind !== 'E') return 'no-response' // Not a PostgreSQL server.
+  const length = bytes.readInt32BE(1)
+  if (bytes.length < 1 + length) return null
+  const fields = bytes
+    .subarray(5, 1 + length)
+    .toString('utf8')
+    .split('\0')
+  return fields.some((field) => field === `C${CANNOT_CONNECT_NOW}`) ? 'rejecting' : 'accepting'
+}

@@ -1,0 +1,494 @@
+import { parseInteger } from '../../cluster/text/values.ts'
+import { isArchiverFailing } from '../../cluster/wal/archiving.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
+import { defaultUser } from '../../config/system-user.ts'
+import { isGivenUp } from '../../http/failure.ts'
+import type { SessionList } from '../../ports/activity.ts'
+import { type Budget, budgetOf, withBudget } from '../../ports/clock.ts'
+import type {
+  CommitSettings,
+  Observation,
+  ObservationOutcome,
+  OpenTransaction,
+  ServerSql,
+} from '../../ports/postgres-sql.ts'
+import { CONTROL_FILE_MINIMA } from '../configuration/control-file-minima.ts'
+import type { Context } from '../context.ts'
+import { readControlData } from '../control-data.ts'
+import { COMMIT_SETTINGS, readCommitSettings } from '../monitoring/commit-settings.ts'
+import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from '../monitoring/observation.ts'
+import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from '../monitoring/replay-blockers.ts'
+import { readSessions, SESSIONS } from '../monitoring/session-list.ts'
+import { SyncEnforcement } from '../monitoring/sync-enforcement.ts'
+import { reportWriteLimit } from '../monitoring/write-refusal.ts'
+import { processStat } from '../processes/process-table.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
+import { dataDirectoryVersion, majorNumber } from '../version.ts'
+import { Forks } from '../wal/fork-gap.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+import { userKeywords } from './credentials.ts'
+import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
+import { Logins } from './logins.ts'
+import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
+import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
+import { TimelineSession } from './timeline-session.ts'
+
+const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
+/** These sessions change no table and parse no date, and must see the values that the server has loaded. */
+const MONITOR_INHERITS = 'default_transaction_read_only,DateStyle'
+/** How long a lost heartbeat connection stays away before the next attempt, doubled each time up to the limit. */
+const REOPEN_MS = 500
+const REOPEN_LIMIT_MS = 10_000
+const OPEN_LIMIT_MS = 3000
+/** The server cancels the statement after 2 s; a server that does not even do that hangs. */
+const LOOK_LIMIT_MS = 2600
+/** A slower login check may be counted as a client's session. */
+const LOGIN_WAIT_MS = 250
+const READINESS_LIMIT_MS = 1000
+const STATEMENT_LIMIT_MS = 2500
+const ARCHIVE_POLL_MS = 200
+const SESSIONS_LIMIT_MS = 1000
+const QUERY_CANCELLED = '57014'
+const SHUTTING_DOWN = 'the database system is shutting down'
+
+const SWITCH_WAL = 'SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal()) AS file'
+
+const STARTED_WITH_LESS = `SELECT name
+  FROM ROWS FROM (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::bigint[])) AS needed(name, least)
+  WHERE pg_catalog.current_setting(name)::bigint < least`
+
+/** A transaction that writes WAL, waits for no standby, and is allowed to everybody. */
+export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFORM pg_catalog.txid_current(); END;$$`
+
+type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
+
+interface SessionHooks {
+  /** Told of what the loop sees. */
+  onObserved(seen: Observation, signal: AbortSignal): Promise<void>
+  /** While it is, each attempt to connect would hold up the cycle until its time limit. */
+  isPostmasterSilent(): boolean
+}
+
+/** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
+export class SqlSessions implements ServerSql {
+  readonly #context: Context
+  readonly #server: WatchedServer
+  /** For sessions on this server. It refuses to log in during a shutdown: that would only leave a FATAL line in the server's log. */
+  readonly connector: SqlConnector
+  /** Of the loop. It stays open while the server runs: its end is the first sign that the server ended. */
+  readonly heartbeat: SqlConnection
+  /** Of the REST server. */
+  readonly #restapi: SqlConnection
+  readonly timelines: TimelineSession
+  readonly logins: Logins
+  readonly #forks: Forks
+  readonly #enforcement = new SyncEnforcement((pid) => processStat(pid)?.state === 'S')
+  /** Aborted when the login check that is under way ends. */
+  #loginCheck: AbortController | null = null
+  readonly #own = { sessions: 0, transactions: 0 }
+  /** As the server was started to listen; `null`: it was found running. */
+  #listening: Listening | null = null
+  /** Identity of the postmaster that was told to stop. */
+  #signalled: string | null = null
+  /** Attempts to open the heartbeat connection that are under way. */
+  #logins = 0
+  #seen: Promise<ObservationOutcome> | null = null
+  /** The newest result of `observe`, for readers that must not cause a query. */
+  lastObserved: Observation | null = null
+  readonly #hooks: SessionHooks | undefined
+
+  constructor(context: Context, server: WatchedServer, hooks?: SessionHooks) {
+    this.#hooks = hooks
+    this.connector = {
+      connection: (keywords, guard) =>
+        context.connector.connection(keywords, () => (this.#isShuttingDown ? SHUTTING_DOWN : (guard?.() ?? null))),
+    }
+    this.#context = { ...context, connector: this.connector }
+    this.#server = server
+    this.logins = new Logins(context, server)
+    this.#forks = new Forks(context)
+    this.heartbeat = this.#monitor('heartbeat')
+    this.#restapi = this.#monitor('restapi')
+    this.timelines = new TimelineSession(this.#context, {
+      replication: () => ({ ...userKeywords(context.config().postgresql.replication), ...this.address.replication }),
+      superuser: () => this.superuserKeywords,
+    })
+    this.heartbeat.onLost(() => {
+      server.suspect()
+      this.#keepHeartbeat()
+    })
+  }
+
+  /** The postmaster has ended. */
+  serverGone(): void {
+    this.close()
+    this.forgetObservation()
+    this.logins.note(null)
+    this.#context.problems.report('cannot_query', null)
+    reportWriteLimit(this.#context, undefined)
+  }
+
+  // -- connections
+
+  get serverVersion(): number {
+    return this.heartbeat.serverVersion || dataDirectoryVersion(this.#context.config().postgresql.dataDir)
+  }
+
+  /** Where the server was last started to listen (spec postgres.md 2.7); a reload does not change it. */
+  get address(): LocalAddress {
+    const file = this.#server.file()
+    const config = this.#context.configFor(this.#server.role)
+    const wanted = this.#listening ?? configuredListening(config)
+    // An adopted server listens where it was started to, whatever the configuration says by now.
+    const port = this.#listening === null && file?.port ? file.port : wanted.port
+    return localAddress(config, { ...wanted, port }, file?.socketDirectory || null)
+  }
+
+  /** `host:port` where others reach this server if nothing is configured. */
+  get clientAddress(): string {
+    const { host, port } = this.address.tcp
+    return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  }
+
+  /** Where programs of this host reach it; `socketDir: null`: it has no socket, or does not run. */
+  get socket(): { readonly port: string; readonly socketDir: string | null } {
+    const file = this.#server.file()
+    return { port: file?.port || this.address.tcp.port, socketDir: file?.socketDirectory || null }
+  }
+
+  /** Of a superuser connection to itself, without options; add `options`, `dbname`, `application_name`. */
+  get superuserKeywords(): ConnectionKeywords {
+    const { superuser, database } = this.#context.config().postgresql
+    return { ...userKeywords(superuser), ...this.address.superuser, dbname: database }
+  }
+
+  /** The start that is on its way will make the server listen so. */
+  listensAs(listening: Listening): void {
+    this.#listening = listening
+  }
+
+  /** The server accepts connections from now on. */
+  opened(): void {
+    this.forgetObservation()
+    this.#keepHeartbeat()
+  }
+
+  /** The postmaster was told to stop. On a busy host its file says so only later. */
+  signalled(): void {
+    this.#signalled = this.#server.identity
+  }
+
+  /** Whether a statement of the loop needs no login of its own. */
+  get hasHeartbeat(): boolean {
+    return this.heartbeat.isOpen || this.#logins > 0
+  }
+
+  get #isShuttingDown(): boolean {
+    return this.#server.isShuttingDown || (this.#signalled !== null && this.#signalled === this.#server.identity)
+  }
+
+  /** Drops them all: an old socket may still answer although its server is gone. */
+  close(): void {
+    if (this.heartbeat.isOpen || this.#restapi.isOpen) this.#context.log.info('closed patroni connections to postgres')
+    this.heartbeat.close()
+    this.#restapi.close()
+    this.timelines.close()
+  }
+
+  /** A statement on the connection of the loop. @returns `null`: there is no answer */
+  async rows(sql: string, parameters: readonly unknown[], signal: AbortSignal): Promise<readonly SqlRow[] | null> {
+    const outcome = await this.query(sql, parameters, signal)
+    return outcome.kind === 'rows' ? outcome.rows : null
+  }
+
+  query(sql: string, parameters: readonly unknown[], signal: AbortSignal): Promise<SqlOutcome> {
+    return this.heartbeat.query(sql, parameters, budgetOf(this.#context.clock, STATEMENT_LIMIT_MS, signal))
+  }
+
+  readiness(signal: AbortSignal): Promise<Readiness> {
+    if (this.#isShuttingDown) return Promise.resolve('rejecting')
+    const { clock, config } = this.#context
+    const { superuser, database } = config().postgresql
+    const target = { major: majorNumber(this.serverVersion), isSuperuser: true }
+    return withBudget(clock, READINESS_LIMIT_MS, signal, (budget) =>
+      askReadiness(this.address.superuser, superuser.username ?? defaultUser(), database, budget, clock, target),
+    )
+  }
+
+  /** Whether each attempt to connect would only leave a FATAL line in the log of the server. */
+  isNotThereYet(): boolean {
+    const { dataDir } = this.#context.config().postgresql
+    const file = this.#server.file()
+    return file?.status !== 'ready' && isNotThereYet(file, this.#server.state, dataDirectoryVersion(dataDir))
+  }
+
+  // -- looks
+
+  async observe(signal: AbortSignal): Promise<ObservationOutcome> {
+    this.#seen ??= this.#observeNow(signal).then((look) => this.#reportRefusal(look))
+    const seen = await this.#seen
+    if (seen.kind !== 'observed') return seen
+    this.lastObserved = seen.observation
+    reportWriteLimit(this.#context, seen.observation.writeLimit)
+    await this.#hooks?.onObserved(seen.observation, signal)
+    return seen
+  }
+
+  forgetObservation(): void {
+    this.#seen = null
+  }
+
+  async look(signal: AbortSignal): Promise<ObservationOutcome> {
+    const own = await this.#lookWith(this.#restapi, signal)
+    // No free connection for it, for example: the loop's will do.
+    if (own.kind === 'observed' || own.final || !this.heartbeat.isOpen) return own
+    return this.#lookWith(this.heartbeat, signal)
+  }
+
+  #reportRefusal({ isQueryRefused, ...look }: Look): ObservationOutcome {
+    const { log, problems } = this.#context
+    const text =
+      isQueryRefused && look.kind === 'unreachable'
+        ? `the agent cannot query its own PostgreSQL: ERROR: ${look.reason}`
+        : null
+    if (problems.report('cannot_query', text) && text) log.error(text)
+    return look
+  }
+
+  async #observeNow(signal: AbortSignal): Promise<Look> {
+    const server = this.#server
+    // PostgreSQL counts a session a moment before the agent does.
+    if (this.#loginCheck && server.role === 'primary')
+      await this.#context.clock.sleep(LOGIN_WAIT_MS, this.#loginCheck.signal)
+    const first = await this.#lookWith(this.heartbeat, signal)
+    if (first.kind === 'observed' || first.final) return first
+    const second = await this.#lookWith(this.heartbeat, signal)
+    if (second.kind === 'observed' || server.state !== 'running') return second
+    // The postmaster is there but starts its processes anew after a crash of one of them.
+    if ((await this.readiness(signal)) === 'rejecting' && server.isAlive()) server.enters('starting')
+    return second
+  }
+
+  /** The kept sessions do not show whether a new one gets in. */
+  async testLogin(): Promise<void> {
+    if (this.#loginCheck || this.#server.state !== 'running') return
+    const check = new AbortController()
+    this.#loginCheck = check
+    const connection = this.connector.connection(this.#monitorKeywords('login check'))
+    try {
+      const failure = await this.#open(connection, budgetOf(this.#context.clock, OPEN_LIMIT_MS, this.#server.life))
+      if (failure === null) this.#own.sessions += 1
+    } finally {
+      connection.close()
+      this.#loginCheck = null
+      check.abort()
+    }
+  }
+
+  async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
+    const wasOpen = connection.isOpen
+    const failure = await connection.open(budget)
+    if (!wasOpen) this.logins.note(failure?.kind === 'rows' ? null : failure)
+    return failure
+  }
+
+  async #lookWith(connection: SqlConnection, signal: AbortSignal): Promise<Look> {
+    const hopeless = (reason: string): Look => ({ kind: 'unreachable', reason, final: true })
+    if (!this.#server.isAlive()) return hopeless('PostgreSQL is not running')
+    if (this.#server.state === 'restarting') return hopeless('cluster is being restarted')
+    if (this.isNotThereYet()) return hopeless('PostgreSQL is starting')
+    if (!connection.isOpen && this.#hooks?.isPostmasterSilent())
+      return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
+    const { clock } = this.#context
+    const startedAt = clock.now()
+    const budget = budgetOf(clock, LOOK_LIMIT_MS, signal)
+    const failure = await this.#open(connection, budget)
+    const outcome = failure ?? (await connection.query(observationQuery(connection.serverVersion), [], budget))
+    if (outcome.kind === 'rows') {
+      const observation = outcome.rows[0] ? readObservation(outcome.rows[0], startedAt, this.#own) : null
+      if (!observation) return hopeless('the answer of the server cannot be understood')
+      return {
+        kind: 'observed',
+        observation: await this.#forks.correct(this.#enforcement.mark(observation, this.#context.clock.now())),
+      }
+    }
+    // Asking again would not help: the server is slow, or refuses the statement itself.
+    const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED
+    const isLate = clock.now() - startedAt > LOOK_LIMIT_MS - 500
+    return {
+      kind: 'unreachable',
+      reason: failureText(outcome),
+      ...(outcome.sqlState === undefined ? { silent: isLate } : { sqlState: outcome.sqlState }),
+      ...(outcome.kind === 'error' && !isCancelled ? { isQueryRefused: true } : {}),
+      final: isCancelled || isLate || failureText(outcome) === SHUTTING_DOWN,
+    }
+  }
+
+  // -- statements
+
+  /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
+  identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
+    return this.timelines.identify(() => this.#server.role === 'replica', signal)
+  }
+
+  /**
+   * On a connection of its own without a statement timeout: it may take minutes (spec postgres.md 3.1). Failing is no
+   * reason to stop what it was for.
+   */
+  async checkpoint(signal: AbortSignal, limitMs: number | null = null): Promise<'done' | 'failed'> {
+    const sql = this.heartbeat.serverVersion >= 190000 ? 'CHECKPOINT (FLUSH_UNLOGGED)' : 'CHECKPOINT'
+    const outcome = await askOnce(this.#context, this.superuserKeywords, { sql, limitMs }, signal)
+    if (outcome.kind === 'rows') return 'done'
+    this.#complain('Exception during CHECKPOINT', outcome, signal)
+    return 'failed'
+  }
+
+  /** On the connection of the REST server, so that the loop never waits for it. */
+  async commitSettings(signal: AbortSignal): Promise<CommitSettings | null> {
+    const outcome = await this.#restapi.query(
+      COMMIT_SETTINGS,
+      [],
+      budgetOf(this.#context.clock, STATEMENT_LIMIT_MS, signal),
+    )
+    return outcome.kind === 'rows' ? readCommitSettings(outcome.rows[0]) : null
+  }
+
+  async openTransactions(signal: AbortSignal, only?: 'writers'): Promise<readonly OpenTransaction[] | null> {
+    return (await this.rows(OPEN_TRANSACTIONS, [only === 'writers'], signal))?.map(readTransaction) ?? null
+  }
+
+  /** On a connection of its own, as superuser: it gets in where all others are taken. @returns `null`: no answer in time */
+  async sessions(signal: AbortSignal): Promise<SessionList | null> {
+    const keywords = { ...this.superuserKeywords, options: `-c statement_timeout=${SESSIONS_LIMIT_MS}` }
+    const question = { sql: SESSIONS, limitMs: SESSIONS_LIMIT_MS + 500 }
+    const outcome = await askOnce(this.#context, keywords, question, signal)
+    return outcome.kind === 'rows' ? readSessions(outcome.rows) : null
+  }
+
+  /**
+   * Goes on with a replay that PostgreSQL 14 or later has paused because its primary runs with more than this standby was
+   * started with: the server then ends, and its next start takes the greater values (spec postgres.md 3.2). What somebody
+   * has paused on purpose stays paused (14.13).
+   */
+  async resumeReplay(signal: AbortSignal): Promise<void> {
+    const { commands, config, log } = this.#context
+    const control = await readControlData(commands, config().postgresql.dataDir, signal)
+    const needed = CONTROL_FILE_MINIMA.flatMap(({ name, item }) => {
+      const least = parseInteger(control?.items[item])
+      return least === undefined ? [] : [{ name, least }]
+    })
+    const parameters = [needed.map(({ name }) => name), needed.map(({ least }) => least)]
+    const less = await this.query(STARTED_WITH_LESS, parameters, signal)
+    if (less.kind !== 'rows') return this.#complain('Could not find out why the replay of WAL is paused', less, signal)
+    if (less.rows.length === 0) return
+    log.info('Resuming paused WAL replay for PostgreSQL 14+')
+    const outcome = await this.query('SELECT pg_catalog.pg_wal_replay_resume()', [], signal)
+    // The server ends by it, at times before it has answered.
+    if (outcome.kind === 'error') log.error(`Could not resume the replay of WAL: ${outcome.message}`)
+  }
+
+  async unblockReplay(signal: AbortSignal): Promise<readonly number[]> {
+    if (this.serverVersion < 130000)
+      this.#complain('Could not resume WAL replay', await this.query(RESUME_PAUSED_REPLAY, [], signal), signal)
+    const outcome = await this.query(TERMINATE_REPLAY_BLOCKERS, [], signal)
+    this.#complain('Could not terminate the sessions that block WAL replay', outcome, signal)
+    return outcome.kind === 'rows'
+      ? outcome.rows.filter((row) => row['terminated']).map((row) => Number(row['pid']))
+      : []
+  }
+
+  async nudgeWal(signal: AbortSignal): Promise<void> {
+    const outcome = await this.query(WRITE_WAL, [], signal)
+    if (outcome.kind === 'rows') this.#own.transactions += 1
+    this.#complain('Could not write WAL for the standbys to report', outcome, signal)
+  }
+
+  /**
+   * Statements that begin a transaction, write in it and leave it open, on a connection of their own, whose end rolls them back.
+   * Stall detection does not take them for a client's.
+   */
+  async rolledBack(
+    sql: string,
+    { options, limitMs }: { readonly options: string; readonly limitMs: number },
+    signal: AbortSignal,
+  ): Promise<SqlOutcome> {
+    const keywords = { ...this.superuserKeywords, application_name: 'Patroni warming', options, connect_timeout: '3' }
+    const outcome = await askOnce(this.#context, keywords, { sql, limitMs }, signal)
+    if (outcome.kind === 'unreachable') return outcome
+    this.#own.sessions += 1
+    this.#own.transactions += 1
+    return outcome
+  }
+
+  /**
+   * Ends the current WAL file, and waits until the archive has it.
+   * @returns why it has not; `null`: all that was written before this was called is there
+   */
+  async archiveWal(signal: AbortSignal): Promise<string | null> {
+    await this.nudgeWal(signal)
+    const ended = await this.query(SWITCH_WAL, [], signal)
+    if (ended.kind !== 'rows') return failureText(ended)
+    const file = String(ended.rows[0]?.['file'])
+    while (!signal.aborted) {
+      const seen = await this.look(signal)
+      const archiver = seen.kind === 'observed' ? seen.observation.archiver : null
+      if (archiver && !archiver.isOn) return 'this server archives no WAL: archive_mode is off'
+      if (archiver?.lastArchived && archiver.lastArchived.file >= file) return null
+      if (archiver && isArchiverFailing(archiver)) return `archive_command fails for ${archiver.lastFailed?.file}`
+      await this.#context.clock.sleep(ARCHIVE_POLL_MS, signal)
+    }
+    return `${file} did not reach the archive in time`
+  }
+
+  #complain(what: string, outcome: SqlOutcome, signal: AbortSignal): void {
+    if (outcome.kind !== 'rows' && !isGivenUp(signal)) this.#context.log.error(`${what}: ${failureText(outcome)}`)
+  }
+
+  // -- the heartbeat
+
+  #monitorKeywords(name: string): () => ConnectionKeywords {
+    return () => ({
+      ...this.superuserKeywords,
+      application_name: `Patroni ${name}`,
+      fallback_application_name: 'Patroni',
+      options: MONITOR_OPTIONS,
+      inherits: MONITOR_INHERITS,
+      connect_timeout: '3',
+    })
+  }
+
+  #monitor(name: string): SqlConnection {
+    const { connector, log } = this.#context
+    return connector.connection(this.#monitorKeywords(name), () => {
+      log.info(`establishing a new patroni ${name} connection to postgres`)
+      return null
+    })
+  }
+
+  /** Keeps the heartbeat connection open while the server runs, until it stands. */
+  #keepHeartbeat(): void {
+    this.#reopen().catch((error: unknown) =>
+      this.#context.log.error('The heartbeat connection cannot be kept open', error),
+    )
+  }
+
+  async #reopen(): Promise<void> {
+    const { clock, log } = this.#context
+    const { life } = this.#server
+    const isWanted = (): boolean => this.#server.state === 'running' && this.#server.isAlive() && !life.aborted
+    let told: string | null = null
+    let pauseMs = REOPEN_MS
+    while (isWanted() && !this.heartbeat.isOpen) {
+      this.#logins += 1
+      const failure = await this.#open(this.heartbeat, budgetOf(clock, OPEN_LIMIT_MS, life)).finally(
+        () => (this.#logins -= 1),
+      )
+      if (failure === null) return
+      const reason = failure.kind === 'rows' ? '' : failureText(failure)
+      if (reason !== told && isWanted()) log.warning(`The heartbeat connection to postgres failed: ${reason}`)
+      told = reason
+      await clock.sleep(pauseMs, life)
+      pauseMs = Math.min(2 * pauseMs, REOPEN_LIMIT_MS)
+    }
+  }
+}

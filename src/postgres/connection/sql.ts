@@ -1,0 +1,76 @@
+import { type Budget, budgetOf, type Clock } from '../../ports/clock.ts'
+import type { ConnectionKeywords } from './conninfo.ts'
+
+export type SqlRow = Readonly<Record<string, unknown>>
+
+export type SqlFailure =
+  /** The server answered with an error. */
+  | { readonly kind: 'error'; readonly sqlState: string; readonly message: string }
+  /**
+   * No usable answer: not connected, connection lost, deadline over. `sqlState`: what the server refused us with.
+   * `noListener`: the host answers, and nobody listens there.
+   */
+  | {
+      readonly kind: 'unreachable'
+      readonly reason: string
+      readonly sqlState?: string
+      readonly noListener?: true
+      /** DETAIL of the server's error. */
+      readonly detail?: string
+      /** Where in PostgreSQL's source it was raised. */
+      readonly sourceFile?: string
+    }
+
+export type SqlOutcome = { readonly kind: 'rows'; readonly rows: readonly SqlRow[] } | SqlFailure
+
+/** One kept connection that is opened when needed. A query that misses its deadline destroys the connection. */
+export interface SqlConnection {
+  readonly isOpen: boolean
+  /** Of the server last connected to, as in `version.ts`; 0 before. */
+  readonly serverVersion: number
+  /** Connects now if it is not connected. `null`: connected. */
+  open(budget: Budget): Promise<SqlOutcome | null>
+  query(sql: string, parameters: readonly unknown[], budget: Budget): Promise<SqlOutcome>
+  /** Drops the connection; the next query opens a new one. */
+  close(): void
+  /** Called when an open connection ends by anything but our own `close`. The server's end looks like this. */
+  onLost(listener: () => void): void
+}
+
+/** Asked right before each login, also one that a query makes by itself. @returns why it must not be tried; `null`: go on */
+export type LoginGuard = () => string | null
+
+/** Makes connections to any server, own or remote. With a function, host and all are asked for anew each time it connects. */
+export interface SqlConnector {
+  connection(keywords: ConnectionKeywords | (() => ConnectionKeywords), guard?: LoginGuard): SqlConnection
+}
+
+export function failureText(failure: SqlFailure): string {
+  return failure.kind === 'error' ? failure.message : failure.reason
+}
+
+/** One question on a connection of its own. @param limitMs `null`: it may take as long as it must */
+export async function askOnce(
+  { connector, clock }: { readonly connector: SqlConnector; readonly clock: Clock },
+  keywords: ConnectionKeywords,
+  question: { readonly sql: string; readonly parameters?: readonly unknown[]; readonly limitMs: number | null },
+  signal: AbortSignal,
+): Promise<SqlOutcome> {
+  const connection = connector.connection(keywords)
+  try {
+    return await connection.query(question.sql, question.parameters ?? [], budgetOf(clock, question.limitMs, signal))
+  } finally {
+    connection.close()
+  }
+}
+
+/** A column as text; `''` for NULL. */
+export function textColumn(row: SqlRow, name: string): string {
+  return nullableText(row, name) ?? ''
+}
+
+export function nullableText(row: SqlRow, name: string): string | null {
+  const value = row[name]
+  if (typeof value === 'string') return value
+  return typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint' ? String(value) : null
+}

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { until } from '../../../test/support/real.ts'
+import type { Instant } from '../../cluster/time.ts'
+import { ArchiveError, archiveErrorIn } from './archive-error.ts'
+
+const BEFORE = `2030-01-01 00:00:00.000 UTC [7] STATEMENT:  ALTER ROLE app
+\tPASSWORD 'hidden'
+`
+const FAILED = `2030-01-01 00:00:01.000 UTC [9] LOG:  archive command failed with exit code 1
+2030-01-01 00:00:01.000 UTC [9] DETAIL:  The failed archive command was: cp a b
+`
+
+test('only what archive_command has printed is taken, without secrets', () => {
+  const of = (printed: string): string | null => archiveErrorIn(BEFORE + printed + FAILED)
+  assert.equal(of("cp: cannot create 'b': Permission denied\n"), "cp: cannot create 'b': Permission denied")
+  assert.equal(
+    of(
+      'P00   INFO: archive-push command begin\nERROR: [103]: unable to find a valid repository:\n       repo1: denied\n',
+    ),
+    'ERROR: [103]: unable to find a valid repository: repo1: denied',
+  )
+  assert.equal(
+    of('curl: 403 for https://u:p@s3/x?X-Amz-Signature=abc\n'),
+    'curl: 403 for https://***@s3/x?X-Amz-Signature=***',
+  )
+  assert.equal(of(''), null)
+  assert.equal(of('2030-01-01 00:00:00,500 INFO: no action\n'), null)
+  assert.equal(archiveErrorIn(`${BEFORE}some other output\n`), null)
+})
+
+test('the error is read from the file of the logging collector, and belongs to one WAL file', async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'matriarch-archive-error-'))
+  t.after(() => rmSync(dataDir, { recursive: true }))
+  writeFileSync(join(dataDir, 'current_logfiles'), 'stderr server.log\n')
+  writeFileSync(join(dataDir, 'server.log'), `${BEFORE}no such bucket\n${FAILED}`)
+  const [errors, now] = [new ArchiveError(), 0 as Instant]
+  await until('it is read', 30_000, async () => errors.of('A', dataDir, now) === 'no such bucket')
+  assert.equal(errors.of('B', dataDir, now), null)
+})

@@ -1,0 +1,65 @@
+import { createReadStream } from 'node:fs'
+import { stat } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { inOneLine } from '../../cluster/text/values.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import { readText } from '../files.ts'
+
+const TAIL_BYTES = 256 * 1024
+const ERROR_MAX = 160
+const PAUSE_MS = { found: 60_000, missing: 5000 }
+/** PostgreSQL inherits it. It can be read back only if it is a regular file, so not from journald or a container runtime. */
+const OWN_STDERR = '/proc/self/fd/2'
+
+const FAILURE = /\bLOG: {2}(?:\w{5}: )?archive command failed/
+/** A line of PostgreSQL, its continuation, or a line of the agent. They may quote statements, and are never published. */
+const NOT_OF_COMMAND = /\b[A-Z]{3,9}\d?: {2}|^\t|^\{|^[\d-]+ [\d:]+,\d+ [A-Z]+: /
+
+/** What `archive_command` printed before its last failure in a piece of the server log. */
+export function archiveErrorIn(log: string): string | null {
+  const lines = log.split('\n')
+  const end = lines.findLastIndex((line) => FAILURE.test(line))
+  const start = lines.slice(0, Math.max(0, end)).findLastIndex((line) => NOT_OF_COMMAND.test(line)) + 1
+  const printed = lines.slice(start, Math.max(0, end)).join(' ')
+  const error = printed.slice(Math.max(0, printed.indexOf('ERROR'))).replace(/\s+/g, ' ')
+  // It is published in the DCS, and may quote credentials or a signed URL.
+  const open = error
+    .replace(/((?:password|secret|token|signature|credential|authorization|key)[\w-]*\s*[=:]).*/i, '$1***')
+    .replace(/:\/\/[^/@\s]*@/g, '://***@')
+  return inOneLine(open.trim(), ERROR_MAX) || null
+}
+
+/** Reads the error of a failing `archive_command` from the server log, beside the cycle. */
+export class ArchiveError {
+  #last: { readonly file: string; readonly error: string | null } | null = null
+  #readAt: Instant = LONG_AGO
+  #isReading = false
+
+  /** @returns what is known so far about the attempts to archive `file` */
+  of(file: string, dataDir: string, now: Instant): string | null {
+    const known = this.#last?.file === file ? this.#last.error : null
+    if (this.#isReading || elapsedMs(this.#readAt, now) < PAUSE_MS[known ? 'found' : 'missing']) return known
+    this.#isReading = true
+    this.#readAt = now
+    void readArchiveError(dataDir).then((error) => {
+      // With a new timestamp or process ID, each attempt would be a new problem in the DCS and in the journal.
+      const isNews = error !== null && error.replace(/\d+/g, '') !== known?.replace(/\d+/g, '')
+      this.#last = { file, error: isNews ? error : known }
+      this.#isReading = false
+    })
+    return known
+  }
+}
+
+async function readArchiveError(dataDir: string): Promise<string | null> {
+  try {
+    const [, name] = /^stderr (.+)$/m.exec((await readText(join(dataDir, 'current_logfiles'))) ?? '') ?? []
+    const path = name === undefined ? OWN_STDERR : resolve(dataDir, name)
+    const found = await stat(path)
+    if (!found.isFile()) return null
+    return archiveErrorIn(await text(createReadStream(path, { start: Math.max(0, found.size - TAIL_BYTES) })))
+  } catch {
+    return null
+  }
+}

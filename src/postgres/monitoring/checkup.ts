@@ -1,0 +1,138 @@
+import type { ServerCheckup } from '../../ports/checkup.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { MISSING_LIBRARIES } from '../configuration/preload-libraries.ts'
+import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
+import { parameterFileFaults } from './unloadable-files.ts'
+
+const LIMIT_MS = 15_000
+const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
+/** Of a login to a database whose locale is not installed. */
+const INVALID_PARAMETER = '22023'
+
+const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
+  current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,
+  (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings WHERE name IN ('archive_mode', 'fsync',
+    'full_page_writes', 'max_connections', 'max_replication_slots', 'max_wal_senders', 'shared_buffers',
+    'shared_preload_libraries', 'ssl', 'wal_level')) AS settings,
+  current_setting('archive_mode') <> 'off'
+    AND current_setting('archive_command') || coalesce(current_setting('archive_library', true), '') <> '' AS archives,
+  to_json(ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)) AS slots,
+  to_json(ARRAY(SELECT plugin FROM pg_replication_slots WHERE slot_type = 'logical')) AS plugins,
+  to_json(ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
+    ORDER BY datname COLLATE "C")) AS databases`
+
+const SORTS_BY_LOCALE = `!~* '^(c|posix|c[.].*)$'`
+
+/** Before version 15 a database records no version. The collation that initdb imported for the same locale does, since 13. */
+function ownCollation(version: number): string {
+  return version >= 150000
+    ? `SELECT 'default', datcollversion, pg_database_collation_actual_version(oid) FROM pg_database
+      WHERE datname = current_database() AND (datlocprovider = 'i' OR datlocprovider = 'c' AND datcollate ${SORTS_BY_LOCALE})`
+    : `(SELECT coalesce(collname, 'default'), collversion, pg_collation_actual_version(c.oid) FROM pg_database
+      LEFT JOIN pg_collation c ON collprovider = 'c' AND lower(replace(collcollate, '-', '')) = lower(replace(datcollate, '-', ''))
+      WHERE datname = current_database() AND datcollate ${SORTS_BY_LOCALE} ORDER BY c.oid LIMIT 1)`
+}
+
+function databaseQuery(version: number): string {
+  return `WITH used(name, recorded, actual) AS (
+    SELECT collname::text, collversion, pg_collation_actual_version(oid) FROM pg_collation
+    WHERE (collprovider = 'i' OR collprovider = 'c' AND collcollate ${SORTS_BY_LOCALE}) AND oid IN (
+      SELECT unnest(indcollation::oid[]) FROM pg_index UNION SELECT unnest(partcollation::oid[]) FROM pg_partitioned_table)
+    UNION ${ownCollation(version)})
+  SELECT to_json(ARRAY(SELECT format('%I in %I (%s, here %s)', name, current_database(), recorded, coalesce(actual, 'none'))
+      FROM used WHERE recorded IS NOT NULL AND recorded IS DISTINCT FROM actual)) AS changed,
+    EXISTS (SELECT FROM used WHERE recorded IS NULL) AS unversioned,
+    to_json(ARRAY(SELECT DISTINCT probin FROM pg_proc
+      WHERE oid >= 16384 AND prolang = (SELECT oid FROM pg_language WHERE lanname = 'c'))) AS libraries,
+    to_json(ARRAY(SELECT format('%I.%s', current_database(), oid::regclass) FROM pg_class
+      WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY oid LIMIT 10)) AS unlogged`
+}
+
+type Ask = (sql: string, options?: { readonly dbname?: string; readonly parameters?: unknown[] }) => Promise<SqlOutcome>
+
+/**
+ * Reads the catalogs of every database, one login at a time. It changes nothing and loads no library.
+ * @param plugins the output plugins of the logical slots that this server must serve as a primary
+ * @returns a text where the server could not be asked at all
+ */
+export async function checkServer(
+  { connector, superuserKeywords }: Pick<SqlSessions, 'connector' | 'superuserKeywords'>,
+  clock: Clock,
+  signal: AbortSignal,
+  plugins: readonly string[] = [],
+): Promise<
+  { readonly found: ServerCheckup; readonly databases: number; readonly fileFaults: readonly string[] } | string
+> {
+  const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
+  const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
+    askOnce(
+      { connector, clock },
+      dbname === undefined ? keywords : { ...keywords, dbname },
+      { sql, parameters, limitMs: LIMIT_MS },
+      signal,
+    )
+  const outcome = await ask(SERVER)
+  if (outcome.kind !== 'rows') return failureText(outcome)
+  const [server = {}] = outcome.rows
+  const databases = texts(server, 'databases')
+  const { rows, changed, unchecked } = await readDatabases(ask, databases, Number(textColumn(server, 'number')), signal)
+  const all = (column: string): readonly string[] => rows.flatMap((row) => texts(row, column))
+  const needed = new Set([...all('libraries'), ...texts(server, 'plugins'), ...plugins])
+  const missing = await missingLibraries(ask, [...needed], server)
+  if (typeof missing === 'string') return missing
+  const found: ServerCheckup = {
+    version: textColumn(server, 'version'),
+    settings: server['settings'] as ServerCheckup['settings'],
+    archives_wal: server['archives'] === true,
+    missing_libraries: missing.toSorted(),
+    changed_collations: [...changed, ...all('changed')].sort(),
+    unlogged_tables: all('unlogged'),
+    physical_slots: texts(server, 'slots'),
+    unchecked,
+  }
+  return { found, databases: databases.length, fileFaults: await parameterFileFaults(ask) }
+}
+
+async function readDatabases(
+  ask: Ask,
+  databases: readonly string[],
+  version: number,
+  signal: AbortSignal,
+): Promise<{ readonly rows: SqlRow[]; readonly changed: string[]; readonly unchecked: string[] }> {
+  const [rows, changed, unchecked]: [SqlRow[], string[], string[]] = [[], [], []]
+  for (const [done, dbname] of databases.entries()) {
+    if (signal.aborted) {
+      unchecked.push(`${databases.length - done} databases (out of time)`)
+      break
+    }
+    const outcome = await ask(databaseQuery(version), { dbname })
+    if (outcome.kind === 'rows') rows.push(...outcome.rows)
+    else if (outcome.sqlState === INVALID_PARAMETER && /locale/i.test(failureText(outcome)))
+      changed.push(`default in ${dbname} (${failureText(outcome)})`)
+    else unchecked.push(`database ${dbname} (${failureText(outcome)})`)
+  }
+  if (rows.some((row) => row['unversioned'] === true))
+    unchecked.push('collations for which PostgreSQL has recorded no version')
+  return { rows, changed, unchecked }
+}
+
+/** PostgreSQL looks for a bare name along `dynamic_library_path`; since version 18 also for `$libdir/name`. */
+async function missingLibraries(ask: Ask, names: readonly string[], server: SqlRow): Promise<string[] | string> {
+  if (names.length === 0) return []
+  const short = (name: string): string => name.replace(/^\$libdir\/(?=[^/]+$)/, '')
+  const places = (name: string): readonly string[] => {
+    const sought = Number(textColumn(server, 'number')) >= 180000 ? short(name) : name
+    const folders = textColumn(server, 'library_path').split(':')
+    return sought.includes('/') ? [sought] : folders.map((folder) => `${folder}/${sought}`)
+  }
+  const outcome = await ask(MISSING_LIBRARIES, { parameters: [names.flatMap(places)] })
+  if (outcome.kind !== 'rows') return failureText(outcome)
+  const absent = new Set(outcome.rows.map((row) => textColumn(row, 'name')))
+  return [...new Set(names.filter((name) => places(name).every((place) => absent.has(place))).map(short))]
+}
+
+function texts(row: SqlRow, column: string): readonly string[] {
+  const value = row[column]
+  return Array.isArray(value) ? value.map(String) : []
+}

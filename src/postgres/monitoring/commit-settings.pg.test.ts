@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { before, test } from 'node:test'
+import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
+import { until } from '../../../test/support/real.ts'
+import { serverOf } from '../../../test/support/server.ts'
+
+const never = new AbortController().signal
+
+before(leaveRoot)
+
+test('each default of synchronous_commit that skips the standbys is found, also behind that of the agent', async (t) => {
+  const cluster = await newCluster()
+  await cluster.start()
+  const { sql, close } = serverOf(cluster)
+  t.after(() => {
+    close()
+    return cluster.remove()
+  })
+  const finds = async (...sources: string[]) => {
+    await cluster.sql('SELECT pg_reload_conf()')
+    await until(sources.join(), 30_000, async () => {
+      sql.close()
+      return (await sql.commitSettings(never))?.localCommitSources.join() === sources.join()
+    })
+  }
+  await until('an answer', 30_000, async () => (await sql.commitSettings(never)) !== null)
+  assert.deepEqual(await sql.commitSettings(never), { fsync: false, standbyNames: '', localCommitSources: [] })
+  await cluster.configure('synchronous_commit = local\n')
+  await finds('the configuration')
+  await cluster.sql("ALTER SYSTEM SET synchronous_commit = 'false'")
+  await finds('ALTER SYSTEM')
+  await cluster.sql(`ALTER ROLE postgres SET synchronous_commit = on; ALTER DATABASE template1 SET synchronous_commit = off;
+    CREATE ROLE app; ALTER ROLE app IN DATABASE postgres SET synchronous_commit = 'LOCAL'`)
+  await finds('ALTER DATABASE template1', 'ALTER ROLE app IN DATABASE postgres', 'ALTER SYSTEM')
+})

@@ -1,0 +1,235 @@
+import type { Instant } from '../../cluster/time.ts'
+import type { ArchiveAttempt, ArchiverFacts } from '../../cluster/wal/archiving.ts'
+import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { parseTimeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
+import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender } from '../../ports/postgres-sql.ts'
+import { parseConninfo } from '../connection/conninfo.ts'
+import type { SqlRow } from '../connection/sql.ts'
+import type { ServerVersion } from '../version.ts'
+import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
+
+const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
+
+/** Moments as clients of the REST server know them: ISO 8601 with a blank, microseconds and the offset. */
+const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
+
+/** Before PostgreSQL 14, processes report their wait events only with `track_activities`. */
+const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::bool THEN wait_event ELSE 'untracked' END`
+
+/**
+ * The one statement that asks a server of version 12 or later for everything the agent wants to know
+ * (spec postgres.md 3.2). Positions come as text, lists as JSON, so that no number can lose digits on the way.
+ */
+export function observationQuery(version: ServerVersion): string {
+  const since = (first: ServerVersion, expression: string, otherwise: string): string =>
+    version >= first ? expression : otherwise
+  return `
+SELECT r.in_recovery,
+  CASE WHEN r.in_recovery THEN 0 ELSE ('x' || pg_catalog.substr(
+    pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8))::bit(32)::bigint END AS timeline,
+  CASE WHEN r.in_recovery THEN '0/0' ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS primary_lsn,
+  CASE WHEN r.in_recovery THEN '0/0' ELSE pg_catalog.pg_current_wal_insert_lsn()::text END AS insert_lsn,
+  pg_catalog.pg_last_wal_receive_lsn()::text AS received_lsn,
+  pg_catalog.pg_last_wal_replay_lsn()::text AS replayed_lsn,
+  pg_catalog.to_char(pg_catalog.pg_last_xact_replay_timestamp(), ${MOMENT}) AS replayed_at,
+  CASE WHEN r.in_recovery THEN pg_catalog.pg_is_wal_replay_paused() ELSE false END AS replay_paused,
+  r.in_recovery AND EXISTS (SELECT FROM pg_catalog.pg_stat_activity
+    WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
+  pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${MOMENT}) AS started_at,
+  w.status AS receiver_status, w.slot_name::text AS receiver_slot,
+  CASE WHEN w.receive_start_lsn <= pg_catalog.pg_last_wal_replay_lsn() THEN w.received_tli END AS receiver_timeline,
+  w.latest_end_lsn::text AS receiver_latest_end, w.conninfo AS receiver_conninfo,
+  ${since(130000, 'w.written_lsn::text', 'NULL::text')} AS written_lsn,
+  pg_catalog.current_setting('synchronous_standby_names') AS synchronous_standby_names,
+  pg_catalog.current_setting('synchronous_commit') AS synchronous_commit,
+  pg_catalog.current_setting('restore_command') AS restore_command,
+  pg_catalog.current_setting('primary_conninfo') AS primary_conninfo,
+  pg_catalog.pg_conf_load_time()::text AS configuration_loaded_at,
+  (SELECT pg_catalog.json_build_object(
+    'is_on', m.mode = 'always' OR (m.mode = 'on' AND NOT r.in_recovery),
+    'archived_count', archived_count, 'archived_file', last_archived_wal,
+    'archived_at', pg_catalog.date_part('epoch', last_archived_time),
+    'failed_file', last_failed_wal, 'failed_at', pg_catalog.date_part('epoch', last_failed_time),
+    'segment_bytes', pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))
+    FROM pg_catalog.pg_stat_archiver, pg_catalog.current_setting('archive_mode') m(mode)) AS archiver,
+  CASE WHEN NOT r.in_recovery THEN ${writeLimitQuery(version)} END AS write_limit,
+  clients.*, others.*,
+  pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
+  ${since(150000, '(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)', 'NULL')}::text AS sessions,
+  ${since(150000, '(SELECT pg_catalog.sum(checksum_failures) FROM pg_catalog.pg_stat_database)', 'NULL')}::text AS checksum_failures,
+  (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
+    SELECT pid, application_name, usename AS user_name, client_addr, state, sync_state,
+      (SELECT pg_catalog.min(slot_name::text) FROM pg_catalog.pg_replication_slots WHERE active_pid = pid) AS slot_name,
+      reply_time, sync_priority, write_lsn::text AS write_lsn, flush_lsn::text AS flush_lsn, replay_lsn::text AS replay_lsn
+    FROM pg_catalog.pg_stat_replication) s) AS wal_senders,
+  (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
+    SELECT slot_name::text AS name, slot_type AS type, database::text AS database, plugin::text AS plugin, active,
+      restart_lsn::text AS restart_lsn, confirmed_flush_lsn::text AS confirmed_flush_lsn,
+      xmin::text AS xmin, catalog_xmin::text AS catalog_xmin,
+      ${since(130000, 'wal_status', 'NULL::text')} AS wal_status,
+      ${since(170000, 'failover', 'false')} AS failover, ${since(170000, 'synced', 'false')} AS synced
+    FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s) AS slots
+FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_stat_get_wal_receiver() w,
+  (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FILTER (
+      WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')) AS commits_wait_for,
+    pg_catalog.bool_or(wait_event_type = 'IO') AS waits_for_io,
+    (pg_catalog.max(query_start) FILTER (WHERE application_name NOT LIKE 'Patroni%'))::text AS last_statement_at,
+    pg_catalog.current_setting('max_connections')::int - pg_catalog.current_setting('superuser_reserved_connections')::int
+      - ${since(160000, "pg_catalog.current_setting('reserved_connections')::int", '0')} - pg_catalog.count(*)::int AS free_connections
+    FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') clients,
+  (SELECT pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_wait,
+    pg_catalog.max(${since(140000, 'wait_event', TRACKED_WAIT)}) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_wait,
+    pg_catalog.max(pid) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_pid
+    FROM pg_catalog.pg_stat_get_activity(NULL)) others`
+}
+
+/** What clients have begun and not ended. Processes of the server itself have no client port. */
+export const OPEN_TRANSACTIONS = `SELECT pid, usename::text AS user_name, application_name, state,
+    (1000 * extract(epoch FROM pg_catalog.clock_timestamp() - xact_start))::bigint::text AS age_ms
+  FROM pg_catalog.pg_stat_activity
+  WHERE xact_start IS NOT NULL AND client_port IS NOT NULL AND pid <> pg_catalog.pg_backend_pid()
+    AND (NOT $1 OR backend_xid IS NOT NULL)
+  ORDER BY xact_start LIMIT 10`
+
+export function readTransaction(row: SqlRow): OpenTransaction {
+  return {
+    pid: Number(row['pid']),
+    user: text(row['user_name']) ?? '',
+    application: text(row['application_name']) ?? '',
+    state: text(row['state']) ?? '',
+    ageMs: Math.max(0, Number(row['age_ms'])),
+  }
+}
+
+/** What the agent itself has added to the counters by which it tells whether clients are at work. */
+export interface OwnActivity {
+  readonly sessions: number
+  readonly transactions: number
+}
+
+/** @returns `null` where the row is not what `observationQuery` asks for */
+export function readObservation(row: SqlRow, at: Instant, own: OwnActivity): Observation | null {
+  if (typeof row['in_recovery'] !== 'boolean' || !Array.isArray(row['wal_senders']) || !Array.isArray(row['slots']))
+    return null
+  const receiverStatus = text(row['receiver_status'])
+  return {
+    at,
+    inRecovery: row['in_recovery'],
+    timeline: parseTimeline(row['timeline']) ?? UNKNOWN_TIMELINE,
+    primaryLsn: position(row['primary_lsn']) ?? ZERO_LSN,
+    insertLsn: position(row['insert_lsn']) ?? ZERO_LSN,
+    receivedLsn: maxLsn(position(row['received_lsn']), position(row['written_lsn'])),
+    replayedLsn: position(row['replayed_lsn']) ?? ZERO_LSN,
+    replayedAt: text(row['replayed_at']),
+    replayPaused: row['replay_paused'] === true,
+    ...(row['replay_delayed'] === true ? { replayDelayed: true } : {}),
+    postmasterStartTime: text(row['started_at']) ?? '',
+    walReceiver:
+      receiverStatus === null
+        ? null
+        : {
+            status: receiverStatus,
+            slotName: text(row['receiver_slot']),
+            // Until something was received the timeline is only the one that was asked for. Nor is the standby on it while its stream
+            // begins beyond the replay position, which the query checks: see `fork-gap.ts`.
+            timeline: row['receiver_latest_end'] === null ? null : parseTimeline(row['receiver_timeline']),
+            latestEndLsn: position(row['receiver_latest_end']),
+            conninfo: text(row['receiver_conninfo']),
+            sender: senderOf(text(row['receiver_conninfo'])),
+          },
+    configuredSender: senderOf(text(row['primary_conninfo'])),
+    walSenders: row['wal_senders'].map((one) => walSender(one as SqlRow)),
+    slots: row['slots'].map((one) => slotFact(one as SqlRow)),
+    commitsWaitFor: waitOf(text(row['commits_wait_for'])),
+    activity: activity(row, own),
+    ...(isWriteLimit(row['write_limit']) ? { writeLimit: row['write_limit'] } : {}),
+    ...(Number(row['checksum_failures']) > 0 ? { checksumFailures: Number(row['checksum_failures']) } : {}),
+    synchronousStandbyNames: text(row['synchronous_standby_names']) ?? '',
+    synchronousCommit: text(row['synchronous_commit']) ?? 'on',
+    hasRestoreCommand: (text(row['restore_command']) ?? '') !== '',
+    archiver: archiver(row['archiver']),
+    configurationLoadedAt: text(row['configuration_loaded_at']),
+  }
+}
+
+function activity(row: SqlRow, own: OwnActivity): ServerActivity {
+  const without = (count: unknown, ours: number): string => (typeof count === 'string' ? `${Number(count) - ours}` : '')
+  return {
+    freeConnections: Number(row['free_connections']),
+    waitsForIo: row['waits_for_io'] === true,
+    startupWait: text(row['startup_wait']),
+    checkpointerPid: Number(row['checkpointer_pid']) || null,
+    checkpointerWait: text(row['checkpointer_wait']),
+    nextXid: without(row['next_xid'], own.transactions),
+    clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
+  }
+}
+
+function archiver(value: unknown): ArchiverFacts | null {
+  if (typeof value !== 'object' || value === null) return null
+  const row = value as SqlRow
+  const attempt = (name: string): ArchiveAttempt | null => {
+    const file = text(row[`${name}_file`])
+    const at = row[`${name}_at`]
+    return file !== null && typeof at === 'number' ? { file, atMs: at * 1000 } : null
+  }
+  return {
+    isOn: row['is_on'] === true,
+    archivedCount: Number(row['archived_count'] ?? 0),
+    lastArchived: attempt('archived'),
+    lastFailed: attempt('failed'),
+    segmentBytes: Number(row['segment_bytes']) || DEFAULT_SEGMENT_BYTES,
+  }
+}
+
+/** Who waits for a standby has its own disk behind it: where both are seen the disk is the cause, and the last by name. */
+function waitOf(event: string | null): 'disk' | 'standby' | null {
+  return event === null ? null : event === 'syncrep' ? 'standby' : 'disk'
+}
+
+function senderOf(conninfo: string | null): { readonly host: string; readonly port: string } | null {
+  const { host, port = '5432' } = (conninfo === null ? null : parseConninfo(conninfo)) ?? {}
+  return host ? { host, port } : null
+}
+
+function walSender(row: SqlRow): WalSender {
+  return {
+    pid: Number(row['pid']),
+    applicationName: text(row['application_name']) ?? '',
+    userName: text(row['user_name']),
+    clientAddr: text(row['client_addr']),
+    slotName: text(row['slot_name']),
+    state: text(row['state']) ?? '',
+    syncState: text(row['sync_state']) ?? '',
+    syncPriority: Number(row['sync_priority'] ?? 0),
+    repliedAt: text(row['reply_time']),
+    writeLsn: position(row['write_lsn']),
+    flushLsn: position(row['flush_lsn']),
+    replayLsn: position(row['replay_lsn']),
+  }
+}
+
+function slotFact(row: SqlRow): SlotFact {
+  return {
+    name: text(row['name']) ?? '',
+    type: row['type'] === 'logical' ? 'logical' : 'physical',
+    database: text(row['database']),
+    plugin: text(row['plugin']),
+    active: row['active'] === true,
+    restartLsn: position(row['restart_lsn']),
+    confirmedFlushLsn: position(row['confirmed_flush_lsn']),
+    xmin: text(row['xmin']),
+    catalogXmin: text(row['catalog_xmin']),
+    failover: row['failover'] === true,
+    synced: row['synced'] === true,
+    walStatus: text(row['wal_status']),
+  }
+}
+
+function text(value: unknown): string | null {
+  return typeof value === 'string' ? value : null
+}
+
+function position(value: unknown): Lsn | null {
+  return parseLsn(value)
+}

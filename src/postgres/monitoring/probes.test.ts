@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import { createServer, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { systemClock } from '../../system/clock.ts'
+import { Commands } from '../tools/command-runner.ts'
+import { probeDisk, probePostmaster } from './probes.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'matriarch-probes-'))
+after(() => rmSync(directory, { recursive: true }))
+const NEVER = new AbortController().signal
+
+test('the disk probe writes into both directories, and cannot run where one is missing', async () => {
+  const commands = new Commands(() => assert.fail('it needs no configuration'), systemClock)
+  assert.match(JSON.stringify(await probeDisk(commands, directory, NEVER)), /unavailable.*No such file/)
+  mkdirSync(join(directory, 'pg_wal'))
+  assert.deepEqual(await probeDisk(commands, directory, NEVER), { kind: 'passed' })
+  for (const place of ['', 'pg_wal'])
+    assert.equal(statSync(join(directory, place, 'pgsql_tmp.matriarch_probe')).size, 4096)
+})
+
+test('only an error of the disk itself fails the disk probe', async () => {
+  for (const [reason, kind] of [
+    ["dd: fsync failed for 'x': Input/output error", 'failed'],
+    ["dd: failed to open 'x': Read-only file system", 'failed'],
+    ["dd: error writing 'x': No space left on device", 'unavailable'],
+    ["dd: failed to open 'x': Permission denied", 'unavailable'],
+    ['spawn dd ENOENT', 'unavailable'],
+  ]) {
+    const run = async () => ({ code: 1, stdout: '', stderr: `${reason}\n1+0 records in`, failure: null })
+    assert.deepEqual(await probeDisk({ run }, directory, NEVER), { kind, reason })
+  }
+})
+
+test('the connection probe tells a missing socket, a silent server and one that answers apart', async (t) => {
+  const address = { host: directory, port: '1' }
+  assert.equal((await probePostmaster(address, NEVER)).kind, 'unavailable')
+  const server = createServer({ allowHalfOpen: true }).listen(join(directory, '.s.PGSQL.1'))
+  t.after(() => server.close())
+  await once(server, 'listening')
+  const accepted = once(server, 'connection') as Promise<[Socket]>
+  assert.equal((await probePostmaster(address, AbortSignal.timeout(100))).kind, 'failed')
+  const [silent] = await accepted
+  silent.destroy()
+  server.on('connection', (socket) => socket.resume().end())
+  assert.equal((await probePostmaster(address, NEVER)).kind, 'passed')
+})

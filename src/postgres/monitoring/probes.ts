@@ -1,0 +1,158 @@
+import { Socket } from 'node:net'
+import { join } from 'node:path'
+import { type Budget, withBudget } from '../../ports/clock.ts'
+import {
+  Probe,
+  type ProbeOutcome,
+  type ProbeReadings,
+  type ServerProbes,
+  type StartingProcesses,
+} from '../../ports/postgres-probes.ts'
+import { askReadiness } from '../connection/readiness.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { Context } from '../context.ts'
+import { childrenOfOne, processStat, titleOf } from '../processes/process-table.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
+import type { Commands } from '../tools/command-runner.ts'
+import { ArchiveError } from './archive-error.ts'
+
+/** pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
+const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
+const CONNECTION_LIMIT_MS = 5000
+/** A postmaster that has been silent for so long will not let the agent in either. */
+const HOPELESS_MS = 2000
+const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
+  R: 'running',
+  D: 'blocked',
+  T: 'stopped',
+  t: 'stopped',
+}
+
+export class LocalProbes implements ServerProbes {
+  readonly #context: Pick<Context, 'clock' | 'config' | 'commands'>
+  readonly #server: WatchedServer
+  readonly #sql: SqlSessions
+  readonly #disk: Probe
+  readonly #connection: Probe
+  readonly #archiveError = new ArchiveError()
+
+  constructor(context: Pick<Context, 'clock' | 'config' | 'commands'>, server: WatchedServer, sql: SqlSessions) {
+    const { clock, config, commands } = context
+    this.#context = context
+    this.#server = server
+    this.#sql = sql
+    this.#disk = new Probe(
+      () => clock.now(),
+      () => probeDisk(commands, config().postgresql.dataDir, server.life),
+    )
+    this.#connection = new Probe(
+      () => clock.now(),
+      () =>
+        withBudget(clock, CONNECTION_LIMIT_MS, server.life, ({ signal }) =>
+          probePostmaster(sql.address.superuser, signal),
+        ),
+    )
+  }
+
+  isPostmasterSilent(): boolean {
+    const { openSince } = this.#connection.state
+    if (openSince === null || openSince < this.#server.stateSince) return false
+    this.#connection.start()
+    return this.#context.clock.now() - openSince > HOPELESS_MS
+  }
+
+  read(): ProbeReadings | null {
+    const postmaster = this.#server.current()
+    if (postmaster === null || postmaster.singleUser) return null
+    const login = this.#sql.logins.failure
+    return {
+      at: this.#context.clock.now(),
+      process: PROCESS_STATES[processStat(postmaster.pid)?.state ?? ''] ?? 'sleeping',
+      disk: this.#disk.state,
+      connection: this.#connection.state,
+      ...(login ? { login } : {}),
+      ...(this.#server.state === 'starting' ? { starting: startingProcesses(postmaster.pid) } : {}),
+    }
+  }
+
+  testDisk(): void {
+    this.#disk.start()
+  }
+
+  isDiskTestPending(): boolean {
+    return this.#disk.isRunning
+  }
+
+  testConnection(): void {
+    this.#connection.start()
+  }
+
+  testLogin(): void {
+    void this.#sql.testLogin()
+  }
+
+  archiveError(file: string): string | null {
+    const { clock, config } = this.#context
+    return this.#archiveError.of(file, config().postgresql.dataDir, clock.now())
+  }
+
+  async reaches(connUrl: string, budget: Budget): Promise<boolean | null> {
+    const url = URL.canParse(connUrl) ? new URL(connUrl) : null
+    if (!url?.hostname) return null
+    const { clock, config } = this.#context
+    const { replication, database } = config().postgresql
+    const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432', prefersTls: true } as const
+    return (await askReadiness(address, replication.username ?? 'postgres', database, budget, clock)) !== 'no-response'
+  }
+}
+
+function startingProcesses(postmaster: number): StartingProcesses {
+  const children = childrenOfOne(postmaster).map(({ pid }) => ({ pid, title: titleOf(pid) }))
+  const pidOf = (title: RegExp): number | null => children.find((child) => title.test(child.title))?.pid ?? null
+  return { postmaster, startup: pidOf(/: startup\b/), checkpointer: pidOf(/: checkpointer\b/) }
+}
+
+/** Writes in a child process: a hung write of the agent itself would hold one of its few I/O threads, and keep it from exiting. */
+export async function probeDisk(
+  commands: Pick<Commands, 'run'>,
+  dataDir: string,
+  signal: AbortSignal,
+): Promise<ProbeOutcome> {
+  for (const directory of [join(dataDir, 'pg_wal'), dataDir]) {
+    const argv = ['dd', 'if=/dev/zero', `of=${join(directory, PROBE_FILE)}`, 'bs=4096', 'count=1', 'conv=notrunc,fsync']
+    const { code, stderr, failure } = await commands.run(argv, { env: { LC_ALL: 'C' }, signal })
+    if (code === 0) continue
+    const reason = stderr.split('\n')[0] || `dd ended with ${code ?? failure}`
+    // A full disk is no reason to fail over: the standbys receive the same WAL.
+    const isBroken = /(Input\/output error|I\/O error|Read-only file system)$/.test(reason)
+    return { kind: isBroken ? 'failed' : 'unavailable', reason }
+  }
+  return { kind: 'passed' }
+}
+
+/**
+ * Connects and sends nothing. The postmaster accepts and forks, and the new process closes the connection without an error in the
+ * log. This takes no login and no connection slot.
+ */
+export function probePostmaster(
+  { host, port }: { readonly host: string; readonly port: string },
+  signal: AbortSignal,
+): Promise<ProbeOutcome> {
+  return new Promise((resolve) => {
+    const socket = new Socket()
+    const end = (outcome: ProbeOutcome): void => {
+      socket.destroy()
+      resolve(outcome)
+    }
+    signal.addEventListener('abort', () => end({ kind: 'failed', reason: 'no answer in time' }), { once: true })
+    socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
+      // EAGAIN: the queue of a Unix socket is full of connections that the postmaster has not accepted.
+      end({ kind: code === 'EAGAIN' ? 'failed' : 'unavailable', reason: message }),
+    )
+    socket.on('connect', () => socket.end())
+    socket.on('data', () => end({ kind: 'passed' }))
+    socket.on('end', () => end({ kind: 'passed' }))
+    if (host.startsWith('/')) socket.connect(`${host}/.s.PGSQL.${port}`)
+    else socket.connect(Number(port), host)
+  })
+}

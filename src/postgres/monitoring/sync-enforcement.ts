@@ -1,0 +1,50 @@
+/**
+ * A backend waits for standbys only if a flag in shared memory says that `synchronous_standby_names` is set. The checkpointer
+ * updates that flag when it handles a reload, which it does not while it syncs files or is behind its schedule. Meanwhile the setting
+ * and pg_stat_replication show the new names, and commits are acknowledged without any standby.
+ *
+ * Invariant: names count as enforced only after a commit was seen waiting, or the checkpointer was seen asleep at a point where it
+ * has handled every signal. A change from one non-empty value to another does not touch the flag.
+ */
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+
+/** Without wait events only the process's state counts: one that syncs a file is in uninterruptible sleep. */
+const IDLE: readonly string[] = ['CheckpointerMain', 'CheckpointWriteDelay', 'untracked']
+/** The postmaster signals its children one by one, so a session can show the names before the checkpointer has the signal. */
+const SIGNAL_MS = 100
+
+export class SyncEnforcement {
+  readonly #isAsleep: (pid: number) => boolean
+  #checkpointer: number | null = null
+  #doubt: Observation['syncDoubt'] = 'unproven'
+  /** When the names were first seen; `null`: they are empty. */
+  #namedAt: Instant | null = LONG_AGO
+
+  /** @param isAsleep false for a process that is stopped or waits for a CPU, which keeps its last wait event */
+  constructor(isAsleep: (pid: number) => boolean) {
+    this.#isAsleep = isAsleep
+  }
+
+  /** Adds `syncDoubt` to each observation of the server. */
+  mark(seen: Observation, now: Instant): Observation {
+    const { checkpointerPid: pid = null, checkpointerWait } = seen.activity ?? {}
+    if (pid !== this.#checkpointer) {
+      this.#checkpointer = pid
+      this.#doubt = 'unproven'
+      this.#namedAt = LONG_AGO
+    }
+    if (seen.synchronousStandbyNames === '') {
+      this.#doubt = 'reload pending'
+      this.#namedAt = null
+      return seen
+    }
+    if (this.#doubt === undefined) return seen
+    this.#namedAt ??= now
+    const isIdle = pid !== null && IDLE.includes(checkpointerWait ?? '') && this.#isAsleep(pid)
+    const isProven = seen.commitsWaitFor === 'standby' || (isIdle && elapsedMs(this.#namedAt, seen.at) >= SIGNAL_MS)
+    if (!isProven) return { ...seen, syncDoubt: this.#doubt }
+    this.#doubt = undefined
+    return seen
+  }
+}

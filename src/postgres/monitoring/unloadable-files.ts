@@ -1,0 +1,46 @@
+/*
+ * A running server ignores a configuration file that it cannot load, and fails at its next start. These views parse the files as they
+ * are on disk, whoever wrote them.
+ */
+import { type SqlOutcome, textColumn } from '../connection/sql.ts'
+import type { ServerVersion } from '../version.ts'
+
+type Ask = (sql: string) => Promise<SqlOutcome>
+
+/** A rule that can never match has an error too, but is parsed. */
+function refusedRules(view: string, file: string, parsed: string, version: ServerVersion): string {
+  const path = version >= 160000 ? 'file_name' : `current_setting('${file}')`
+  return `(SELECT format('%s line %s: %s', ${path}, line_number, coalesce(error, 'invalid rule')) AS fault FROM ${view}
+    WHERE ${parsed} IS NULL LIMIT 2)`
+}
+
+const NO_RULES = `SELECT current_setting('hba_file') || ' has no rules' WHERE NOT EXISTS (SELECT FROM pg_hba_file_rules)`
+
+/** @returns `null`: the server did not answer */
+export async function accessFileFaults(ask: Ask, version: ServerVersion): Promise<readonly string[] | null> {
+  const rules = await ask(`${refusedRules('pg_hba_file_rules', 'hba_file', 'type', version)} UNION ALL ${NO_RULES}`)
+  // 42501 stands for a file that the server may not read, and for a view that the user may not.
+  if (rules.kind === 'error' && /^(58P01|42501)$/.test(rules.sqlState) && !rules.message.includes('pg_hba_file_rules'))
+    return [rules.message]
+  if (rules.kind !== 'rows') return null
+  if (version < 150000) return faultsIn(rules)
+  // PostgreSQL does without pg_ident.conf, while the view raises an error.
+  const isThere = `(pg_stat_file(current_setting('ident_file'), true)).size > 0`
+  const maps = refusedRules('pg_ident_file_mappings', 'ident_file', 'map_name', version)
+  return [...faultsIn(rules), ...faultsIn(await ask(`SELECT fault FROM ${maps} maps WHERE ${isThere}`))]
+}
+
+/** A value that only needs a restart has an error too. Reading the view marks such a parameter as pending in this session. */
+const REFUSED_LINES = `SELECT count(*) FROM pg_file_settings;
+SELECT concat_ws(': ', f.sourcefile || ' line ' || f.sourceline, f.name, f.error) AS fault
+FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
+WHERE f.error NOT LIKE '%without restarting the server' AND s.pending_restart IS NOT TRUE ORDER BY f.seqno LIMIT 2`
+
+/** @param ask on a session that is not used afterwards */
+export async function parameterFileFaults(ask: Ask): Promise<readonly string[]> {
+  return faultsIn(await ask(REFUSED_LINES))
+}
+
+function faultsIn(outcome: SqlOutcome): readonly string[] {
+  return outcome.kind === 'rows' ? outcome.rows.map((row) => textColumn(row, 'fault')) : []
+}

@@ -1,0 +1,48 @@
+import type { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import type { Log } from '../../ports/log.ts'
+import type { Observation, WriteLimit } from '../../ports/postgres-sql.ts'
+import type { ServerVersion } from '../version.ts'
+
+/** Autovacuum freezes at `autovacuum_freeze_max_age`, by default 200 million. Some sites raise that beyond this age. */
+const WARNING_AGE = 1_500_000_000
+const AUTOVACUUM_MARGIN = 50_000_000
+
+/**
+ * An expression of type `WriteLimit` for a primary. A read-only default counts only if it is server-wide and no role or database turns it
+ * off. PostgreSQL ignores the age of a database whose drop was interrupted.
+ */
+export function writeLimitQuery(version: ServerVersion): string {
+  const stopAge = 2 ** 31 - 1 - (version >= 140000 ? 3_000_000 : 1_000_000)
+  return `(SELECT CASE WHEN max(age(datfrozenxid)) >= ${stopAge} THEN 'wraparound'
+    WHEN current_setting('default_transaction_read_only')::bool
+      AND EXISTS (SELECT FROM pg_settings WHERE name = 'default_transaction_read_only' AND source !~ 'database|user')
+      AND NOT EXISTS (SELECT FROM pg_db_role_setting WHERE setconfig::text ~* 'default_transaction_read_only=(of|[fn0])') THEN 'read-only'
+    WHEN max(age(datfrozenxid)) >= greatest(${WARNING_AGE}, current_setting('autovacuum_freeze_max_age')::int + ${AUTOVACUUM_MARGIN})
+      THEN 'near wraparound' END FROM pg_database WHERE datconnlimit <> -2)`
+}
+
+const FREEZE =
+  'Look for an old transaction, prepared transaction or replication slot that holds back VACUUM, then run VACUUM in the databases with the greatest age(datfrozenxid)'
+
+/** Without figures, which would change the member key in each cycle. */
+const TEXTS: Readonly<Record<WriteLimit, string>> = {
+  wraparound: `PostgreSQL refuses writes to prevent transaction ID wraparound. ${FREEZE}`,
+  'read-only':
+    'default_transaction_read_only is on for the whole server. Turn it off where it is set, unless that is intended',
+  'near wraparound': `a database is over 1.5 billion transaction IDs old, and PostgreSQL refuses writes at 2.1 billion. ${FREEZE}`,
+}
+
+export function isWriteLimit(value: unknown): value is WriteLimit {
+  return typeof value === 'string' && Object.hasOwn(TEXTS, value)
+}
+
+export function reportWriteLimit(
+  { problems, log }: { readonly problems: MemberProblems; readonly log: Log },
+  limit: Observation['writeLimit'],
+): void {
+  const current = limit === 'near wraparound' ? 'wraparound_near' : 'writes_refused'
+  for (const code of ['writes_refused', 'wraparound_near'] as const) {
+    const text = limit && code === current ? TEXTS[limit] : null
+    if (problems.report(code, text) && text) log.warning(text)
+  }
+}

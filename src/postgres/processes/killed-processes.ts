@@ -1,0 +1,54 @@
+import { readFileSync } from 'node:fs'
+import { withBudget } from '../../ports/clock.ts'
+import type { Context } from '../context.ts'
+import { isSameProcessAlive, type ProcessIdentity } from './process-table.ts'
+
+const SIGKILL_BIT = 1n << 8n
+const LOOK_MS = 100
+/** A process with much memory takes a moment to exit. */
+const REPORT_AFTER_MS = 1000
+
+/** A process with SIGKILL pending never returns to user code: it cannot acknowledge a commit, however long it waits for its disk. */
+export function isFenced(one: ProcessIdentity): boolean {
+  try {
+    const masks = readFileSync(`/proc/${one.pid}/status`, 'utf8').matchAll(/^(?:Sig|Shd)Pnd:\s+([0-9a-f]+)$/gm)
+    if ([...masks].some(([, mask]) => (BigInt(`0x${mask}`) & SIGKILL_BIT) !== 0n)) return true
+  } catch {
+    // It has just ended, or /proc hides it: the process table decides.
+  }
+  return !isSameProcessAlive(one)
+}
+
+/** Server processes that SIGKILL has not ended yet (state D). A write that one of them has begun may still reach the data directory. */
+export class KilledProcesses {
+  readonly #context: Pick<Context, 'clock' | 'log' | 'problems'>
+  #known: readonly ProcessIdentity[] = []
+
+  constructor(context: Pick<Context, 'clock' | 'log' | 'problems'>) {
+    this.#context = context
+  }
+
+  get remain(): boolean {
+    return this.#known.some(isSameProcessAlive)
+  }
+
+  /** Reports them as a problem of this member. Resolves when they are gone. */
+  async watch(processes: readonly ProcessIdentity[], signal: AbortSignal): Promise<void> {
+    const { clock, log, problems } = this.#context
+    this.#known = [...this.#known, ...processes].filter(isSameProcessAlive)
+    if (await withBudget(clock, REPORT_AFTER_MS, signal, (budget) => this.waitForEnd(budget.signal))) return
+    const pids = [...new Set(this.#known.map(({ pid }) => pid))].join(', ')
+    const text = `PostgreSQL was killed, but some of its processes hang in I/O (state D). They accept no writes. PostgreSQL is not started or rewound until they exit: check the storage, or reboot the host. PIDs: ${pids}`
+    if (problems.report('processes_hang', text)) log.warning(text)
+    await this.waitForEnd(signal)
+    problems.report('processes_hang', null)
+  }
+
+  /** @returns whether all were gone before the signal aborted */
+  async waitForEnd(signal: AbortSignal): Promise<boolean> {
+    while (this.remain && !signal.aborted) await this.#context.clock.sleep(LOOK_MS, signal)
+    if (this.remain) return false
+    this.#known = []
+    return true
+  }
+}

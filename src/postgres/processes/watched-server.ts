@@ -1,0 +1,359 @@
+import type { ChildProcess } from 'node:child_process'
+import { realpathSync } from 'node:fs'
+import { basename } from 'node:path'
+import { isStarting } from '../../cluster/instance.ts'
+import { ServerStatus } from '../../cluster/reports/server-status.ts'
+import type { Instant } from '../../cluster/time.ts'
+import type { LocalServer } from '../../ports/postgres.ts'
+import type { Context } from '../context.ts'
+import { isFenced, KilledProcesses } from './killed-processes.ts'
+import { type PostmasterFile, readPostmasterFile } from './postmaster-file.ts'
+import { judgePostmaster } from './postmaster-identity.ts'
+import {
+  children,
+  executableOf,
+  identityText,
+  isSameProcessAlive,
+  killTree,
+  type ProcessIdentity,
+  processIds,
+  processStat,
+  signalProcess,
+  startedAt,
+  titleOf,
+  workingDirectoryOf,
+} from './process-table.ts'
+import { WatchedProcess } from './watched-process.ts'
+
+/** A living postmaster of our data directory. */
+export interface Postmaster extends ProcessIdentity {
+  /** It runs in single-user mode: it cannot be stopped by signals. */
+  readonly singleUser: boolean
+}
+
+/** Where no event tells the end, it is found after this. */
+const LOOK_MS = 1000
+/** Every look costs the agent a wake-up. */
+const BACKSTOP_MS = 10_000
+/** A killed process ends at once unless it waits for its disk. */
+const ORPHAN_LIMIT_MS = 5000
+/** The same where a failover waits. */
+const KILL_LIMIT_MS = 200
+/** Backends and sockets may end some milliseconds before the postmaster that dies with them. */
+const SUSPICION_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
+
+/** Postmasters that this process launched, however many adapters it has made since: children of ours that are no strangers. */
+const launchedHere = new Set<string>()
+
+interface Known {
+  readonly postmaster: Postmaster
+  readonly child: ChildProcess | null
+  readonly watched: WatchedProcess
+}
+
+function hasExited(child: ChildProcess | null): boolean {
+  return child !== null && (child.exitCode !== null || child.signalCode !== null)
+}
+
+/** The server of this member: its postmaster, looked after from start to end, and what is remembered of it. */
+export class WatchedServer extends ServerStatus implements LocalServer {
+  readonly #context: Pick<Context, 'config' | 'commands' | 'clock' | 'log'>
+  readonly #life = new AbortController()
+  readonly #endListeners = new Set<() => void>()
+  readonly killed: KilledProcesses
+  /** When the agent last made the server read its configuration. */
+  reloadedAt: Instant | null = null
+  #resolved: { readonly dataDir: string; readonly real: string } | null = null
+  #known: Known | null = null
+  #readyFile: { readonly of: Known; readonly file: PostmasterFile } | null = null
+  #warnedOf: number | null = null
+  #isSuspicious = false
+  /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
+  readonly #onGone: () => void
+
+  constructor(
+    context: Pick<Context, 'config' | 'commands' | 'clock' | 'log' | 'problems' | 'agent'>,
+    onGone: () => void,
+  ) {
+    super(
+      () => context.clock.now(),
+      () => context.agent?.()?.serverChanged(),
+    )
+    this.#context = context
+    this.#onGone = onGone
+    this.killed = new KilledProcesses(context)
+  }
+
+  /** Aborts when nobody looks after the server any more. */
+  get life(): AbortSignal {
+    return this.#life.signal
+  }
+
+  isAlive(): boolean {
+    return this.current() !== null
+  }
+
+  get isShuttingDown(): boolean {
+    return this.file()?.status === 'stopping'
+  }
+
+  get hasKilledProcesses(): boolean {
+    return this.killed.remain
+  }
+
+  /** Looks now. Costs some microseconds. */
+  current(): Postmaster | null {
+    const known = this.#known
+    if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
+    if (known) this.#forget()
+    const found = this.killed.remain ? null : this.#find()
+    if (found) this.#know(found, null)
+    return found
+  }
+
+  /** Tells one incarnation of the server from the next; `null` when none runs. */
+  get identity(): string | null {
+    const running = this.current()
+    return running && identityText(running)
+  }
+
+  onEnded(listener: () => void): () => void {
+    this.#endListeners.add(listener)
+    return () => this.#endListeners.delete(listener)
+  }
+
+  /** A postmaster just started by us: known before it has written its file, its end is told by the kernel. */
+  adopt(child: ChildProcess): Postmaster | null {
+    const stat = child.pid === undefined ? null : processStat(child.pid)
+    if (!stat) return null
+    const postmaster = { pid: stat.pid, startTicks: stat.startTicks, singleUser: false }
+    this.#know(postmaster, child)
+    launchedHere.add(identityText(postmaster))
+    child.once('exit', () => {
+      launchedHere.delete(identityText(postmaster))
+      if (this.#known?.child === child) this.#forget()
+    })
+    return postmaster
+  }
+
+  /** Has it read its configuration files again, as pg_ctl does. @returns false: there is none */
+  reload(): boolean {
+    const running = this.current()
+    this.reloadedAt = this.#context.clock.now()
+    return running !== null && !running.singleUser && signalProcess(running.pid, 'SIGHUP') === 'sent'
+  }
+
+  /** Something hints that it may have ended: looks now, and again within the next moment. */
+  suspect(): void {
+    if (this.#isSuspicious || this.#known === null) return
+    this.#isSuspicious = true
+    void this.#lookAgain()
+  }
+
+  /** @returns whether it ended before the signal aborted */
+  async waitForEnd(postmaster: Postmaster, signal: AbortSignal): Promise<boolean> {
+    const { clock } = this.#context
+    const child = this.#known?.postmaster === postmaster ? this.#known.child : null
+    // The kernel tells the end of a child; a postmaster found running has to be looked at.
+    const told = child ? new Promise((resolve) => child.once('exit', resolve)) : null
+    const startedAt = clock.now()
+    while (!hasExited(child) && isSameProcessAlive(postmaster)) {
+      if (signal.aborted) return false
+      const pollMs = clock.now() - startedAt < 5000 ? 20 : 100
+      await (told ? Promise.race([told, clock.sleep(500, signal)]) : clock.sleep(pollMs, signal))
+    }
+    this.current()
+    return true
+  }
+
+  /**
+   * The process that `postmaster.pid` names where it is not our living postmaster: one that got its number, or what is left of
+   * it until its parent has taken note of its end. PostgreSQL would take either for a running server.
+   */
+  foreignPid(): number | null {
+    const file = this.#readFile()
+    const pid = file && Math.abs(file.pid)
+    return pid !== null && processStat(pid) !== null && this.#find() === null ? pid : null
+  }
+
+  /** What the running postmaster has written about itself. */
+  file(): PostmasterFile | null {
+    const known = this.#known
+    // The read is synchronous: on a hung disk it would stop the whole agent.
+    if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
+    const file = this.#readFile()
+    if (!file || !known || Math.abs(file.pid) !== known.postmaster.pid) return null
+    this.#readyFile = file.status === 'ready' ? { of: known, file } : null
+    return file
+  }
+
+  /** Kills the processes that a killed postmaster left behind, and waits a moment for their end. */
+  async endOrphans(): Promise<void> {
+    const { commands, config, log } = this.#context
+    const { dataDir } = config().postgresql
+    const real = this.#resolved?.dataDir === dataDir ? this.#resolved.real : this.#realDataDir()
+    const found = orphans(real, basename(commands.path('postgres')))
+    for (const { pid } of found) {
+      log.warning(`Killing process ${pid} that the ended postmaster left behind: ${titleOf(pid)}`)
+      signalProcess(pid, 'SIGKILL')
+    }
+    if (found.length > 0) await this.#awaitKilled(found, this.killed.remain ? 0 : ORPHAN_LIMIT_MS)
+  }
+
+  /** Kills the whole server and touches none of its files. @returns whether each process is gone, a zombie, or has SIGKILL pending */
+  async kill(postmaster: Postmaster): Promise<boolean> {
+    if (!isSameProcessAlive(postmaster)) return true
+    this.#context.log.warning('Sending SIGKILL to Postmaster and its children')
+    signalProcess(postmaster.pid, 'SIGSTOP')
+    const all = [postmaster, ...children(postmaster.pid)]
+    killTree(postmaster)
+    if (!(await this.#awaitKilled(all, KILL_LIMIT_MS))) return false
+    if (this.#known?.postmaster === postmaster) this.#forget()
+    return true
+  }
+
+  /** @returns whether none of them can run again */
+  async #awaitKilled(processes: readonly ProcessIdentity[], limitMs: number): Promise<boolean> {
+    const { clock } = this.#context
+    const since = clock.now()
+    while (processes.some(isSameProcessAlive) && clock.now() - since < limitMs)
+      await clock.sleep(10, new AbortController().signal)
+    if (!processes.every(isFenced)) return false
+    if (processes.some(isSameProcessAlive)) void this.#watchKilled(processes)
+    return true
+  }
+
+  async #watchKilled(processes: readonly ProcessIdentity[]): Promise<void> {
+    await this.killed.watch(processes, this.life)
+    for (const listener of this.#endListeners) listener()
+  }
+
+  /**
+   * Looks again and again until `close`.
+   * @param connected whether a connection stands whose end would tell: then this is only the backstop
+   */
+  async watch(connected: () => boolean): Promise<void> {
+    while (!this.life.aborted) {
+      const told = this.#known === null || this.#known.child !== null || connected()
+      await this.#context.clock.sleep(told ? BACKSTOP_MS : LOOK_MS, this.life)
+      if (this.#known) this.current()
+    }
+  }
+
+  /** Looks after it no longer; the server runs on. */
+  close(): void {
+    this.#life.abort()
+  }
+
+  #know(postmaster: Postmaster, child: ChildProcess | null): void {
+    this.#known?.watched.close()
+    // Now, while the disk answers: a stop needs it when the disk may hang.
+    this.#resolved = { dataDir: this.#context.config().postgresql.dataDir, real: this.#realDataDir() }
+    this.#known = { postmaster, child, watched: new WatchedProcess(postmaster) }
+  }
+
+  #forget(): void {
+    this.#known?.watched.close()
+    this.#known = null
+    queueMicrotask(() => this.#ended())
+  }
+
+  #ended(): void {
+    if (this.life.aborted) return
+    this.#onGone()
+    if (this.state !== 'running' && !isStarting(this.state)) return
+    // First of all: to find what is left of the server, each process of the host is looked at.
+    for (const listener of this.#endListeners) listener()
+    // Its busy sessions do not notice before they are done: until then they write, and nobody may start it again.
+    void this.endOrphans()
+  }
+
+  #readFile(): PostmasterFile | null {
+    return readPostmasterFile(this.#context.config().postgresql.dataDir)
+  }
+
+  /** The process that the file names, if it is a postmaster of this data directory. */
+  #find(): Postmaster | null {
+    const { commands, log } = this.#context
+    const file = this.#readFile()
+    const stat = file && processStat(Math.abs(file.pid))
+    if (!stat || !isSameProcessAlive(stat)) return null
+    const verdict = judgePostmaster(
+      file,
+      {
+        ...stat,
+        parent: launchedHere.has(identityText(stat)) ? 1 : stat.parent,
+        startedAt: startedAt(stat),
+        executable: executableOf(stat.pid),
+        workingDirectory: workingDirectoryOf(stat.pid),
+      },
+      {
+        agentPid: process.pid,
+        agentParent: process.ppid,
+        binaryName: basename(commands.path('postgres')),
+        dataDir: this.#realDataDir(),
+      },
+    )
+    if (verdict === 'unsure' && this.#warnedOf !== stat.pid) {
+      this.#warnedOf = stat.pid
+      log.warning(`Process ${stat.pid} is taken for our postmaster although its working directory cannot be read`)
+    }
+    return verdict === 'foreign' ? null : { pid: stat.pid, startTicks: stat.startTicks, singleUser: file.pid < 0 }
+  }
+
+  #realDataDir(): string {
+    const { dataDir } = this.#context.config().postgresql
+    try {
+      return realpathSync(dataDir)
+    } catch {
+      return dataDir
+    }
+  }
+
+  async #lookAgain(): Promise<void> {
+    const never = new AbortController().signal
+    for (const waitMs of SUSPICION_MS) {
+      await this.#context.clock.sleep(waitMs, never)
+      if (this.#known === null || this.current() === null) break
+    }
+    this.#isSuspicious = false
+  }
+}
+
+/**
+ * Backends of this data directory whose postmaster is gone. They still could write and answer their clients, and no new
+ * server starts while they are attached to the old one's memory. The logger is spared: it ends when all others did.
+ * A process below a living server, known to us or not, is nobody's orphan.
+ */
+function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[] {
+  const isServerProcess = (pid: number): boolean => {
+    const executable = executableOf(pid)
+    return (
+      executable !== null &&
+      [binaryName, 'postmaster'].includes(basename(executable)) &&
+      workingDirectoryOf(pid) === dataDir
+    )
+  }
+  const found: ProcessIdentity[] = []
+  for (const pid of processIds()) {
+    const title = titleOf(pid)
+    if (pid === process.pid || !title.startsWith('postgres: ') || /^postgres: (?:.*: )?logger$/.test(title)) continue
+    const stat = isServerProcess(pid) ? processStat(pid) : null
+    if (stat && !isServerProcess(stat.parent)) found.push(stat)
+  }
+  return found
+}
+
+/** As PostgreSQL of all versions calls its own processes; before 10 with "process" behind some names. */
+const AUXILIARY =
+  'archiver|startup|autovacuum launcher|autovacuum worker|checkpointer|logger|stats collector|wal receiver|wal writer|writer'
+const OTHERS =
+  'syslogger|walreceiver|wal sender process|walsender|walwriter|background writer|logical replication launcher|' +
+  'logical replication (?:worker|tablesync worker|parallel apply worker|apply worker) for subscription|' +
+  'datachecksums launcher|datachecksums worker|slotsync worker|walsummarizer|io worker|bgworker:'
+const NOT_A_USER = new RegExp(`^postgres:(?: .+:)? (?:(?:${AUXILIARY})(?: process  )?|${OTHERS})(?: |$)`)
+
+/** A user session, replication not counted: it could still write (spec postgres.md 1.7 step 8). */
+export function isUserBackend(title: string): boolean {
+  return title !== '' && !NOT_A_USER.test(title)
+}

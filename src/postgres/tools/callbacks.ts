@@ -1,0 +1,93 @@
+import { type ChildProcess, spawn } from 'node:child_process'
+import { scriptEnvironment } from '../../cluster/connections/child-environment.ts'
+import type { Role } from '../../cluster/instance.ts'
+import type { Log } from '../../ports/log.ts'
+import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
+import type { Context } from '../context.ts'
+import { errorText } from '../files.ts'
+import { killTree, type ProcessIdentity, processStat, signalProcess } from '../processes/process-table.ts'
+import { splitShellWords } from './shell-words.ts'
+
+/** Runs the operator's callbacks beside the agent. */
+export class CallbackRunner implements Callbacks {
+  readonly #context: Pick<Context, 'config' | 'log'>
+  readonly #reloads: CallbackSlot
+  readonly #others: CallbackSlot
+  attempted = false
+
+  constructor(context: Pick<Context, 'config' | 'log'>) {
+    this.#context = context
+    this.#reloads = new CallbackSlot(context.log, 'politely')
+    this.#others = new CallbackSlot(context.log, 'at once')
+  }
+
+  fire(name: CallbackName, role: Role): void {
+    if (name !== 'on_reload') this.attempted = true
+    const { postgresql, scope } = this.#context.config()
+    const command = postgresql.callbacks[name]
+    if (!command) return
+    const split = splitShellWords(command)
+    if (split.kind === 'malformed') {
+      this.#context.log.error(`callback ${name}: ${split.problem}: ${command}`)
+      return
+    }
+    const slot = name === 'on_reload' ? this.#reloads : this.#others
+    slot.run([...split.words, name, role === 'promoted' ? 'primary' : role, scope])
+  }
+}
+
+interface Running {
+  readonly argv: readonly string[]
+  readonly child: ChildProcess
+  readonly identity: ProcessIdentity | null
+}
+
+/** One command at a time. A new one ends the running one; of those that wait only the latest is kept (spec 9.2). */
+class CallbackSlot {
+  readonly #log: Log
+  readonly #ends: 'politely' | 'at once'
+  #running: Running | null = null
+  #next: readonly string[] | null = null
+
+  constructor(log: Log, ends: 'politely' | 'at once') {
+    this.#log = log
+    this.#ends = ends
+  }
+
+  run(argv: readonly string[]): void {
+    this.#next = argv
+    const running = this.#running
+    if (!running) return this.#begin()
+    if (!running.identity) return
+    if (this.#ends === 'politely') signalProcess(running.identity.pid, 'SIGTERM')
+    killTree(running.identity)
+    this.#log.warning(`Killed ${running.argv.join(' ')} because it was still running`)
+  }
+
+  #begin(): void {
+    const argv = this.#next
+    this.#next = null
+    const [program, ...args] = argv ?? []
+    if (!argv || !program) return
+    const failed = (error: unknown): void =>
+      this.#log.error(`Failed to start the callback ${argv.join(' ')}: ${errorText(error)}`)
+    let child: ChildProcess
+    try {
+      child = spawn(program, args, { env: scriptEnvironment(process.env), stdio: ['ignore', 'inherit', 'inherit'] })
+    } catch (error) {
+      failed(error)
+      return
+    }
+    this.#running = { argv, child, identity: child.pid === undefined ? null : processStat(child.pid) }
+    const over = (): void => {
+      if (this.#running?.child !== child) return
+      this.#running = null
+      this.#begin()
+    }
+    child.once('exit', over)
+    child.once('error', (error) => {
+      failed(error)
+      over()
+    })
+  }
+}

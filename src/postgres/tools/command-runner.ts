@@ -1,0 +1,60 @@
+import { join } from 'node:path'
+import { UNTRANSLATED } from '../../cluster/connections/child-environment.ts'
+import type { Config } from '../../config/types.ts'
+import { type RunOptions, type RunResult, runProcess, type Started } from '../../pg-tools/process.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { killTree, processStat, signalProcess } from '../processes/process-table.ts'
+
+export type { RunOptions, RunResult }
+
+/** More output than this is cut: only an operator reads it. */
+const OUTPUT_LIMIT = 8 * 1024 * 1024
+
+/** Runs PostgreSQL's programs and the operator's commands as children of the agent (spec postgres.md 1.13). */
+export class Commands {
+  readonly #config: () => Config
+  readonly #clock: Clock
+
+  constructor(config: () => Config, clock: Clock) {
+    this.#config = config
+    this.#clock = clock
+  }
+
+  /** `bin_dir` and `bin_name` of the configuration; without a `bin_dir` the name alone, looked up in PATH (spec postgres.md 1.1). */
+  path(tool: string): string {
+    const { binDir, binName } = this.#config().postgresql
+    const name = binName[tool] ?? tool
+    return binDir === '' ? name : join(binDir, name)
+  }
+
+  /** Runs one of PostgreSQL's own programs. */
+  tool(name: string, args: readonly string[], options: RunOptions & TreeOptions): Promise<RunResult> {
+    return this.run([this.path(name), ...args], { ...options, env: { ...UNTRANSLATED, ...options.env } })
+  }
+
+  /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
+  run(argv: readonly string[], options: RunOptions & TreeOptions): Promise<RunResult> {
+    const keepBytes = { stdout: OUTPUT_LIMIT, stderr: OUTPUT_LIMIT }
+    return runProcess(argv, options, {
+      clock: this.#clock,
+      keepBytes,
+      ownGroup: false,
+      started: (pid) => processTree(pid, options),
+    })
+  }
+}
+
+interface TreeOptions {
+  /** An abort kills all that it started, at once: a shell that gets SIGTERM leaves its command running. */
+  readonly killsTree?: boolean
+  readonly onStart?: (pid: number) => void
+}
+
+function processTree(pid: number, { killsTree, onStart }: TreeOptions): Started {
+  onStart?.(pid)
+  const identity = processStat(pid)
+  return {
+    terminate: () => void (identity && (killsTree ? killTree(identity) : signalProcess(pid, 'SIGTERM'))),
+    kill: () => void (identity && killTree(identity)),
+  }
+}

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ToolOptions } from '../../config/types.ts'
+import { toolArguments } from './tool-options.ts'
+
+const initdb = (options: ToolOptions) => toolArguments('initdb', options)
+
+test('5.3 a list mixes plain options and single pairs, a mapping has pairs only', () => {
+  assert.deepEqual(initdb(['data-checksums', { encoding: 'UTF8' }, { 'wal-segsize': 64 }]).args, [
+    '--data-checksums',
+    '--encoding=UTF8',
+    '--wal-segsize=64',
+  ])
+  assert.deepEqual(initdb({ locale: 'C', 'no-sync': null, x: '' }), { args: ['--locale=C'], problems: [] })
+  assert.deepEqual(initdb(null), { args: [], problems: [] })
+})
+
+test('options are taken as people write them: with dashes, with an equals sign, switched on, or commented out', () => {
+  const written = ['--data-checksums', { '--encoding': 'UTF8' }, 'locale=C', { 'no-sync': true }, null]
+  const args = ['--data-checksums', '--encoding=UTF8', '--locale=C', '--no-sync']
+  assert.deepEqual(initdb(written), { args, problems: [] })
+  assert.deepEqual(initdb({ '--data-checksums': true }), { args: ['--data-checksums'], problems: [] })
+})
+
+test('5.3 a value that is one quoted word loses its quotes, any other stays', () => {
+  assert.deepEqual(initdb([{ a: '"x y"' }, { b: "'x'" }, { c: 'x y' }, { d: `"x" "y"` }]).args, [
+    '--a=x y',
+    '--b=x',
+    '--c=x y',
+    '--d="x" "y"',
+  ])
+})
+
+test('5.3 forbidden names and wrong shapes are told and left out', () => {
+  assert.deepEqual(initdb([{ pgdata: '/x' }, 'version', { a: '1', b: '2' }, { c: false }, 7, '-k', '--pgdata=/x']), {
+    args: [],
+    problems: [
+      'pgdata option for initdb is not allowed',
+      'version option for initdb is not allowed',
+      "Error when parsing initdb key-value option {'a': '1', 'b': '2'}: only one key-value is allowed and value should be a string",
+      "Error when parsing initdb key-value option {'c': False}: only one key-value is allowed and value should be a string",
+      'Error when parsing initdb key-value option 7: only one key-value is allowed and value should be a string',
+      '-k option for initdb: its long name is expected, without dashes',
+      'pgdata option for initdb is not allowed',
+    ],
+  })
+  assert.deepEqual(initdb('x').problems, ['initdb options must be list or dict'])
+  for (const name of ['source-server', 'dry-run', 'help'])
+    assert.equal(toolArguments('pg_rewind', [name]).problems.length, 1)
+})
+
+test('5.4 compression is allowed on the server from 15 on, and nothing that changes where or how data lands', () => {
+  const allowed = (option: string, major = 150000) => toolArguments('basebackup', [option], major).args.length === 1
+  assert.equal(allowed('compress=server-gzip', 140000), false)
+  assert.equal(allowed('compress=server-gzip'), true)
+  assert.equal(allowed('compress=gzip'), false)
+  assert.equal(allowed('compress'), false)
+  assert.equal(allowed('checkpoint=fast'), true)
+  assert.equal(allowed('dbname=x'), false)
+})

@@ -1,0 +1,27 @@
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { WAL_DOUBTS, type WalDoubt } from '../../cluster/wal/wal-end.ts'
+import { dataDirectoryModes, readText, replaceFile, syncDirectory } from '../files.ts'
+
+function noteIn(dataDir: string): string {
+  return join(dataDir, 'matriarch.incomplete')
+}
+
+/** A note that cannot be understood still says that there is a doubt. */
+export async function readDoubtNote(dataDir: string): Promise<WalDoubt | null> {
+  const text = await readText(noteIn(dataDir))
+  if (text === null) return null
+  const note = parseJson(text)
+  const { kind, evidence } = isObject(note) ? note : {}
+  return {
+    kind: WAL_DOUBTS.find((known) => known === kind) ?? 'lost',
+    evidence: typeof evidence === 'string' ? evidence : `${noteIn(dataDir)} exists`,
+  }
+}
+
+export async function writeDoubtNote(dataDir: string, doubt: WalDoubt | null): Promise<void> {
+  if (doubt === null) return rm(noteIn(dataDir), { force: true })
+  await replaceFile(noteIn(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
+  await syncDirectory(dataDir)
+}

@@ -1,0 +1,46 @@
+/*
+ * A standby may hold the first part of a record that breaks off beyond the end of a segment. If the next timeline begins before that
+ * record, the standby asks for WAL from the next segment on, and reports what it gets as written and flushed. It lacks the new timeline's
+ * WAL between the fork and that segment, and a promotion would stop at the fork. Its replay stands exactly at the fork until it has that WAL.
+ */
+import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
+import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
+import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
+import type { Context } from '../context.ts'
+import { readTimelineHistory } from '../data-directory.ts'
+
+/** Where the timelines of a primary began. */
+export class Forks {
+  readonly #context: Pick<Context, 'config'>
+  /** Remembered, so that a look at the server does not depend on its disk. */
+  #known: { readonly run: string; readonly positions: readonly Lsn[] } | null = null
+
+  constructor(context: Pick<Context, 'config'>) {
+    this.#context = context
+  }
+
+  /** Counts such a standby only up to the fork. One without the gap is understated until it replays its next record. */
+  async correct(seen: Observation): Promise<Observation> {
+    const segmentOf = (position: Lsn | null): number =>
+      Math.floor((position ?? 0) / (seen.archiver?.segmentBytes ?? LEAST_SEGMENT_BYTES))
+    const receivesAhead = ({ writeLsn, replayLsn }: WalSender): boolean => segmentOf(writeLsn) > segmentOf(replayLsn)
+    if (seen.inRecovery || seen.timeline <= 1 || !seen.walSenders.some(receivesAhead)) return seen
+    const forks = await this.#positions(seen.timeline, `${seen.postmasterStartTime}/${seen.timeline}`)
+    const walSenders = seen.walSenders.map((sender) => {
+      const fork = forks.find((position) => position === sender.replayLsn)
+      return fork !== undefined && receivesAhead(sender)
+        ? { ...sender, writeLsn: fork, flushLsn: fork, mayLackFork: true }
+        : sender
+    })
+    return { ...seen, walSenders }
+  }
+
+  async #positions(timeline: Timeline, run: string): Promise<readonly Lsn[]> {
+    if (this.#known?.run === run) return this.#known.positions
+    const history = await readTimelineHistory(this.#context.config().postgresql.dataDir, timeline)
+    const positions = history?.switches.map(({ switchpoint }) => switchpoint) ?? []
+    if (history) this.#known = { run, positions }
+    return positions
+  }
+}

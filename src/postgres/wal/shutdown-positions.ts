@@ -1,0 +1,32 @@
+import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
+import { isSegmentSwitch, SEGMENT_HEADER_BYTES, type WalRecord } from '../../pg-tools/wal-record.ts'
+import type { ControlData, ShutdownPositions } from '../../ports/postgres-data.ts'
+import type { Commands } from '../tools/command-runner.ts'
+import { readWalRecord } from './waldump.ts'
+
+/**
+ * Where a cleanly stopped primary ended (spec postgres.md 1.12). Archiving makes it switch the segment before the
+ * shutdown checkpoint; a standby that has everything before that switch has all data.
+ * @returns `null` when it was not shut down cleanly, or its last record is no shutdown checkpoint
+ */
+export async function shutdownPositions(
+  commands: Commands,
+  dataDir: string,
+  control: ControlData | null,
+  signal: AbortSignal,
+): Promise<ShutdownPositions | null> {
+  if (control?.clusterState !== 'shut down') return null
+  const { checkpointLsn: checkpoint, checkpointTimeline: timeline } = control
+  if (checkpoint === null || timeline === null) return null
+  const record = await readWalRecord(commands, { dataDir, timeline }, checkpoint, signal)
+  if (!record || !isShutdownCheckpoint(record) || record.lsn !== checkpoint) return null
+  // The record after a segment switch is the first of its segment.
+  if (checkpoint % LEAST_SEGMENT_BYTES > SEGMENT_HEADER_BYTES) return { checkpoint, previous: checkpoint }
+  const before = await readWalRecord(commands, { dataDir, timeline }, record.previous, signal)
+  return { checkpoint, previous: before && isSegmentSwitch(before) ? before.lsn : checkpoint }
+}
+
+function isShutdownCheckpoint({ resourceManager, description }: WalRecord): boolean {
+  const text = description.toLowerCase()
+  return resourceManager === 'XLOG' && text.startsWith('checkpoint') && text.endsWith('shutdown')
+}
