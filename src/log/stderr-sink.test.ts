@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 
 const LOGGING = new URL('./logging.js', import.meta.url).href
-const SECTION = new URL('../config/section-log.js', import.meta.url).href
+const SECTION = new URL('../config/sections/section-log.js', import.meta.url).href
 
 /** Logs far more than a pipe holds, and exits. The test never reads it, so a write that blocks would block for ever. */
 const CHILD = `

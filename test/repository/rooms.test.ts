@@ -15,7 +15,7 @@ test('imports between the rooms go downwards only', () => {
 
 test('an import upwards, between adapters, or of a module that the room must not know is found', () => {
   const cases: readonly [file: string, source: string, expected: RegExp][] = [
-    ['src/cluster/wal/lsn.ts', "import type { Clock } from '../ports/clock.ts'", /may not import from src\/ports/],
+    ['src/cluster/time.ts', "import type { Clock } from '../ports/clock.ts'", /may not import from src\/ports/],
     ['src/ha/cycle.ts', "import { x } from '../postgres/control.ts'", /may not import from src\/postgres/],
     ['src/ha/cycle.ts', "import { readFileSync } from 'node:fs'", /may not import node:fs/],
     ['src/dcs/etcd3/watch.ts', "import {\n  x,\n} from '../../postgres/x.ts'", /may not import from src\/postgres/],
