@@ -7,7 +7,7 @@ import { ownPosition, type PositionSources } from '../leadership/own-position.ts
 import { observation } from '../local-server.ts'
 import type { CatchUp } from '../state/sync-readiness.ts'
 import { memberNames } from '../sync/names.ts'
-import { noteAwaited, noteCatchUp } from '../sync/readiness.ts'
+import { noteAwaited, noteCatchUp, noteCrashedLeader } from '../sync/readiness.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { type Asker, askStandbys, possibleStandbys } from './ask-standbys.ts'
@@ -22,7 +22,9 @@ const REPORT_MS = 2000
 
 /** Lets the standbys stream from a leader that is not promoted yet. @returns why it goes on waiting; `null`: it may be promoted */
 export async function letStandbysCatchUp(c: Scope): Promise<string | null> {
-  const { memory, clock, log } = c
+  const { memory, clock, log, view } = c
+  if (!isSyncLeader(view.sync, c.name))
+    noteCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
   const { since } = waitOf(c)
   const verdict = mustCatchUp(c) ? await pollStandbys(c) : null
   const waitedMs = Math.round(elapsedMs(since, clock.now()))

@@ -6,7 +6,7 @@
  * keep a standby from returning, as one that needs a primary for its rewind.
  */
 
-import type { MemberData } from '../../cluster/keys/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import { isSyncLeader, isVoter } from '../../cluster/keys/sync-state.ts'
 import { isNosync } from '../../cluster/keys/tags.ts'
 import { minimumSync, wantedSync } from '../../cluster/settings/settings.ts'
@@ -106,10 +106,11 @@ export function needsStandbys(leader: Leader): boolean {
 /**
  * Whether a new primary keeps the synchronous standbys of before, although none of them is connected yet. A member that still calls
  * itself a primary is the former leader, which was lost or shut down.
+ * @param crashed a former leader that needs crash recovery and a rewind before it can stream, which no commit should wait for
  */
-export function keepsStandbys({ name: self, view, settings }: Leader): boolean {
-  const isGone = ({ role, state }: MemberData): boolean =>
-    role === 'primary' && (state === 'running' || state === 'stopped')
-  const mayReturn = view.members.some(({ name, data }) => name !== self && !isNosync(data.tags) && !isGone(data))
+export function keepsStandbys({ name: self, view, settings }: Leader, crashed: string | null = null): boolean {
+  const isGone = ({ name, data: { role, state } }: Member): boolean =>
+    name === crashed || (role === 'primary' && (state === 'running' || state === 'stopped'))
+  const mayReturn = view.members.some((one) => one.name !== self && !isNosync(one.data.tags) && !isGone(one))
   return minimumSync(settings) > 0 || (wantedSync(settings) > 0 && mayReturn)
 }

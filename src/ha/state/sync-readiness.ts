@@ -24,6 +24,8 @@ export interface SyncReadiness {
   readonly catchUp: CatchUp | null
   /** When this member began to open a primary to which no standby has connected yet. */
   readonly awaitedSince: Instant | null
+  /** During that wait: the primary that this member has replaced, unless it had shut down cleanly. */
+  readonly crashedLeader: string | null
 }
 
 /** A leader's wait for its standbys, before its promotion. */

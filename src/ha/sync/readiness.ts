@@ -15,6 +15,7 @@ export const NO_READINESS: SyncReadiness = {
   promotingAt: null,
   catchUp: null,
   awaitedSince: null,
+  crashedLeader: null,
 }
 
 type Known = Pick<Memory, 'sync'>
@@ -61,7 +62,11 @@ export function noteCatchUp(memory: Known, catchUp: CatchUp | null): void {
 }
 
 export function noteAwaited(memory: Known, awaitedSince: Instant | null): void {
-  change(memory, { awaitedSince })
+  change(memory, awaitedSince === null ? { awaitedSince, crashedLeader: null } : { awaitedSince })
+}
+
+export function noteCrashedLeader(memory: Known, crashedLeader: string | null): void {
+  change(memory, { crashedLeader })
 }
 
 /** Every standby has to show again that it has all commits. */

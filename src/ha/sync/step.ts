@@ -33,7 +33,7 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<voi
   await (mode === 'quorum' ? quorumStep(c) : priorityStep(c))
   // No event tells that a standby has begun to stream, and commits may wait until it is named.
   const waitedMs = awaitedMs(c)
-  if (waitedMs !== null && keepsStandbys(c))
+  if (waitedMs !== null && keepsStandbys(c, c.memory.sync.crashedLeader))
     c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
 }
 
@@ -73,7 +73,8 @@ async function preparePriority(c: Promoting): Promise<Preparation> {
   const sync = knownSync(c)
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
-  const names = keepsStandbys(c) && sync.quorum === 0 ? before.without([c.name]) : new NameSet()
+  const names =
+    keepsStandbys(c, c.memory.sync.crashedLeader) && sync.quorum === 0 ? before.without([c.name]) : new NameSet()
   if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
   return announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
 }

@@ -18,7 +18,7 @@ import type { SyncScope } from './scope.ts'
  */
 export async function holdInStrictMode(c: SyncScope, observed: SyncObservation): Promise<boolean> {
   if (observed.active.size > 0 && c.postgres.role === 'primary') noteAwaited(c.memory, null)
-  const isNew = awaitedMs(c) !== null && c.view.sync.voters.length > 0 && keepsStandbys(c)
+  const isNew = awaitedMs(c) !== null && c.view.sync.voters.length > 0 && keepsStandbys(c, c.memory.sync.crashedLeader)
   const minimum = isNew ? 1 : minimumSync(c.settings)
   if (observed.active.size < minimum && !(await dropExcludedVoters(c))) return true
   const voters = votersOf(knownSync(c))

@@ -104,3 +104,17 @@ story(
     await stage.until('a commit is acknowledged', commits(stage), 30_000)
   },
 )
+
+for (const mode of [true, 'quorum'])
+  story(
+    `in mode ${mode} commits do not wait for a crashed leader that has to be rewound`,
+    { synchronous_mode: mode, primary_start_timeout: 0 },
+    async (stage) => {
+      const { leader } = stage
+      const repair = await crashAheadOfStandby(stage)
+      await stage.until('the standby leads', () => stage.primary !== null && stage.primary !== leader)
+      repair()
+      await stage.until('a commit is acknowledged', commits(stage), 2000)
+      stage.expect(leader.server.postmaster?.receiver.link == null, 'the old leader does not stream yet')
+    },
+  )
