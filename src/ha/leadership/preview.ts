@@ -3,7 +3,7 @@
  * the facts that each member would have, and asks the rules that the HA cycle asks.
  */
 
-import { isNostream, isNosync, replicatefrom } from '../../cluster/keys/tags.ts'
+import { isNostream, replicatefrom } from '../../cluster/keys/tags.ts'
 import { EMPTY_VIEW, memberNamed } from '../../cluster/keys/view.ts'
 import type { Verdict as MemberVerdict } from '../../cluster/reports/journal-event.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -12,6 +12,7 @@ import type { Prospect } from '../../ports/insight.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { orderBySite } from '../sync/by-site.ts'
+import { mayBeStandbyOf } from '../sync/observe.ts'
 import { bestCopy } from './best-copy.ts'
 import { elect } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
@@ -75,7 +76,7 @@ export function previewStandbys({ view, settings }: ClusterFacts, primary: strin
     (member) => !replicas.some((other) => other !== member && other.name === replicatefrom(member.data.tags)),
   )
   const standbys = direct
-    .filter(({ data }) => !isNosync(data.tags))
+    .filter((member) => mayBeStandbyOf(primary, member))
     .map(({ name, data }) => ({ name, site: data.site, isDoubtful: false }))
   const policy = { mode: settings.synchronousCrossSite, primarySite: memberNamed(view, primary)?.data.site ?? null }
   return orderBySite(policy, standbys).map(({ name }) => name)

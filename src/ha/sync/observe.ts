@@ -90,6 +90,11 @@ export function standbySamples(
   return eligible(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
 }
 
+/** What the tags allow. The forecast of `status` asks this too. */
+export function mayBeStandbyOf(primary: string, { name, data }: Member): boolean {
+  return name !== primary && !isNosync(data.tags)
+}
+
 /** Streaming members that may be synchronous, the best first. */
 function eligible(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>,
@@ -99,7 +104,7 @@ function eligible(
   const members = new Map(
     c.view.members
       .filter(({ name, data }) => data.state === 'running' || isVoter(c.view.sync, name))
-      .filter(({ name, data }) => name !== c.name && !isNosync(data.tags))
+      .filter((member) => mayBeStandbyOf(c.name, member))
       .map((member) => [member.name.toLowerCase(), member]),
   )
   const nameOf = memberNames(c)
