@@ -71,10 +71,10 @@ after(() => cluster?.destroy())
 
 told('two rebuilt hosts create no cluster while the third is absent, and say whom they wait for', async () => {
   await loseTwoHosts()
-  const reason = /n3 is absent and may hold the data of an earlier cluster.*matriarchctl bootstrap/
+  const reason = /n3 is absent and may hold the data of an earlier cluster/
   await shows('list', new RegExp(`${reason.source}|Leader`))
   for (const { dataDir } of rebuilt) assert.ok(!existsSync(join(dataDir, 'PG_VERSION')), 'initdb has run')
-  assert.match(await shows('status', reason), /NO PRIMARY/)
+  assert.match(await shows('status', new RegExp(`${reason.source}.*matriarchctl bootstrap`)), /NO PRIMARY/)
   assert.match(rebuilt.map((member) => member.logSince()).join(''), reason)
 })
 

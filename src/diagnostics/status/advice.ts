@@ -60,6 +60,11 @@ export function withoutAdvice(problem: Problem): Problem {
 export function adviceOn({ code, text }: MemberProblem, place: Place, member: string | null): Advice {
   if (code === 'clients_not_admitted') return strictModeAdvice(place)
   const log = member !== null && /\blog\b.* says why|FATAL line says why/.test(text) ? logCommand(place, member) : null
+  if (code === 'bootstrap_waits' && text.includes('Waiting for'))
+    return {
+      todo: 'Start the absent agents. Only if a host is gone for good and had no data that you need, run matriarchctl bootstrap',
+      command: null,
+    }
   if (code === 'archive_fails')
     return { todo: 'Repair the archive or the access to it. Never delete files in pg_wal.', command: log }
   if (code === 'cannot_reach_leader' && text.includes('nothing shows that WAL is missing'))

@@ -648,6 +648,15 @@ test('a member that has joined the Raft group is no longer said to stay out', ()
   assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380, n4:2380')], [0, 1, 1])
 })
 
+test('bootstrap is advised only for a host that is gone for good, and not while a member has data', () => {
+  const todo = (text: string): string | undefined =>
+    stateOf(factsOf({ members: { n1: replica({ problems: [{ code: 'bootstrap_waits', text }] }) } })).problems.find(
+      ({ code }) => code === 'bootstrap_waits',
+    )?.todo
+  assert.match(todo('n3 is absent. Waiting for its agent to start') ?? '', /Only if .* gone for good .* bootstrap$/)
+  assert.equal(todo('n3 has data'), '')
+})
+
 test('a member outside the Raft group is not called absent by agents that have not noticed it yet', () => {
   const n1 = replica({ problems: [{ code: 'bootstrap_waits', text: 'n3 is absent' }] })
   const texts = (problems: Json): readonly string[] =>

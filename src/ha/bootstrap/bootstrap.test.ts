@@ -47,7 +47,7 @@ const request = (s: Scene) => bootstrapOnRequest(s.ha, new AbortController().sig
 test('no cluster is created until every listed member is present and empty', async () => {
   const s = listing('a', 'b', 'c', 'd')
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
-  assert.match(s.problems.list[0]?.text ?? '', /: d is absent .* matriarchctl bootstrap$/)
+  assert.match(s.problems.list[0]?.text ?? '', /: d is absent .* Waiting for its agent to start$/)
   s.member('d', { role: 'uninitialized', problems: [{ code: 'data_unusable', text: 'EIO' }] })
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
   assert.match(s.problems.list[0]?.text ?? '', /d cannot read its data directory/)

@@ -38,7 +38,7 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
   const absent = listed.filter((entry) => entry !== name && !members.some((member) => isMeant(member, entry)))
   if (absent.length === 0) return null
   const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
-  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster. Start ${its}. To create an empty cluster all the same: matriarchctl bootstrap`
+  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster. Waiting for ${its} to start`
   return { kind: 'absent', member: null, text }
 }
 
