@@ -201,3 +201,20 @@ test('7 members that do not exist are named', async () => {
     assert.deepEqual([code, err], [1, line], argv.join(' '))
   }
 })
+
+test('an error names the configuration file that the tool found only where that file may be the cause', async () => {
+  const namesFile = async (storeAnswers: 'done' | 'unknown', ...argv: string[]): Promise<boolean> => {
+    const world = testWorld({ orders: ORDERS })
+    world.env = {}
+    world.files['/etc/matriarch/patroni.yml'] = 'scope: orders\netcd3: {host: 127.0.0.1}'
+    world.storeAnswers = storeAnswers
+    world.input = ['n']
+    const { code, err } = await world.run(...argv)
+    assert.match(`${code} ${err}`, /^1 .*Error: /s)
+    return err.includes('The configuration was read from /etc/matriarch/patroni.yml.')
+  }
+  assert.equal(await namesFile('unknown', 'list'), true)
+  assert.equal(await namesFile('done', 'reload', 'other'), true)
+  assert.equal(await namesFile('done', 'reload', 'orders'), false, 'the answer is no')
+  assert.equal(await namesFile('done', 'switchover', 'orders', '--leader', 'db2', '--force'), false)
+})

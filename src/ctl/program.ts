@@ -6,7 +6,7 @@ import { parseOptions, readArguments } from './cli/parse.ts'
 import { COMMANDS } from './commands.ts'
 import { type CtlConfiguration, loadConfiguration } from './configuration/configuration.ts'
 import { ctlLog, logLevel } from './configuration/ctl-log.ts'
-import { Aborted, CtlError, messageOf, UsageError } from './errors.ts'
+import { Aborted, CtlError, messageOf, SetupError, UsageError } from './errors.ts'
 import type { MemberApi, RaftGroup, Session, Stores } from './session.ts'
 
 /** What the tool runs in: a session without its configuration. */
@@ -160,7 +160,8 @@ function reportError(world: World, place: Place, error: unknown): number {
   if (error instanceof Aborted) terminal.writeError('Aborted!\n')
   else {
     terminal.writeError(`Error: ${error instanceof CtlError ? error.message : messageOf(error)}\n`)
-    if (place.foundFile !== null) terminal.writeError(`The configuration was read from ${place.foundFile}.\n`)
+    if (error instanceof SetupError && place.foundFile !== null)
+      terminal.writeError(`The configuration was read from ${place.foundFile}.\n`)
   }
   return 1
 }

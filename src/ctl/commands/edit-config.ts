@@ -7,7 +7,7 @@ import { refuseUnusable, tellFindings, tellTimingOfPatroni } from '../edit-confi
 import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
 import { showDiff } from '../edit-config/show-diff.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError } from '../errors.ts'
+import { SetupError } from '../errors.ts'
 import { tellSlotOutcome } from '../failover/slot-outcome.ts'
 import type { Session } from '../session.ts'
 import { yamlText } from '../table/format.ts'
@@ -43,7 +43,7 @@ export default defineCommand({
     const group = groupOrConfigured(session, options.group)
     const [read] = (await readSnapshot(session, cluster, group)).groups
     const { config, members } = read.view
-    if (!config) throw new CtlError(`The config key does not exist in the cluster ${cluster}`)
+    if (!config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
     const before = await yamlText(config.document)
     const after =
       (await changedByOptions(session, config.document, options)) ??

@@ -11,7 +11,7 @@ import { changeRaftGroup, raftStatus } from '../dcs/raft-changes.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError, UsageError } from '../errors.ts'
+import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { type Authority, mustBeTrusted, readAuthority, writeDirectory } from '../hosts/authority.ts'
 import { type LocalHolder, localHolder, memberHost } from '../hosts/certificate-holders.ts'
 import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
@@ -45,7 +45,7 @@ export default defineCommand({
     if (joining) mustBeTrusted(joining.authority, own.authorities, own.name)
     const cluster = clusterName(session, null)
     const { view } = (await readSnapshot(session, cluster, null)).groups[0]
-    if (!view.config) throw new CtlError(`The config key does not exist in the cluster ${cluster}`)
+    if (!view.config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
     const status = await raftStatus(session)
     const facts = {
       own,

@@ -3,7 +3,7 @@ import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../../cluster/settings/s
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, optional, withDefault } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
-import { CtlError } from '../errors.ts'
+import { SetupError } from '../errors.ts'
 import { migratingMembers } from '../migration/members.ts'
 import { DESTINATIONS, type MigrationFacts, nextStep } from '../migration/plan.ts'
 import { lossesText, membersText, stepText } from '../migration/print.ts'
@@ -26,7 +26,7 @@ export default defineCommand({
     const group = groupOrConfigured(session, given)
     const { groups } = await readSnapshot(session, cluster, group)
     const [{ view, settings }] = groups
-    if (view.members.length === 0) throw new CtlError(`${cluster} cluster doesn't have any members`)
+    if (view.members.length === 0) throw new SetupError(`${cluster} cluster doesn't have any members`)
     const facts: MigrationFacts = {
       members: await migratingMembers(session, groups[0]),
       isPaused: settings.paused,

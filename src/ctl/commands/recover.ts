@@ -11,7 +11,7 @@ import {
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, text } from '../cli/options.ts'
 import { clusterName } from '../dcs/reading.ts'
-import { CtlError, UsageError } from '../errors.ts'
+import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { recoverFromBackup } from '../recovery/from-backup.ts'
 import { recoverOnSurvivor } from '../recovery/on-survivor.ts'
 
@@ -40,7 +40,8 @@ export default defineCommand({
     if (origin.tool === 'wal-g' && origin.stanza !== null)
       throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
     if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
-    if (member === null) throw new CtlError("Run this command on a member's host, with its agent's configuration file")
+    if (member === null)
+      throw new SetupError("Run this command on a member's host, with its agent's configuration file")
     const cluster = clusterName(session, null)
     if (citus !== null)
       throw new CtlError('This command does not recover a Citus formation. See "By hand" in docs/disaster-recovery.md')

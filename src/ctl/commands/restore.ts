@@ -19,7 +19,7 @@ import { defineCommand } from '../cli/command.ts'
 import { flag, required, text } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
-import { CtlError, UsageError } from '../errors.ts'
+import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
 import { follow, isInService } from '../follow.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
@@ -92,7 +92,7 @@ function localLeader({ config }: Session, group: Group): { readonly own: LocalMe
       'The cluster has no leader: see matriarchctl list. Without a leader docs/backups.md says how to restore',
     )
   if (config.member?.name !== leader)
-    throw new CtlError(`Run this on the host of the leader, ${leader}, with the configuration file of its agent`)
+    throw new SetupError(`Run this on the host of the leader, ${leader}, with the configuration file of its agent`)
   return { own: config.member, target: { name: member.name, group, member } }
 }
 

@@ -9,7 +9,7 @@ import { flag, integer, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
 import { StoreAway } from '../dcs/without-store.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
@@ -117,7 +117,7 @@ async function presentState(session: Session, name: string, group: number | null
   try {
     const snapshot = await readSnapshotOrMembers(session, name, group)
     const members = allTargets(snapshot).map((target) => ({ name: target.name, apiUrl: target.member.data.apiUrl }))
-    if (members.length === 0) throw new CtlError(`${name} cluster doesn't have any members`)
+    if (members.length === 0) throw new SetupError(`${name} cluster doesn't have any members`)
     return {
       words: nowWords(snapshot),
       saysWhoIsSilent: false,

@@ -5,7 +5,7 @@ import type { Log } from '../../ports/log.ts'
 import { RaftClient } from '../../raft/client/client.ts'
 import { openTls } from '../../raft/transport/trust.ts'
 import type { CtlConfiguration } from '../configuration/configuration.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import type { RaftAnswer, RaftGroup, RaftMember, RaftStatus } from '../session.ts'
 
 /** The embedded Raft group of the configuration, as a client that has no vote. */
@@ -16,14 +16,14 @@ export function openRaftGroup(
 ): RaftGroup {
   let client: Promise<RaftClient> | null = null
   const open = (): Promise<RaftClient> => {
-    if (store.kind !== 'raft') throw new CtlError('The configuration has no section raft: the DCS is a different one')
+    if (store.kind !== 'raft') throw new SetupError('The configuration has no section raft: the DCS is a different one')
     const parsed = parseRaftOptions(store.section)
-    if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
+    if (parsed.kind === 'problems') throw new SetupError(parsed.problems[0]?.message ?? 'raft')
     const { selfAddress, partners, password, tls } = parsed.options
     const addresses = [...(selfAddress === null ? [] : [selfAddress]), ...partners]
-    if (addresses.length === 0) throw new CtlError('raft.partner_addrs names no member to ask')
+    if (addresses.length === 0) throw new SetupError('raft.partner_addrs names no member to ask')
     const files = openTls(tls, { ...deps, log })
-    if (typeof files === 'string') throw new CtlError(files)
+    if (typeof files === 'string') throw new SetupError(files)
     client ??= RaftClient.create({ addresses, password, tls: files }, { ...deps, log: quieter(log) })
     return client
   }
@@ -52,7 +52,7 @@ export function openRaftGroup(
 
 function read(asked: Awaited<ReturnType<RaftClient['ask']>>): JsonObject {
   if (asked.kind === 'answer') return asked.body
-  throw new CtlError(`No member of the Raft group answers: ${asked.reason}`)
+  throw new SetupError(`No member of the Raft group answers: ${asked.reason}`)
 }
 
 function statusOf(body: JsonObject): RaftStatus {

@@ -7,7 +7,7 @@ import type { Store } from '../../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { CtlConfiguration } from '../configuration/configuration.ts'
-import { CtlError } from '../errors.ts'
+import { SetupError } from '../errors.ts'
 import type { Stores } from '../session.ts'
 import { STORE_LIMIT_MS } from './reading.ts'
 import { StoreAway } from './without-store.ts'
@@ -37,13 +37,13 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
     const selected = selectStore(config.store, identity, { ...deps, log: quieter(log), userAgent })
     if (selected.kind === 'problems') {
       const [problem] = selected.problems
-      throw new CtlError(problem?.message ?? noStoreMessage())
+      throw new SetupError(problem?.message ?? noStoreMessage())
     }
     const started = await selected.store.start(budget.signal)
     if (started.kind === 'ready') return selected.store
     const section = config.store.kind ?? 'of the DCS'
     if (started.kind === 'fatal')
-      throw new CtlError(`Can not use ${describe(config.store)}: ${withHint(started.text, section)}`)
+      throw new SetupError(`Can not use ${describe(config.store)}: ${withHint(started.text, section)}`)
     throw new StoreAway(`Can not use ${describe(config.store)}: ${withHint(started.reason, section)}`)
   }
   return {

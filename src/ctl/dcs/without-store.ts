@@ -1,7 +1,7 @@
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
-import { CtlError } from '../errors.ts'
+import { SetupError } from '../errors.ts'
 import { callAt } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
 import type { Session } from '../session.ts'
@@ -25,7 +25,7 @@ interface MemberWords {
 }
 
 /** The store does not answer. With what the members say, where any can be asked. */
-export class StoreAway extends CtlError {
+export class StoreAway extends SetupError {
   readonly members: readonly LoneMember[]
 
   constructor(reason: string, members: readonly LoneMember[] = [], voters: string | null = null) {

@@ -18,7 +18,7 @@ import type { Host } from '../../system/host-files.ts'
 import { raftStatus } from '../dcs/raft-changes.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Target } from '../dcs/snapshot.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
@@ -46,10 +46,10 @@ const AGAIN = 'The members still trust each other; run the same command again'
 export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
   const { document, member } = config
   if (member === null && !isWitness(document))
-    throw new CtlError("Run this command on a member's host, with its agent's configuration file")
+    throw new SetupError("Run this command on a member's host, with its agent's configuration file")
   const name = textAt(document, ['name'])
   const files = hostTls(document)
-  if (!files) throw new CtlError(`${name}: ${OTHER_LAYOUT}`)
+  if (!files) throw new SetupError(`${name}: ${OTHER_LAYOUT}`)
   const refuse = (error: unknown): never => {
     throw new CtlError(`${name}: ${errorText(error)}`)
   }

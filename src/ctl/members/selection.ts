@@ -1,5 +1,5 @@
 import type { Snapshot, Target } from '../dcs/snapshot.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { askText, confirm } from '../term/prompts.ts'
@@ -23,7 +23,7 @@ export async function selectMembers(
   const { terminal, log } = session
   const candidates = membersOfRole(snapshot, role)
   if (names.length === 0 && candidates.length === 0)
-    throw new CtlError(`${snapshot.cluster} cluster doesn't have any members`)
+    throw new SetupError(`${snapshot.cluster} cluster doesn't have any members`)
   terminal.write(await memberTable(snapshot))
   const wanted = names.length > 0 ? names : await namesWithoutAny(session, candidates, { action, force })
   const selected = candidates.filter(({ name }) => wanted.includes(name))

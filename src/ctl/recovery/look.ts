@@ -13,7 +13,7 @@ import { withBudget } from '../../ports/clock.ts'
 import { parseSurvey, type Survey } from '../../raft/node/lineage.ts'
 import { addressOf } from '../../raft/replica/identity.ts'
 import { settingsOf } from '../dcs/snapshot.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import type { Peer, RecoveryFacts, StrayServer } from './verdict.ts'
 
@@ -28,7 +28,7 @@ export function ownRaft({ config }: Pick<Session, 'config'>): OwnRaft {
   const parsed = parseRaftOptions(storeConfig(config.document).section)
   if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
   const { selfAddress } = parsed.options
-  if (selfAddress === null) throw new CtlError("raft.self_addr is missing: use the agent's configuration file")
+  if (selfAddress === null) throw new SetupError("raft.self_addr is missing: use the agent's configuration file")
   return { ...parsed.options, selfAddress }
 }
 
