@@ -4051,6 +4051,7 @@ components:
             closed: {type: boolean, description: Clients belong to the other cluster of an upgrade}
             stuck_on: {type: string, enum: [disk, standby]}
             replay_delayed: {type: boolean, description: Replay waits for recovery_min_apply_delay}
+            checkup_pending: {type: boolean, description: Its agent has not checked the libraries and collation versions since it started}
             commit_settings:
               type: object
               description: In a synchronous mode, the settings that decide whether an acknowledged commit is safe

@@ -35,10 +35,16 @@ export class Checkups {
   #parameterFaults: readonly string[] = []
   /** The result of the last checkup, or why it failed. */
   #found: ServerCheckup | string = 'it has not been checked'
+  #isPending = true
   #reading: Promise<Checkup['repository']> | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
+  }
+
+  /** Until a checkup has succeeded, the absence of a problem says nothing about this member. */
+  get isPending(): boolean {
+    return this.#isPending
   }
 
   /** Its schedule starts again with each postmaster. */
@@ -111,6 +117,7 @@ export class Checkups {
       const text = names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
     }
+    this.#isPending = false
     if (problems.list !== before) wake()
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
   }

@@ -335,6 +335,8 @@ export interface MemberReport {
     readonly stuck_on?: 'disk' | 'standby'
     /** Replay waits for recovery_min_apply_delay */
     readonly replay_delayed?: boolean
+    /** Its agent has not checked the libraries and collation versions since it started */
+    readonly checkup_pending?: boolean
     /** In a synchronous mode, the settings that decide whether an acknowledged commit is safe */
     readonly commit_settings?: {
       readonly fsync: boolean

@@ -112,13 +112,23 @@ function switchover(unfit: readonly number[], ...flags: string[]): Promise<unkno
 }
 
 /** @returns the candidate that the leader is asked for, or the refusal */
-async function switchoverOf(members: readonly JsonObject[], flags = ['--candidate', 'db2']): Promise<unknown> {
+async function switchoverOf(
+  members: readonly JsonObject[],
+  flags = ['--candidate', 'db2'],
+  dashboard: JsonObject = {},
+): Promise<unknown> {
   const keys = members.map((more, i) => [
     `members/db${i + 1}`,
     memberKey(`10.20.0.1${i + 1}`, { version: '5.1.0', ...more }),
   ])
   const world = testWorld({ orders: { ...ORDERS, ...Object.fromEntries(keys) } })
-  world.answer = () => answered(200, 'Successfully switched over')
+  world.answer = ({ url }) =>
+    answered(
+      200,
+      url.endsWith('/dashboard/member')
+        ? JSON.stringify({ state: 'running', dashboard })
+        : 'Successfully switched over',
+    )
   const { err } = await world.run('switchover', 'orders', '--force', ...flags)
   const order = world.sent.find(({ method }) => method === 'POST')
   return order ? order.body?.['candidate'] : err
@@ -151,4 +161,11 @@ test('a member is not unfit beside a leader that makes no checks, or whose list 
     [reports('library_missing', 'b'), reports('library_missing', 'a', 'b')],
   ])
     assert.match(String(await switchoverOf(worse)), /db2 is unfit/)
+})
+
+test('a switchover is not refused for a defect that the leader has not checked itself for yet', async () => {
+  const lacks = { problems: [{ code: 'library_missing', text: 'lacks citext' }] }
+  const pending = { checkup_pending: true }
+  assert.equal(await switchoverOf([{}, lacks, {}], ['--candidate', 'db2'], pending), 'db2')
+  assert.equal(await switchoverOf([{}, lacks, {}], [], pending), 'db3', 'one without a defect is still preferred')
 })

@@ -124,6 +124,8 @@ export interface Insight {
   activity(): Promise<Activity>
   /** Collected for this question; it can take minutes. */
   checkup?(): Promise<Checkup>
+  /** No checkup has succeeded since this agent started. */
+  isCheckupPending?(): boolean
   /** `null`: PostgreSQL does not answer. */
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
   /** With the certificates and the password with which members call each other. */

@@ -47,6 +47,7 @@ export async function memberDocument(call: Call): Promise<JsonObject> {
       ...(now.isClosed ? { closed: true } : {}),
       ...(now.divergedWal?.length ? { diverged_wal: now.divergedWal.slice(0, DIVERGED_MAX) } : {}),
       ...(observation?.replayDelayed ? { replay_delayed: true } : {}),
+      ...(insight.isCheckupPending?.() ? { checkup_pending: true } : {}),
       ...(commits ? { commit_settings: commits } : {}),
       ...(window ? { recovery_window: windowDocument(window) } : {}),
       ...(warmth ? { warmth: { ...warmth } } : {}),

@@ -14,13 +14,21 @@ export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
   return code in DEFECTS
 }
 
-/** The defects that would be new to clients if this member took over. One that the leader has too changes nothing for them. */
-export function unfitness(view: ClusterView, name: string): readonly MemberProblem[] {
+/**
+ * The defects that would be new to clients if this member took over. One that the leader has too changes nothing for them.
+ * @param ofLeader its problems by its own answer, which is newer than its member key
+ */
+export function unfitness(
+  view: ClusterView,
+  name: string,
+  ofLeader: readonly MemberProblem[] = [],
+): readonly MemberProblem[] {
   const leader = leaderMember(view)?.data
   // The silence of a leader that makes no such checks says nothing about it.
   if (leader && isVersionBelow(leader.agentVersion, CHECKS_SINCE)) return []
   const own = memberNamed(view, name)?.data.problems ?? []
-  return own.filter((problem) => isDefect(problem) && !leader?.problems.some((other) => covers(other, problem)))
+  const shared = [...(leader?.problems ?? []), ...ofLeader]
+  return own.filter((problem) => isDefect(problem) && !shared.some((other) => covers(other, problem)))
 }
 
 /** Members check at different times, so their texts may differ by a database that was created or dropped in between. */
@@ -47,7 +55,7 @@ function causesOf({ code, text }: MemberProblem): {
 }
 
 /** After the member's name; `null`: nothing is known against it. */
-export function unfitnessWords(view: ClusterView, name: string): string | null {
-  const words = unfitness(view, name).map(({ code }) => DEFECTS[code])
+export function unfitnessWords(view: ClusterView, name: string, ofLeader?: readonly MemberProblem[]): string | null {
+  const words = unfitness(view, name, ofLeader).map(({ code }) => DEFECTS[code])
   return words.length === 0 ? null : words.join(' and ')
 }

@@ -1,10 +1,15 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
-import { unfitness } from '../../cluster/reports/fitness.ts'
+import { leaderMember } from '../../cluster/keys/view.ts'
+import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import { readReport } from '../../diagnostics/status/report.ts'
 import { type Group, promotionCandidates } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
+import { callAt, QUICK_MS } from '../members/calls.ts'
+import type { Session } from '../session.ts'
 
 /**
  * Keeps a switchover away from an unfit member. The agents do not refuse one: operators and rolling updates of any release have to
@@ -13,7 +18,12 @@ import { CtlError } from '../errors.ts'
  * @returns the candidate to send: `named`, or a fit one where the cluster might choose an unfit one
  * @throws {CtlError} where the switchover would end on an unfit member
  */
-export function fitCandidate(group: Group, named: string | null, site: string | null): string | null {
+export async function fitCandidate(
+  session: Session,
+  group: Group,
+  named: string | null,
+  site: string | null,
+): Promise<string | null> {
   const { view, settings } = group
   const candidates = promotionCandidates(group)
   const isPossible = ({ name, data }: Member): boolean =>
@@ -29,7 +39,22 @@ export function fitCandidate(group: Group, named: string | null, site: string | 
     .filter(({ name }) => unfitness(view, name).length === 0)
     .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
   if (best) return best.name
+  if (await isLeaderUnchecked(session, group)) {
+    for (const { name } of possible)
+      session.log.warning(
+        `${name} ${unfitnessWords(view, name)}, and the leader has not checked yet whether it does too`,
+      )
+    return named
+  }
   throw new CtlError(
     `${reasons.join('\n')}\nRepair that and run matriarchctl doctor, which checks again, or use --allow-unfit`,
   )
+}
+
+/** The member key of a leader whose agent has just started shows no defect, whether or not it has one. */
+async function isLeaderUnchecked(session: Session, { view }: Group): Promise<boolean> {
+  const apiUrl = leaderMember(view)?.data.apiUrl
+  if (!apiUrl) return false
+  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs: QUICK_MS })
+  return answer.kind === 'answered' && readReport(parseJson(answer.body))?.isCheckupPending === true
 }

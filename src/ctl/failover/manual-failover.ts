@@ -91,7 +91,9 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
   if (action === 'switchover') await checkLeader(session, group, options)
   const named = await chooseCandidate(session, group, options)
   const candidate =
-    action === 'switchover' && !options.allowUnfit ? fitCandidate(group, named, options.site ?? null) : named
+    action === 'switchover' && !options.allowUnfit
+      ? await fitCandidate(session, group, named, options.site ?? null)
+      : named
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)

@@ -1,3 +1,4 @@
+import { applicationName } from '../../cluster/connections/application-name.ts'
 import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import { isVersionBelow } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
@@ -32,6 +33,23 @@ export function doCommitsWait({ fsync, standbyNames, localCommitSources }: Commi
 }
 
 type Cluster = Pick<ClusterFacts, 'view' | 'settings'>
+
+/** PostgreSQL 16 changed how it stores an application name, and a report does not tell the version. */
+const NAMING_VERSIONS = [150000, 160000]
+
+/**
+ * Whether the sync key says what the primary enforces. A view is up to a cycle old, and the leader changes both after it has read its own.
+ * A leader that does not report the parameter is believed.
+ */
+export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report }: HeardMember): boolean {
+  const live = report.commitSettings && parseStandbyNames(report.commitSettings.standbyNames)
+  if (!live || syncMode(settings) === 'off' || report.inRecovery !== false) return true
+  const listed = live.members.map((name) => name.toLowerCase())
+  const isListed = (voter: string): boolean =>
+    NAMING_VERSIONS.some((version) => listed.includes(applicationName(voter, version).toLowerCase()))
+  if (listed.length !== sync.voters.length || !sync.voters.every(isListed)) return false
+  return live.kind !== 'quorum' || listed.length === 0 || live.count + sync.quorum === listed.length
+}
 
 /** They report a replay position, and go on confirming the old primary's WAL after their vote. */
 function olderVoters({ view, settings }: Cluster): readonly string[] {

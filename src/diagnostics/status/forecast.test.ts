@@ -21,23 +21,34 @@ interface Scene {
   readonly silent?: readonly string[]
   readonly config?: JsonObject
   readonly candidate?: Partial<Prospect>
+  readonly view?: Partial<ClusterFacts['view']>
+  /** Further fields of each member's answer, of the part `dashboard` of the leader's, and of each member key. */
+  readonly says?: Readonly<Record<string, JsonObject>>
+  readonly leaderSays?: JsonObject
+  readonly keys?: Readonly<Record<string, JsonObject>>
 }
 
 /** n1 leads. The state is passed through its JSON form. */
 function seen({ servers = ['n1', 'n2'], voters = servers, silent = [], ...scene }: Scene): ClusterState {
   const documentOf = (name: string): JsonObject => ({
     state: 'running',
-    dashboard: { holds_lock: name === 'n1' },
+    dashboard: name === 'n1' ? { holds_lock: true, ...scene.leaderSays } : { holds_lock: false },
+    ...scene.says?.[name],
     ...(name === 'n1'
       ? { role: 'primary', xlog: { location: 900 } }
       : { role: 'replica', xlog: { received_location: 800 }, replication_state: 'streaming' }),
   })
-  const members = servers.map((name) => ({ name, version: version('1'), session: null, data: memberDataFrom({}) }))
+  const members = servers.map((name) => ({
+    name,
+    version: version('1'),
+    session: null,
+    data: memberDataFrom(scene.keys?.[name] ?? {}),
+  }))
   const facts: ClusterFacts = {
     at: 1,
     teller: 'n1',
     scope: 'orders',
-    view: { ...EMPTY_VIEW, members },
+    view: { ...EMPTY_VIEW, members, ...scene.view },
     settings: clusterSettings(scene.config ?? {}, DEFAULT_TIMING),
     storeHeardMsAgo: 0,
     silentOwner: null,
@@ -119,4 +130,42 @@ test('a host that member add awaits is unfinished work until it is in the Raft g
 test('a removed member raises nothing while its key expires', () => {
   const state = seen({ ...WITH_WITNESS, servers: ['n1', 'n2', 'n3'], silent: ['n3'] })
   assert.deepEqual([state.problems, state.members.length, state.forecasts[0]?.writes], [[], 2, 'continue'])
+})
+
+test('the loss of the leader is unknown while the sync key, as last read, differs from what the primary enforces', () => {
+  const writes = (names: string, voters: readonly string[], quorum = 0): string | undefined =>
+    seen({
+      servers: THREE,
+      config: { synchronous_mode: 'quorum' },
+      view: { sync: { ...EMPTY_VIEW.sync, leader: 'n1', voters, quorum } },
+      leaderSays: { commit_settings: { fsync: true, synchronous_standby_names: names } },
+    }).forecasts[0]?.writes
+  assert.equal(writes('ANY 1 (n2,N3)', ['n2', 'n3'], 1), 'continue')
+  assert.equal(writes('', ['n2']), 'unknown')
+  assert.equal(writes('ANY 1 (n2)', []), 'unknown')
+  assert.equal(writes('ANY 1 (n3)', ['n2']), 'unknown')
+  assert.equal(writes('ANY 2 (n2,n3)', ['n2', 'n3'], 1), 'unknown')
+})
+
+test('a standby that streams and still reports the former timeline is unknown, whatever the election makes of that', () => {
+  const withTimeline = (timeline: number, verdict: Prospect['verdict']): ClusterState =>
+    seen({ ...WITH_WITNESS, says: { n1: { timeline: 2 }, n2: { timeline } }, candidate: { verdict } })
+  for (const verdict of ['fit', 'too-few-votes', 'old-timeline'] as const)
+    assert.match(withTimeline(1, verdict).forecasts[0]?.because ?? '', /^n2 streams, but has not reported/, verdict)
+  assert.match(withTimeline(1, 'too-few-votes').members.map(takeoverCell).join(), /unknown: streams/)
+  assert.equal(withTimeline(2, 'too-few-votes').forecasts[0]?.writes, 'stop')
+})
+
+test('a defect of a standby makes it unfit only once the leader has checked itself for the same', () => {
+  const problems = [{ code: 'library_missing', text: 'not installed (1): citext' }]
+  const keys = { n1: { version: '5.2.0' }, n2: { problems } }
+  const cell = (scene: Scene): string | undefined =>
+    seen({ ...WITH_WITNESS, keys, ...scene }).members.map(takeoverCell)[1]
+  assert.equal(cell({}), 'no: lacks a library, and is a last resort')
+  assert.equal(
+    cell({ leaderSays: { checkup_pending: true } }),
+    'unknown: lacks a library, and the leader has not checked yet whether it does too',
+  )
+  assert.equal(cell({ says: { n1: { problems } } }), 'yes', 'its member key, as last read, does not show the result')
+  assert.equal(cell({ keys: {}, leaderSays: { checkup_pending: true } }), 'yes')
 })

@@ -3,7 +3,7 @@ import { pending } from '../../cluster/keys/failover-request.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText } from '../../cluster/text/quantities.ts'
-import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
+import { isSyncKeyInForce, NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import {
   type ClusterFacts,
   type HeardMember,
@@ -17,9 +17,11 @@ import { failoverDelayText } from './fast-failover.ts'
 import { type Forecast, hostsOf, type Layout, OBSTACLES, type Obstacle, outcomeOf } from './forecast.ts'
 import { mayRealDataBeOutside } from './outsiders.ts'
 import { votesOf } from './raft-group.ts'
+import type { MemberReport } from './report.ts'
 import { isAsIntended, verdictOf } from './verdict.ts'
 
 const PAUSED = 'the cluster is paused'
+const OLD_TIMELINE = "streams, but has not reported the leader's timeline yet"
 
 /** @returns `null`: no member leads */
 export function layoutOf(facts: ClusterFacts): Layout | null {
@@ -88,7 +90,10 @@ function doubtAboutCluster(facts: ClusterFacts, layout: Layout, leader: HeardMem
   if (request && request.scheduledAt === null) return 'a change of leader is under way'
   if (votes?.present.length === votes?.needed && layout.voters && unplaced.some(({ name }) => name === host))
     return `the Raft group has no spare voter and ${host} does not report whether it votes`
-  if (host === leader.name) return null
+  if (host === leader.name)
+    return isSyncKeyInForce(facts, leader)
+      ? null
+      : `the sync key that ${facts.teller} last read differs from synchronous_standby_names on ${host}`
   if (!leader.report.hasPage) return `${leader.name} runs Patroni or an older release`
   if (!hearsStore(facts, leader.name)) return `${leader.name} does not reach the DCS`
   if (facts.settings.paused) return `${PAUSED}, so no agent adapts to a loss`
@@ -106,7 +111,7 @@ function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle 
     // Its agent starts a server that has ended.
     const mayComeUp = report.state !== 'running' && !report.state.endsWith('failed')
     if (report.action !== null || mayComeUp) return `is not ready: ${report.action ?? report.state}`
-    return doubtAboutVerdict(facts, name)
+    return doubtAboutVerdict(facts, name) ?? (reportsOldTimeline(facts, report) ? OLD_TIMELINE : null)
   }
   const doubts = facts.members.flatMap((member) => {
     const doubt = member.name === lost ? null : doubtAbout(member)
@@ -116,16 +121,22 @@ function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle 
 }
 
 /** Why the election's verdict on a member that answers may not hold, after its name. */
-export function doubtAboutVerdict({ candidates, members }: ClusterFacts, name: string): string | null {
+export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | null {
+  const { candidates, members } = facts
   const candidate = candidates.find(({ member }) => member === name)
   const report = members.find((one) => one.name === name)?.report
   // Both are usual for a cycle: after a start of its server, and after a change of leader.
   const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
   if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'
-  if (candidate?.verdict === 'old-timeline' && report?.isStreaming)
-    return "streams, but has not reported the leader's timeline yet"
+  if (candidate?.verdict === 'old-timeline' && report?.isStreaming) return OLD_TIMELINE
+  if (candidate?.verdict === 'too-few-votes' && report && reportsOldTimeline(facts, report)) return OLD_TIMELINE
   return candidate?.unknown ?? null
+}
+
+/** Its agent learns the timeline once a cycle. Until then, every comparison with this member may come out wrong. */
+function reportsOldTimeline(facts: ClusterFacts, { isStreaming, timeline }: MemberReport): boolean {
+  return isStreaming && timeline !== null && timeline < (leaderOf(facts)?.report.timeline ?? 0)
 }
 
 /** The leader's forecast in words. `null`: nobody leads, or nobody could take over, which are problems of their own. */

@@ -48,6 +48,8 @@ export interface MemberReport {
   readonly replayPaused: boolean
   /** Replay waits for `recovery_min_apply_delay`. */
   readonly replayDelayed: boolean
+  /** It has not checked its libraries and collation versions since its agent started. */
+  readonly isCheckupPending: boolean
   readonly isStreaming: boolean
   /** From which address it gets WAL. */
   readonly upstream: string | null
@@ -128,6 +130,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     replayedLsn: wal.number('replayed_location'),
     replayPaused: wal.flag('paused'),
     replayDelayed: own.flag('replay_delayed'),
+    isCheckupPending: own.flag('checkup_pending'),
     isStreaming: all.text('replication_state') === 'streaming',
     upstream: own.text('upstream'),
     action: own.text('action') ?? copied(clone.number('done_bytes'), clone.number('total_bytes')),

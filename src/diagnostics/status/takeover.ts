@@ -1,8 +1,8 @@
 import { memberNamed } from '../../cluster/keys/view.ts'
-import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
+import { unfitnessWords } from '../../cluster/reports/fitness.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
-import { type ClusterFacts, dcsObstacle, slotWords, successors } from './facts.ts'
+import { type ClusterFacts, dcsObstacle, leaderOf, slotWords, successors } from './facts.ts'
 import { OBSTACLES, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
 
@@ -19,7 +19,7 @@ export interface Takeover {
 export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   const { member } = candidate
   const layout = layoutOf(facts)
-  const can = successors(facts).includes(member) && unfitness(facts.view, member).length === 0
+  const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
   const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (obstacle !== null) return { can: false, words: OBSTACLES[obstacle], onlyBySwitchover: true }
   const unknown = whyUnknown(facts, candidate)
@@ -31,9 +31,17 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
   const { members, view } = facts
   const isSilent = members.some(({ name, report }) => name === member && report === null)
   const mayRun = memberNamed(view, member)?.data.state !== 'stopped'
-  return verdict === 'unreachable' && isSilent && mayRun
-    ? 'its agent does not answer'
-    : doubtAboutVerdict(facts, member)
+  if (verdict === 'unreachable' && isSilent && mayRun) return 'its agent does not answer'
+  const defects = verdict === 'fit' ? defectsOf(facts, member) : null
+  if (defects?.isSure === false) return `${defects.words}, and the leader has not checked yet whether it does too`
+  return doubtAboutVerdict(facts, member)
+}
+
+/** A defect counts only if the leader is known not to have it. */
+function defectsOf(facts: ClusterFacts, member: string): { readonly words: string; readonly isSure: boolean } | null {
+  const leader = leaderOf(facts)?.report
+  const words = unfitnessWords(facts.view, member, leader?.problems)
+  return words === null ? null : { words, isSure: !leader?.isCheckupPending }
 }
 
 /** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
@@ -41,9 +49,9 @@ export function candidateWords(facts: ClusterFacts, { member, verdict, detail, b
   const { members } = facts
   if (because !== undefined) return `stands back: ${because}`
   const slots = slotWords(facts, member)
-  const unfit = unfitnessWords(facts.view, member)
-  const words = unfit
-    ? `${unfit}, and is a last resort`
+  const unfit = defectsOf(facts, member)
+  const words = unfit?.isSure
+    ? `${unfit.words}, and is a last resort`
     : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
   if (verdict === 'fit') return dcsObstacle(members, member) ?? words
   const report = members.find(({ name }) => name === member)?.report

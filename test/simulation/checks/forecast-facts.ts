@@ -37,8 +37,8 @@ export async function factsSeenBy(
     void Promise.all([peers.statuses([address], budget), peers.isAlive(address.apiUrl, budget)]).then(
       ([answers, isAlive]) => {
         const { agent } = world.host(address.name)
-        const report = agent && isAlive ? readReport(documentOf(agent)) : null
-        heard.push(...answers)
+        const report = agent?.servesStatus && isAlive ? readReport(documentOf(agent)) : null
+        if (report) heard.push(...answers)
         members.push({ ...address, raftAddress: address.name, report, silentBecause: null, silentForMs: null })
       },
     )
@@ -69,6 +69,7 @@ function documentOf({ ha, host }: Agent): JsonObject {
     xlog: seen.inRecovery
       ? { received_location: seen.receivedLsn, replayed_location: seen.replayedLsn }
       : { location: seen.primaryLsn },
+    timeline: seen.inRecovery ? ha.memory.position.timeline : seen.timeline,
     replication_state: seen.walReceiver?.status ?? null,
     replication: seen.walSenders.map((one) => ({ application_name: one.applicationName, sync_state: one.syncState })),
   }

@@ -101,6 +101,12 @@ function walEnds({ world }: Stage): string {
   return [...world.hosts.values()].map(({ server }) => server.files?.position.lsn).join()
 }
 
+/** A frozen former primary is still writable by its own state, but acknowledges nothing. */
+function runningPrimaries({ world }: Stage): readonly string[] {
+  const hosts = [...world.hosts.values()]
+  return hosts.filter(({ server }) => server.isWritable && server.postmaster?.process.isRunning).map(({ name }) => name)
+}
+
 async function whatHappens(stage: Stage): Promise<{ leader: string | null; writes: boolean; lostBytes: number }> {
   const { writer, durability } = stage.world
   const lostBefore = durability.lostBytes
@@ -109,7 +115,7 @@ async function whatHappens(stage: Stage): Promise<{ leader: string | null; write
   await stage.run(3000)
   const writes = writer.lastAckAt > lastAckAt
   // In failsafe mode a primary writes without the leader key.
-  const leader = (writes ? stage.primary?.name : stage.holder) ?? null
+  const leader = (writes ? runningPrimaries(stage).join() : stage.holder) ?? null
   return { leader, writes, lostBytes: durability.lostBytes - lostBefore }
 }
 
@@ -166,7 +172,9 @@ async function loseOneHost(seed: string): Promise<Sample | null> {
     await stage.run(45_000 + rng.between(0, 5000))
     const kinds = [...OF_HOSTS, ...(voters.length === 0 ? OF_NETWORK : [])]
     const fault = moment === 'settled' ? null : await disturb(stage, rng, moment, kinds)
-    const agents = [...world.hosts.values()].flatMap(({ agent }) => (agent?.process.isRunning ? [agent] : []))
+    const agents = [...world.hosts.values()].flatMap(({ agent }) =>
+      agent?.process.isRunning && agent.servesStatus ? [agent] : [],
+    )
     const before = walEnds(stage)
     const facts = agents.length === 0 ? null : await factsSeenBy(world, rng.pick(agents), group)
     const state = facts && stateOf(facts)
@@ -206,3 +214,15 @@ test('the forecast for the loss of a member or a witness is what then happens, o
   assert.ok(count('settled', 'unknown') < settled * 0.05)
   assert.ok(count('settled', 'continue') > 0 && count('settled', 'stop') > 0 && samples.length > STATES * 0.9)
 })
+
+/** A change of the simulator may give these numbers other stories. src/diagnostics/status/forecast.test.ts pins the rules. */
+for (const [state, story] of [
+  [5482, 'a frozen former primary stays frozen while its successor is lost'],
+  [5504, 'a standby that has just rejoined still reports its old timeline'],
+  [5846, 'the leader has released a standby after it read the sync key'],
+  [5953, 'the agent of a needed voter is stopping'],
+] as const)
+  test(`the forecast is not wrong when ${story}`, async () => {
+    const sample = await loseOneHost(`forecast/${state}`)
+    assert.equal(sample?.wrong, null)
+  })

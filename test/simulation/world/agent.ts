@@ -39,6 +39,8 @@ export class Agent {
   readonly fastFailover: FastFailover
   readonly ha: Ha
   readonly routers: SimRouters
+  /** The program closes its REST server before it stops PostgreSQL. Only the check of the forecast asks this. */
+  servesStatus = true
   readonly #loop = new Loop()
   readonly #ending = new AbortController()
   readonly #world: World
@@ -157,6 +159,7 @@ export class Agent {
       await this.#loop.run(this.ha, { beforeCycle, afterCycle }, this.#ending.signal)
       await this.fastFailover.end()
       await letClientsWaitForShutdown(this.ha, new AbortController().signal)
+      this.servesStatus = false
       await shutdown(this.ha, new AbortController().signal)
     } catch (error) {
       this.#world.violations.report('no exceptions', `agent of ${this.host.name}: ${String(error)}`, error)
