@@ -169,3 +169,8 @@ test('a defect of a standby makes it unfit only once the leader has checked itse
   assert.equal(cell({ says: { n1: { problems } } }), 'yes', 'its member key, as last read, does not show the result')
   assert.equal(cell({ keys: {}, leaderSays: { checkup_pending: true } }), 'yes')
 })
+
+test('the loss of the leader is unknown while a member runs whose key, as last read, says that it does not', () => {
+  const { forecasts } = seen({ ...WITH_WITNESS, keys: { n2: { state: 'stopped' } } })
+  assert.equal(forecasts[0]?.because, 'n2 has started since the DCS was last read')
+})

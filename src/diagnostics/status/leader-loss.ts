@@ -111,6 +111,9 @@ function doubtAboutOthers(facts: ClusterFacts, lost: string, obstacle: Obstacle 
     // Its agent starts a server that has ended.
     const mayComeUp = report.state !== 'running' && !report.state.endsWith('failed')
     if (report.action !== null || mayComeUp) return `is not ready: ${report.action ?? report.state}`
+    // The leader may have added it to the sync and failsafe keys since this view was read.
+    if (report.state === 'running' && (memberNamed(facts.view, name)?.data.state ?? 'running') !== 'running')
+      return 'has started since the DCS was last read'
     return doubtAboutVerdict(facts, name) ?? (reportsOldTimeline(facts, report) ? OLD_TIMELINE : null)
   }
   const doubts = facts.members.flatMap((member) => {

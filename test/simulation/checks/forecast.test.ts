@@ -221,6 +221,7 @@ for (const [state, story] of [
   [5504, 'a standby that has just rejoined still reports its old timeline'],
   [5846, 'the leader has released a standby after it read the sync key'],
   [5953, 'the agent of a needed voter is stopping'],
+  [720515, 'a member has started since the view was read'],
 ] as const)
   test(`the forecast is not wrong when ${story}`, async () => {
     const sample = await loseOneHost(`forecast/${state}`)
