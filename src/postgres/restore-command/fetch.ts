@@ -3,13 +3,12 @@ import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { dataDirectoryModes, exists } from '../files.ts'
-import { substituted } from '../rewind/archive.ts'
+import { IN_DIRECTORY, substituted } from '../rewind/archive.ts'
 import { unwrapped } from './wrapper.ts'
 
 const LIMIT_MS = 30_000
 /** Backups and pg_rewind do not copy this directory. A starting server deletes only the names in it that begin with `pgsql_tmp`. */
 const SCRATCH = 'base/pgsql_tmp'
-const IN_DIRECTORY = 'cd "$1" && /bin/sh -c "$2"; exit $?'
 /** PostgreSQL takes a greater exit code for a broken command, not for a missing file. */
 const NOT_FOUND_CODE_MAX = 125
 

@@ -1,4 +1,4 @@
-import { readdir, rename } from 'node:fs/promises'
+import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import type { Context } from '../context.ts'
@@ -6,6 +6,9 @@ import { walDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
+
+/** Runs the command `$2` in the directory `$1`. PostgreSQL runs its commands in the data directory, and they may rely on that. */
+export const IN_DIRECTORY = 'cd "$1" && /bin/sh -c "$2"; exit $?'
 
 /** Fills in archive_command or restore_command (spec postgres.md 6.4). `%r` is the oldest file that may be needed. */
 export function substituted(command: string, walPath: string, fileName: string): string {
@@ -36,10 +39,51 @@ export async function archiveSegment(
   signal: AbortSignal,
   folder = walDirectory(config().postgresql.dataDir),
 ): Promise<string | null> {
-  const words = ['/bin/sh', '-c', substituted(command, folder, name)]
+  const words = ['/bin/sh', '-c', IN_DIRECTORY, 'sh', config().postgresql.dataDir, substituted(command, folder, name)]
   const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
   const reason = failure === 'cancelled' ? 'archive_command has not ended in time' : (failure ?? `exit code ${code}`)
   return code === 0 ? null : `Failed to archive WAL segment ${name}: ${reason}`
+}
+
+export interface Snapshots {
+  /** Directories for a temporary copy of one segment. The first with room is used. */
+  readonly places: readonly string[]
+  /** Asked if none has room. */
+  readonly mayReadInPlace: () => boolean
+}
+
+/**
+ * As `archiveSegment`, where a standby may run or start: it recycles a segment in spite of its mark, and would write new WAL into
+ * the file that the command has open. It renames the segment first, so a copy is intact if the name is still there afterwards.
+ */
+export async function archiveSnapshot(
+  context: ArchiveContext,
+  command: string,
+  name: string,
+  signal: AbortSignal,
+  { places, mayReadInPlace }: Snapshots,
+): Promise<string | null> {
+  const wal = walDirectory(context.config().postgresql.dataDir)
+  const errors: string[] = []
+  for (const place of places) {
+    let folder: string | null = null
+    try {
+      folder = await mkdtemp(join(place, 'matriarch-wal-'))
+      await copyFile(join(wal, name), join(folder, name))
+      // pgBackRest's asynchronous mode and WAL-G read the marks beside a segment.
+      await mkdir(join(folder, 'archive_status'))
+      await writeFile(markOf(folder, name, 'ready'), '')
+      const isIntact = (await exists(join(wal, name))) && (await exists(markOf(wal, name, 'ready')))
+      if (!isIntact) return `WAL segment ${name} no longer waits for the archive`
+      return await archiveSegment(context, command, name, signal, folder)
+    } catch (error) {
+      errors.push(errorText(error))
+    } finally {
+      if (folder !== null) await rm(folder, { recursive: true, force: true })
+    }
+  }
+  if (mayReadInPlace()) return archiveSegment(context, command, name, signal)
+  return `WAL segment ${name} cannot be copied for archive_command: ${errors.join('; ')}`
 }
 
 export function markOf(wal: string, name: string, as: 'ready' | 'done'): string {
@@ -62,12 +106,14 @@ export async function readySegments(wal: string): Promise<readonly string[]> {
  * Hands over the finished WAL segments that nobody has archived yet, before something may remove them: the new primary
  * may recycle its own copies without having archived them. A failure is logged, the segment stays marked.
  * @param goesOn asked before each segment
+ * @param snapshots unless the server stays stopped meanwhile
  * @returns `false`: a segment was refused or left out
  */
 export async function archiveReadySegments(
   context: ArchiveContext,
   signal: AbortSignal,
   goesOn: (hasFailed: boolean) => boolean = () => true,
+  snapshots?: Snapshots,
 ): Promise<boolean> {
   const { config, log } = context
   const wal = walDirectory(config().postgresql.dataDir)
@@ -79,7 +125,9 @@ export async function archiveReadySegments(
   for (const name of ready) {
     if (signal.aborted || !goesOn(hasFailed)) return false
     if (!(await exists(join(wal, name)))) continue
-    const failure = await archiveSegment(context, command, name, signal)
+    const failure = await (snapshots
+      ? archiveSnapshot(context, command, name, signal, snapshots)
+      : archiveSegment(context, command, name, signal))
     if (failure !== null) {
       log.warning(failure)
       hasFailed = true

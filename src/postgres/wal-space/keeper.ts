@@ -1,3 +1,4 @@
+import { tmpdir } from 'node:os'
 import { ofSlot } from '../../cluster/keys/logical-slots.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
@@ -260,8 +261,11 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
+    const goesOn = (hasFailed: boolean): boolean => !hasFailed && !this.#hasArchiver && !isRepairing()
+    // The temporary directory may be on the disk that is full.
+    const snapshots = { places: [tmpdir(), '/dev/shm'], mayReadInPlace: () => this.#parts.server.state !== 'running' }
     const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
-      archiveReadySegments(this.#parts, budget.signal, (failed) => !failed && !this.#hasArchiver && !isRepairing()),
+      archiveReadySegments(this.#parts, budget.signal, goesOn, snapshots),
     )
     this.#isHandedOver = isDone
     return isDone ? null : 'archive_command fails, or was interrupted'

@@ -1,6 +1,6 @@
 // Single faults that stop writes or fill a disk: the first item of status names each, and doing what that item says heals the cluster.
 import assert from 'node:assert/strict'
-import { closeSync, mkdirSync, openSync, rmSync, statfsSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
@@ -9,13 +9,11 @@ import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { command as shell } from '../../harness/shell.ts'
 import { until } from '../../harness/wait.ts'
 import { FAULT_MS, healed, namesFirst, readStatus, runPrinted } from '../../support/single-faults.ts'
-import { freeMb, onSmallDisks, withoutLoopDevices, writeStep } from '../../support/small-disks.ts'
+import { DISK_MB, freeMb, onSmallDisks, STEP_MB, withoutLoopDevices, writeStep } from '../../support/small-disks.ts'
 import { withLogs } from '../../support/story.ts'
 
 const OPTIONS = { timeout: 8 * FAULT_MS }
 const ON_DISKS = { ...OPTIONS, skip: withoutLoopDevices }
-
-const ALMOST_FULL_MB = 60
 
 const besideData = ({ dataDir }: Member): string => join(dirname(dataDir), 'other')
 
@@ -97,20 +95,27 @@ test('on small disks', ON_DISKS, (t) =>
   ),
 )
 
-test('a read-only archive almost fills the disk of the primary', ON_DISKS, () => {
-  const parameters = { archive_mode: 'on', archive_command: 'cp %p ../../../archive/%f' }
+test('a read-only archive fills the disk of the primary', ON_DISKS, () => {
+  // The path is relative to the data directory, also when the agent runs a command.
+  const file = '../../../archive/%f'
+  const parameters = { archive_mode: 'on', archive_command: `cp %p ${file}`, restore_command: `cp ${file} %p` }
   return onSmallDisks({ parameters }, async (cluster) => {
     const archive = join(cluster.folder, 'archive')
     mkdirSync(archive, { mode: 0o555 })
     const leader = await cluster.writable(FAULT_MS)
-    while (freeMb(leader) > ALMOST_FULL_MB) await writeStep(leader, 50)
-    await namesFirst(
-      cluster,
-      /^(\w+: )?WAL is not archived.*Permission denied.*Repair the archive.*Consequences.*almost full/,
-    )
+    await assert.rejects(async () => {
+      for (let written = 0; written < 2 * DISK_MB; written += STEP_MB) await writeStep(leader, 50)
+    })
+    await until('another member leads', FAULT_MS, async () => (await cluster.writable(FAULT_MS)) !== leader)
+    await namesFirst(cluster, /^(\w+: )?WAL is not archived.*Permission denied.*Repair the archive.*Consequences.*full/)
     assert.doesNotMatch((await readStatus(cluster)).text, /Lower\s+max_wal_size|take\s+a\s+new\s+backup/)
     giveTo(serverUser(), archive)
     await shell(['chmod', '755', archive])
+    // The former primary backs off, and so does its successor, which polls the archive for that WAL.
+    await cluster.healthy(2 * FAULT_MS)
     await healed(cluster)
+    const names = readdirSync(archive).filter((name) => /^[0-9A-F]{24}$/.test(name))
+    const numbers = new Set(names.map((name) => Number.parseInt(name.slice(16), 16)))
+    assert.ok(numbers.size > DISK_MB / 2 / 16 && numbers.size === Math.max(...numbers), `a gap: ${names.join()}`)
   })
 })
