@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
-import { appendFile, chmod, readFile, writeFile } from 'node:fs/promises'
+import { appendFile, chmod, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { withoutPgBackRest } from '../../../test/support/pgbackrest.ts'
 import { leaveRoot, newCluster, postgresBinDir } from '../../../test/support/postgres.ts'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
+import { tryArchive } from '../../pg-tools/archive-trial.ts'
 import { dueBackup } from '../core/due.ts'
 import { backupFor } from '../core/restorable.ts'
 import { pgBackRest } from './pgbackrest.ts'
@@ -64,6 +65,21 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
     step.after(() => writeFile(file, correct))
     await appendFile(file, 'misspelt-option=1\n')
     assert.equal((await read()).backups.length, 1)
+  })
+
+  await t.test('a trial gets the error of a repository that takes no WAL, and leaves no file', async (step) => {
+    const refused = { file: '000000010000000000000009', member: 'n/1' }
+    const trial = (stanza: string) =>
+      tryArchive(`${command.join(' ')} --stanza=${stanza} archive-push "%p"`, refused, signal)
+    const folder = join(root, 'one/archive/s', `${(await read()).database?.version}-1`, '0000000100000000')
+    const others = async () => (await readdir(folder)).filter((name) => !name.startsWith('00000001'))
+    assert.equal(await trial('s'), null)
+    assert.deepEqual(await others(), [])
+    assert.match(String(await trial('other')), /^in a test read: ERROR.*missing file .*archive.info/)
+    assert.deepEqual(await readdir(join(root, 'one/archive')), ['s'])
+    await chmod(folder, 0o555)
+    step.after(() => chmod(folder, 0o750))
+    assert.match(String(await trial('s')), /^in a test write: ERROR.*Permission denied/)
   })
 
   await t.test('a broken repository is named, and the backup in the other one is restored', async (step) => {

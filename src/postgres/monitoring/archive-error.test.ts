@@ -3,8 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { until } from '../../../test/support/real.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { pgBackRestCall } from '../../pg-tools/archive-trial.ts'
 import { ArchiveError, archiveErrorIn } from './archive-error.ts'
 
 const BEFORE = `2030-01-01 00:00:00.000 UTC [7] STATEMENT:  ALTER ROLE app
@@ -27,6 +29,7 @@ test('only what archive_command has printed is taken, without secrets', () => {
     of('curl: 403 for https://u:p@s3/x?X-Amz-Signature=abc\n'),
     'curl: 403 for https://***@s3/x?X-Amz-Signature=***',
   )
+  assert.equal(of('ERROR: bad repo1-cipher-pass=abc\n'), 'ERROR: bad repo1-cipher-pass=***')
   assert.equal(of(''), null)
   assert.equal(of('2030-01-01 00:00:00,500 INFO: no action\n'), null)
   assert.equal(archiveErrorIn(`${BEFORE}some other output\n`), null)
@@ -37,7 +40,39 @@ test('the error is read from the file of the logging collector, and belongs to o
   t.after(() => rmSync(dataDir, { recursive: true }))
   writeFileSync(join(dataDir, 'current_logfiles'), 'stderr server.log\n')
   writeFileSync(join(dataDir, 'server.log'), `${BEFORE}no such bucket\n${FAILED}`)
-  const [errors, now] = [new ArchiveError(), 0 as Instant]
+  const [errors, now] = [new ArchiveError(async () => 'of a trial'), 0 as Instant]
   await until('it is read', 30_000, async () => errors.of('A', dataDir, now) === 'no such bucket')
   assert.equal(errors.of('B', dataDir, now), null)
+})
+
+test('without a log to read, a trial runs at most once a minute, and its error has no secrets', async () => {
+  let trials = 0
+  const errors = new ArchiveError(async () => `${'I'.repeat(++trials)} at line 3: abc`)
+  const shows = (text: string, atMs: number): Promise<unknown> =>
+    until(text, 30_000, async () => errors.of('A', '/nonexistent', atMs as Instant) === text)
+  await shows('I at line 3:***', 0)
+  // Another file is looked up again after a few seconds.
+  for (let atMs = 6000; atMs < 60_000; atMs += 6000) {
+    assert.equal(errors.of('B', '/nonexistent', atMs as Instant), null)
+    await setTimeout(5)
+  }
+  assert.equal(trials, 1)
+  await shows('II at line 3:***', 120_000)
+})
+
+test('only a plain call of pgBackRest is tried', () => {
+  assert.deepEqual(pgBackRestCall('pgbackrest --config=/a.conf --stanza=s archive-push "%p"'), {
+    words: ['pgbackrest', '--config=/a.conf', '--stanza=s'],
+    stanza: 's',
+  })
+  assert.equal(pgBackRestCall('/usr/bin/pgbackrest archive-push --stanza=s %p')?.stanza, 's')
+  for (const other of [
+    '',
+    'cp %p /archive/%f',
+    'pgbackrest archive-push %p',
+    'pgbackrest --stanza=s --repo1-path=/b archive-push %p',
+    'envdir /e pgbackrest --stanza=s archive-push %p',
+    'pgbackrest --stanza=s archive-push %p && cp %p /archive/%f',
+  ])
+    assert.equal(pgBackRestCall(other), null, other)
 })

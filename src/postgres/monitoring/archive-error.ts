@@ -7,8 +7,8 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { readText } from '../files.ts'
 
 const TAIL_BYTES = 256 * 1024
-const ERROR_MAX = 160
-const PAUSE_MS = { found: 60_000, missing: 5000 }
+const ERROR_MAX = 280
+const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
 /** PostgreSQL inherits it. It can be read back only if it is a regular file, so not from journald or a container runtime. */
 const OWN_STDERR = '/proc/self/fd/2'
 
@@ -23,18 +23,28 @@ export function archiveErrorIn(log: string): string | null {
   const start = lines.slice(0, Math.max(0, end)).findLastIndex((line) => NOT_OF_COMMAND.test(line)) + 1
   const printed = lines.slice(start, Math.max(0, end)).join(' ')
   const error = printed.slice(Math.max(0, printed.indexOf('ERROR'))).replace(/\s+/g, ' ')
-  // It is published in the DCS, and may quote credentials or a signed URL.
+  return withoutSecrets(error)
+}
+
+/** It is published in the DCS, and may quote credentials, a signed URL or a line of a configuration file. */
+function withoutSecrets(error: string): string | null {
   const open = error
-    .replace(/((?:password|secret|token|signature|credential|authorization|key)[\w-]*\s*[=:]).*/i, '$1***')
+    .replace(/((?:pass|secret|token|signature|credential|authorization|key|at line \d)[\w-]*\s*[=:]).*/i, '$1***')
     .replace(/:\/\/[^/@\s]*@/g, '://***@')
   return inOneLine(open.trim(), ERROR_MAX) || null
 }
 
-/** Reads the error of a failing `archive_command` from the server log, beside the cycle. */
+/** Reads the error of a failing `archive_command` from the server log, or else gets it from a trial, beside the cycle. */
 export class ArchiveError {
+  readonly #trial: (file: string) => Promise<string | null>
+  #triedAt: Instant = LONG_AGO
   #last: { readonly file: string; readonly error: string | null } | null = null
   #readAt: Instant = LONG_AGO
   #isReading = false
+
+  constructor(trial: (file: string) => Promise<string | null>) {
+    this.#trial = trial
+  }
 
   /** @returns what is known so far about the attempts to archive `file` */
   of(file: string, dataDir: string, now: Instant): string | null {
@@ -42,13 +52,20 @@ export class ArchiveError {
     if (this.#isReading || elapsedMs(this.#readAt, now) < PAUSE_MS[known ? 'found' : 'missing']) return known
     this.#isReading = true
     this.#readAt = now
-    void readArchiveError(dataDir).then((error) => {
+    void this.#find(file, dataDir, now).then((error) => {
       // With a new timestamp or process ID, each attempt would be a new problem in the DCS and in the journal.
       const isNews = error !== null && error.replace(/\d+/g, '') !== known?.replace(/\d+/g, '')
       this.#last = { file, error: isNews ? error : known }
       this.#isReading = false
     })
     return known
+  }
+
+  async #find(file: string, dataDir: string, now: Instant): Promise<string | null> {
+    const logged = await readArchiveError(dataDir)
+    if (logged !== null || elapsedMs(this.#triedAt, now) < PAUSE_MS.trial) return logged
+    this.#triedAt = now
+    return withoutSecrets((await this.#trial(file).catch(() => null)) ?? '')
   }
 }
 

@@ -1,5 +1,6 @@
 import { Socket } from 'node:net'
 import { join } from 'node:path'
+import { tryArchive } from '../../pg-tools/archive-trial.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import {
   Probe,
@@ -8,6 +9,7 @@ import {
   type ServerProbes,
   type StartingProcesses,
 } from '../../ports/postgres-probes.ts'
+import { configuredValue } from '../configuration/binary-facts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
@@ -19,6 +21,7 @@ import { ArchiveError } from './archive-error.ts'
 /** pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
 const CONNECTION_LIMIT_MS = 5000
+const SETTING_LIMIT_MS = 30_000
 /** A postmaster that has been silent for so long will not let the agent in either. */
 const HOPELESS_MS = 2000
 const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
@@ -34,13 +37,19 @@ export class LocalProbes implements ServerProbes {
   readonly #sql: SqlSessions
   readonly #disk: Probe
   readonly #connection: Probe
-  readonly #archiveError = new ArchiveError()
+  readonly #archiveError: ArchiveError
 
   constructor(context: Pick<Context, 'clock' | 'config' | 'commands'>, server: WatchedServer, sql: SqlSessions) {
     const { clock, config, commands } = context
     this.#context = context
     this.#server = server
     this.#sql = sql
+    this.#archiveError = new ArchiveError(async (file) => {
+      const command = await withBudget(clock, SETTING_LIMIT_MS, server.life, ({ signal }) =>
+        configuredValue('archive_command', config(), commands, signal),
+      )
+      return tryArchive(command ?? '', { file, member: config().name }, server.life)
+    })
     this.#disk = new Probe(
       () => clock.now(),
       () => probeDisk(commands, config().postgresql.dataDir, server.life),

@@ -8,11 +8,12 @@ import { ctl } from '../../harness/ctl.ts'
 import { THIS_HOST } from '../../harness/host.ts'
 import { Member } from '../../harness/member.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
+import { command as shell } from '../../harness/shell.ts'
 import { until } from '../../harness/wait.ts'
 import { Writer } from '../../harness/writer.ts'
 import { assertNothingLost } from '../../support/looks.ts'
 import { withoutPgBackRest } from '../../support/pgbackrest.ts'
-import { healed, readStatus } from '../../support/single-faults.ts'
+import { healed, namesFirst, readStatus } from '../../support/single-faults.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 240_000
@@ -119,3 +120,26 @@ routine('a switchover with backups', async () => {
   await writer.stop()
   assertNothingLost(await writer.account())
 })
+
+story(
+  "a read-only repository is named with pgBackRest's error, although the server log cannot tell it",
+  () => cluster,
+  async () => {
+    const [leader] = await healed(cluster)
+    // As with journald or a container runtime, the agent finds no failure in the log.
+    await run('edit-config', '--force', '--pg', 'log_min_messages=fatal')
+    await until('the log is quiet', LIMIT_MS, async () =>
+      JSON.stringify(await leader.sql('SHOW log_min_messages')).includes('fatal'),
+    )
+    await shell(['chmod', '-R', 'a-w', folder('repository')])
+    try {
+      await leader.sql('SELECT txid_current(), pg_switch_wal()')
+      await namesFirst(cluster, /WAL is not archived.*in a test write: ERROR.*Permission denied.*Repair the archive/)
+    } finally {
+      await shell(['chmod', '-R', 'u+w', folder('repository')])
+    }
+    await leader.sql('SELECT txid_current(), pg_switch_wal()')
+    await healed(cluster)
+  },
+  2 * LIMIT_MS,
+)

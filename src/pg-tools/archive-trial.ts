@@ -1,0 +1,55 @@
+/**
+ * Asks pgBackRest why its repository takes no WAL, where the output of `archive_command` cannot be read back.
+ *
+ * It never pushes WAL: beside PostgreSQL's archiver, two processes would write one temporary file. It reads `archive.info`, then writes
+ * and deletes a file that no tool takes for WAL, in the folder of the refused segment. None of these commands takes a lock.
+ */
+import { runTool, type ToolOutcome } from './tool.ts'
+
+const STEP_MS = 60_000
+/** An empty file would fit on a full disk. */
+const CONTENT = 'x'.repeat(64 * 1024)
+const OPTIONS = ['--log-level-console=off', '--log-level-stderr=error', '--io-timeout=5']
+const PROGRAM = /^(?:\/[\w./+@-]*\/)?pgbackrest$/
+const OPTION = /^--(?:stanza=[\w.-]+|config(?:-path|-include-path)?=\/[\w./+@=-]+)$/
+/** An invalid option or command is the trial's fault, and says nothing about the archive. */
+const OF_TRIAL = /\[0(?:31|48)\]/
+
+interface Call {
+  readonly words: readonly string[]
+  readonly stanza: string
+}
+
+/** @returns `null`: it is more than a plain call of pgBackRest, so a trial might reach another repository */
+export function pgBackRestCall(archiveCommand: string): Call | null {
+  const [program = '', ...rest] = archiveCommand.trim().split(/\s+/)
+  const options = rest.filter((word) => OPTION.test(word))
+  const stanza = options.find((word) => word.startsWith('--stanza='))?.slice('--stanza='.length)
+  const isPush = /^archive-push (["']?)%p\1$/.test(rest.filter((word) => !OPTION.test(word)).join(' '))
+  return PROGRAM.test(program) && isPush && stanza ? { words: [program, ...options], stanza } : null
+}
+
+/** @returns pgBackRest's error; `null`: the trial shows none */
+export async function tryArchive(
+  archiveCommand: string,
+  { file, member }: { readonly file: string; readonly member: string },
+  signal: AbortSignal,
+): Promise<string | null> {
+  const call = pgBackRestCall(archiveCommand)
+  if (call === null) return null
+  const run = (words: readonly string[], input = ''): Promise<ToolOutcome> =>
+    runTool([...call.words, ...OPTIONS, ...words], { limitMs: STEP_MS, signal, input })
+  const failure = (what: string, reason: string): string | null =>
+    OF_TRIAL.test(reason) || signal.aborted ? null : `in a test ${what}: ${reason}`
+  // Reading comes first, so that nothing is written into an empty mount point.
+  const info = await run(['repo-get', `archive/${call.stanza}/archive.info`])
+  if (info.kind === 'failed') return failure('read', info.reason)
+  const [id, version] = [/^db-id=(\d+)$/m, /^db-version="([\d.]+)"$/m].map((line) => line.exec(info.output)?.[1])
+  if (!id || !version) return null
+  const folder = /^[0-9A-F]{24}/.test(file) ? `${file.slice(0, 16)}/` : ''
+  const path = `archive/${call.stanza}/${version}-${id}/${folder}trial-${member.replace(/[^\w-]/g, '_')}`
+  const written = await run(['--raw', 'repo-put', path], CONTENT)
+  if (written.kind === 'failed') return failure('write', written.reason)
+  await run(['repo-rm', path])
+  return null
+}
