@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { Cluster } from '../harness/cluster.ts'
 import type { Member } from '../harness/member.ts'
+import { query } from '../harness/sql.ts'
 import { until } from '../harness/wait.ts'
 import { assertLeads, assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { testStore } from '../support/store.ts'
@@ -141,7 +142,7 @@ told(
         .logSince(from)
         .includes('No active replication connections from Patroni members and synchronous_mode_strict is requested'),
     )
-    const waits = leader.sql('CREATE TABLE waits_for_somebody (id int)')
+    const waits = query(leader.server, 'CREATE TABLE waits_for_somebody (id int)', [], HEAL_MS)
     assert.equal((await syncKey())?.sync_standby, before.sync_standby)
     for (const member of others) await member.start()
     await waits
