@@ -1,4 +1,4 @@
-/** `note`: nothing is wrong now, and somebody should know it. */
+/** `note`: nothing is wrong now, but the DBA should know it. */
 export type Severity = 'error' | 'warning' | 'note'
 
 /** Something that a person has to mend, or to know. Whatever reports on a running cluster uses this type or a part of it. */

@@ -142,7 +142,7 @@ function reportsOldTimeline(facts: ClusterFacts, { isStreaming, timeline }: Memb
   return isStreaming && timeline !== null && timeline < (leaderOf(facts)?.report.timeline ?? 0)
 }
 
-/** The leader's forecast in words. `null`: nobody leads, or nobody could take over, which are problems of their own. */
+/** The leader's forecast in words. `null`: no member leads, or no replica could take over, which are problems of their own. */
 export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
   if (!leader || !layout || mayRealDataBeOutside(facts)) return null

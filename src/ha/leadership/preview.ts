@@ -31,7 +31,7 @@ const MUCH_LATER = later(FREE_SINCE, 24 * 3_600_000)
 /**
  * How each member but the leader would fare if the leader were lost now. A pause and an operator's request are left out.
  * While there is a leader, any standby may be the furthest when it is lost, so `fit` means that it would win with the best copy.
- * @param leader `null`: nobody leads, and `fit` means that it wins
+ * @param leader `null`: no member leads, and `fit` means that the candidate wins
  */
 export function previewSuccession(
   cluster: ClusterFacts,

@@ -2,7 +2,7 @@
  * How a former primary, or any other stopped server, becomes a standby (spec ha.md 5.1 and 5.2). The functions are in the order of
  * these steps. A long action ends the cycle. The next cycle begins at the top again, and finds nothing to do for the finished steps.
  *
- * 1. Crash recovery in single-user mode, if the server may be rewound or nobody leads, and no other member has more of its WAL.
+ * 1. Crash recovery in single-user mode, if the server may be rewound or no member holds the lock, and no other member has more of its WAL.
  * 2. Compare its history with the leader's.
  * 3. Replace data that can be neither started nor rewound.
  * 4. If the histories have diverged, save the diverged WAL. Then run pg_rewind, or make a new copy.
@@ -80,7 +80,7 @@ function beginCrashRecovery(
 }
 
 async function repairBeforeStart(c: RepairScope): Promise<CycleResult | null> {
-  // A leader has nobody to compare with. It is promoted as soon as it is up.
+  // The lock holder has no leader whose history it could compare. Its agent promotes it as soon as it is up.
   if (holdsLock(c) && !c.settings.standbyCluster) {
     forgetDivergence(c.memory)
     return null
@@ -250,13 +250,13 @@ async function startAsStandby(c: RejoinScope, timeoutMs: number | null): Promise
 }
 
 interface StandbyStart {
-  /** `null`: read-only, following nobody. */
+  /** `null`: the server starts read-only, without an upstream. */
   readonly upstream: Upstream | null
   readonly role: StandbyRole
   readonly begun: CycleResult
 }
 
-/** As what the server is started, and whom it follows. */
+/** The role in which the agent starts the server, and its upstream. */
 function standbyStart(c: Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>): StandbyStart {
   const { settings, view } = c
   if (holdsLock(c) && !settings.standbyCluster)
