@@ -204,3 +204,19 @@ test('the advice for a silent member names the unit of the agent that it runs', 
     seen({ servers: THREE, silent: ['n3'], keys: { n3: { version } } }).problems[0]?.command
   assert.deepEqual([command('4.1.0'), command('5.1.0')], ['systemctl status patroni', 'systemctl status matriarch'])
 })
+
+test('a takeover is unknown if the member, or a voter that it needs, does not reach the DCS', () => {
+  const cells = (mode: string | boolean, quorum: number): readonly string[] =>
+    seen({
+      servers: [...THREE, 'n4'],
+      config: { synchronous_mode: mode },
+      view: { sync: { ...EMPTY_VIEW.sync, leader: 'n1', voters: ['n2', 'n3', 'n4'], quorum } },
+      says: { n4: { dashboard: { holds_lock: false, store_heard_ms_ago: 60_000 } } },
+    })
+      .members.slice(1)
+      .map(takeoverCell)
+  const [own, voter] = ['unknown: it does not reach the DCS', 'unknown: its election needs n4 to reach the DCS']
+  assert.deepEqual(cells('quorum', 2), [voter, voter, own])
+  assert.deepEqual(cells('quorum', 1), ['yes', 'yes', own])
+  assert.deepEqual(cells(false, 2), ['yes', 'yes', own])
+})

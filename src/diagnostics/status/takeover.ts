@@ -1,8 +1,11 @@
+import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { unfitnessWords } from '../../cluster/reports/fitness.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
-import { type ClusterFacts, dcsObstacle, leaderOf, slotWords, successors } from './facts.ts'
+import { type ClusterFacts, dcsObstacle, heardMembers, hearsStore, leaderOf, slotWords, successors } from './facts.ts'
 import { OBSTACLES, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
 
@@ -22,7 +25,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
   const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (obstacle !== null) return { can: false, words: OBSTACLES[obstacle], onlyBySwitchover: true }
-  const unknown = whyUnknown(facts, candidate)
+  const unknown = whyUnknown(facts, candidate) ?? (can ? whoLacksDcs(facts, member) : null)
   return { can, words: candidateWords(facts, candidate), ...(unknown === null ? {} : { unknown }) }
 }
 
@@ -35,6 +38,19 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
   const defects = verdict === 'fit' ? defectsOf(facts, member) : null
   if (defects?.isSure === false) return `${defects.words}, and the leader has not checked yet whether it does too`
   return doubtAboutVerdict(facts, member)
+}
+
+/** The election's preview assumes the DCS. A winner needs it for the lock, and in quorum mode its voters need it to follow the winner. */
+function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
+  if (!hearsStore(facts)) return null
+  if (!hearsStore(facts, member)) return 'it does not reach the DCS'
+  if (syncMode(facts.settings) !== 'quorum') return null
+  const { sync } = facts.view
+  const voters = heardMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
+  const cutOff = voters.map(({ name }) => name).filter((name) => !hearsStore(facts, name))
+  const needed = sync.quorum + (isVoter(sync, member) ? 0 : 1)
+  if (cutOff.length === 0 || voters.length - cutOff.length >= needed) return null
+  return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
 }
 
 /** A defect counts only if the leader is known not to have it. */
