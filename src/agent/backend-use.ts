@@ -1,7 +1,7 @@
 import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { type BackendUse, UNMEASURED } from '../ports/activity.ts'
-import { cpuMsOf, parseStat } from '../postgres/processes/process-table.ts'
+import { parseStat } from '../postgres/processes/process-table.ts'
 import { COMPARED_MS, type StrictRead } from './host.ts'
 
 /** None of them needs the process's memory map, as `cmdline` does, so a process that waits for a hung disk delays no read. */
@@ -56,9 +56,10 @@ export class BackendMeter {
 }
 
 function countersOf([stat = '', status = '', io = '']: readonly string[]): Counters {
+  const parsed = parseStat(stat)
   return {
-    startTicks: parseStat(stat)?.startTicks,
-    cpuMs: cpuMsOf(stat),
+    startTicks: parsed?.startTicks,
+    cpuMs: parsed?.cpuMs ?? Number.NaN,
     memoryBytes: Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) * 1024,
     readBytes: Number(/^read_bytes: (\d+)$/m.exec(io)?.[1]),
     writtenBytes: Number(/^write_bytes: (\d+)$/m.exec(io)?.[1]),

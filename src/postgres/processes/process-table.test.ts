@@ -15,7 +15,13 @@ import {
 const FIELDS = 'S 1 10 10 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 123456 1 2 3'
 
 test('1.3 the start time is read behind a name with blanks and parentheses', () => {
-  assert.deepEqual(parseStat(`42 (a b) c) ${FIELDS}`), { pid: 42, parent: 1, startTicks: 123456, state: 'S' })
+  assert.deepEqual(parseStat(`42 (a b) c) ${FIELDS}`), {
+    pid: 42,
+    parent: 1,
+    startTicks: 123456,
+    state: 'S',
+    cpuMs: 110,
+  })
 })
 
 test('text that is not a stat line is no process', () => {

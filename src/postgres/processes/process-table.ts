@@ -16,6 +16,8 @@ export interface ProcessStat extends ProcessIdentity {
   readonly parent: number
   /** One letter: R, S, D, T, Z, … */
   readonly state: string
+  /** Processor time since it began. */
+  readonly cpuMs: number
 }
 
 /** USER_HZ: what /proc counts in, 100 on every Linux that Node runs on, whatever the kernel's own tick is. */
@@ -33,13 +35,7 @@ export function processStat(pid: number): ProcessStat | null {
   return text === null ? null : parseStat(text)
 }
 
-/** Processor time since a process began, from the text of `/proc/<pid>/stat`; `NaN` for any other text. */
-export function cpuMsOf(stat: string): number {
-  const fields = stat.replace(/^.*\) /s, '').split(' ')
-  return ((Number(fields[11]) + Number(fields[12])) * 1000) / TICKS_PER_SECOND
-}
-
-export const processCpuMs = (pid: number): number => cpuMsOf(read(`${pid}/stat`) ?? '')
+export const processCpuMs = (pid: number): number => processStat(pid)?.cpuMs ?? Number.NaN
 
 /** A text that changes while the process works. Context switches count because fsync uses almost no CPU. */
 export function processActivity(pid: number): string {
@@ -84,7 +80,8 @@ export function parseStat(text: string): ProcessStat | null {
   const parent = Number(fields[1])
   const startTicks = Number(fields[19])
   if (end < 0 || !Number.isInteger(pid) || !Number.isInteger(parent) || !Number.isInteger(startTicks)) return null
-  return { pid, parent, startTicks, state: fields[0] ?? '?' }
+  const cpuMs = ((Number(fields[11]) + Number(fields[12])) * 1000) / TICKS_PER_SECOND
+  return { pid, parent, startTicks, state: fields[0] ?? '?', cpuMs }
 }
 
 /** Whether exactly this process still runs. A zombie does not: it only waits to be counted by its parent. */
