@@ -412,9 +412,9 @@ test('whatever stands in the file or in the store, the answer is a configuration
     fc.dictionary(fc.constantFrom(...keys, '__proto__', 'ttl', 'max_connections'), fc.jsonValue({ maxDepth: 2 })),
   )
   const document = fc.dictionary(fc.constantFrom(...sections), value) as fc.Arbitrary<JsonObject>
+  const base = local('')
   fc.assert(
     fc.property(document, document, (file, dynamic) => {
-      const base = local('')
       const changed = { ...base, document: mergePatch(base.document, file) }
       const outcome = effectiveConfig({ local: changed, dynamic, previous: null, place: PLACE })
       if (outcome.kind === 'broken') assert.ok(outcome.problems.length > 0)
