@@ -54,6 +54,16 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     ['unit:src/dcs/raft/contract', 'unit:src/raft/node/node', 'unit:src/raft/node/succession'],
     { seconds: 14, cpus: 0.25 },
   ],
+  // They mostly wait for timeouts, and use a tenth of a CPU.
+  [
+    [
+      'unit:src/dcs/etcd3/mirror',
+      'unit:src/dcs/etcd3/lock',
+      'unit:src/dcs/kubernetes/faults',
+      'unit:src/api/rest-server',
+    ],
+    { seconds: 13, cpus: 0.25 },
+  ],
   [['static:test/**', 'unit:**', ...SHORT_SIMULATIONS.map((file) => `sim:${file}`)], { seconds: 2, cpus: 0.5 }],
   [['tools:**'], { seconds: 2, cpus: 0.65 }],
   [['static:*', 'sim:**', 'model:**'], { seconds: 20, cpus: COMPUTING }],
