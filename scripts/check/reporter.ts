@@ -23,10 +23,13 @@ interface Place {
 }
 
 export default async function* report(source: AsyncIterable<TestEvent>): AsyncGenerator<string> {
-  const line = (one: Case): string => `${MARK}${JSON.stringify(one)}\n`
+  // The tests may write to the same stream, and leave half a line.
+  const line = (one: Case): string => `\n${MARK}${JSON.stringify(one)}\n`
   let said = ''
   for await (const { type, data } of source) {
     if (type === 'test:stderr') said = `${said}${data.message}`.slice(-OUTPUT_KEPT)
+    // Node tells of an error after the end of its case only in this way.
+    if (type === 'test:diagnostic' && /^(Error|Warning): /.test(data.message)) yield `\n${data.message}\n`
     if (type === 'test:pass' && !isWholeFile(data)) {
       const [title, ms, skip] = [data.name, data.details.duration_ms, data.skip ?? data.todo]
       if (skip !== undefined)

@@ -4,13 +4,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import type { Job } from './jobs.ts'
-import { runJob } from './run.ts'
+import { runJob, type Setting } from './run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-run-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
 
-async function tried(work: Job['work'], { key = 'src/x', isStrict = true, limitMs = 120_000 } = {}) {
-  const job: Job = { suite: 'x', tier: 'servers', key, name: key, work, needs: [], dcs: undefined, seconds: 1, cpus: 1 }
+/** Their files are started in different ways. */
+const TIERS = ['default', 'servers'] as const
+
+type Trial = Partial<Pick<Job, 'key' | 'tier'> & Pick<Setting, 'isStrict' | 'limitMs'>>
+
+async function tried(
+  work: Job['work'],
+  { key = 'src/x', isStrict = true, limitMs = 120_000, tier = 'default' }: Trial = {},
+) {
+  const job: Job = { suite: 'x', tier, key, name: key, work, needs: [], dcs: undefined, seconds: 1, cpus: 1 }
   const failures: string[] = []
   const onFailure = (text: string) => failures.push(text)
   const variables = { NODE_TEST_CONTEXT: undefined }
@@ -25,11 +33,14 @@ function file(source: string): Job['work'] {
 }
 
 test('cases are counted, and a failure is reported with its error', async () => {
-  const { counts, failures } = await tried(
-    file(`describe('group', () => { test('good', () => {}); test('bad', () => { throw new Error('why') }) })`),
+  const work = file(
+    `describe('group', () => { test('good', () => {}); test('bad', () => { throw new Error('why') }) })`,
   )
-  assert.deepEqual(counts, { passed: 1, failed: 1, skipped: 0 })
-  assert.match(failures, /^bad \(.*\nError: why/)
+  for (const tier of TIERS) {
+    const { counts, failures } = await tried(work, { tier })
+    assert.deepEqual(counts, { passed: 1, failed: 1, skipped: 0 })
+    assert.match(failures, /^bad \(.*\nError: why/)
+  }
 })
 
 test('in CI a skip fails unless the list permits it for that file, also the skip of a whole group', async () => {
@@ -41,8 +52,20 @@ test('in CI a skip fails unless the list permits it for that file, also the skip
 })
 
 test('a file that cannot be loaded or has no test fails', async () => {
-  assert.match((await tried(file(`throw new Error('at load')`))).failures, /at load/)
-  assert.match((await tried(file(''))).failures, /it has run no test/)
+  for (const tier of TIERS) {
+    assert.match((await tried(file(`throw new Error('at load')`), { tier })).failures, /at load/)
+    assert.match((await tried(file(''), { tier })).failures, /it has run no test/)
+  }
+})
+
+test('what a file prints hides no case, and is shown only with an error outside of its cases', async () => {
+  const prints = `test('prints', () => { process.stdout.write('half a line') })`
+  const quiet = await tried(file(prints))
+  assert.deepEqual([quiet.counts, quiet.lines], [{ passed: 1, failed: 0, skipped: 0 }, []])
+  const late = await tried(
+    file(`${prints}\ntest('ends', () => { setTimeout(() => { throw new Error('late') }, 100) })`),
+  )
+  assert.match(late.failures, /^exit code 1\nhalf a line\n.*Error: late/)
 })
 
 test('a command fails with its exit code and output', async () => {

@@ -10,6 +10,7 @@ import { type Case, MARK } from './reporter.ts'
 
 const REPORTER = fileURLToPath(new URL('reporter.js', import.meta.url))
 const SLOW_CASE_MS = 5000
+const LINES_KEPT = 50
 
 export interface Setting {
   readonly node: string
@@ -32,6 +33,9 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
   let counts = NONE
   let last = 'no case has ended'
   const lines: string[] = []
+  const isTest = 'test' in job.work
+  /** What a test file prints beside its cases is shown only if the file fails as a whole. */
+  const output = isTest ? [] : lines
   const fail = (text: string): void => {
     counts = sum(counts, { ...NONE, failed: 1 })
     onFailure(text)
@@ -48,13 +52,14 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
   const hear = (line: string): void => {
     const one = parseCase(line)
     if (one) record(one)
-    else lines.push(line)
+    else if (!isTest || line !== '') output.push(line)
   }
 
-  const isTest = 'test' in job.work
+  // `--test` costs a second process for each file. Server tests need it: they may give up root before the reporter is loaded.
+  const runner = job.tier === 'default' ? [] : ['--test']
   const [program = '', ...args] =
     'test' in job.work
-      ? ['node', '--enable-source-maps', '--test', `--test-reporter=${REPORTER}`, job.work.test]
+      ? ['node', '--enable-source-maps', ...runner, `--test-reporter=${REPORTER}`, job.work.test]
       : job.work.command
   const TMPDIR = temporaryFolder()
   const env = { ...variables, TMPDIR, ...(!isTest && { NO_COLOR: '1' }) }
@@ -66,7 +71,8 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
   if (isFinished) lines.push(...killed.map((title) => `left running, killed: ${title}`))
 
   if (status === TOO_LONG) fail(`did not end within ${limitMs / 1000} s${isTest ? `; ${last}` : ''}`)
-  else if (isFinished && status !== 0 && counts.failed === 0) fail(`exit code ${status}\n${lines.splice(0).join('\n')}`)
+  else if (isFinished && status !== 0 && counts.failed === 0)
+    fail([`exit code ${status}`, ...output.splice(0).slice(isTest ? -LINES_KEPT : 0)].join('\n'))
   else if (status === 0 && !isTest) counts = { ...NONE, passed: 1 }
   else if (status === 0 && counts === NONE) fail('it has run no test')
 
