@@ -3,6 +3,7 @@ import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 import { ownPosition, type PositionSources } from '../leadership/own-position.ts'
 import { observation } from '../local-server.ts'
 import type { CatchUp } from '../state/sync-readiness.ts'
@@ -11,7 +12,7 @@ import { noteAwaited, noteCatchUp, noteCrashedLeader } from '../sync/readiness.t
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { type Asker, askStandbys, possibleStandbys } from './ask-standbys.ts'
-import { type CatchUpFacts, type CatchUpVerdict, judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+import { type CatchUpFacts, type CatchUpVerdict, judgeCatchUp, needsStandbys, type Standby, standbysAmong } from './rule.ts'
 
 type Scope = Asker & PositionSources & Pick<Cycle, 'alarm' | 'problems' | 'slots'>
 
@@ -20,13 +21,17 @@ const IN_CYCLE_MS = 1000
 /** A shorter wait is part of many failovers, and needs no operator. */
 const REPORT_MS = 2000
 
-/** Lets the standbys stream from a leader that is not promoted yet. @returns why it goes on waiting; `null`: it may be promoted */
-export async function letStandbysCatchUp(c: Scope): Promise<string | null> {
+/**
+ * Lets the standbys stream from a leader that is not promoted yet.
+ * @param heard what voters have answered in this cycle, since the lock was taken
+ * @returns why it goes on waiting; `null`: it may be promoted
+ */
+export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] = []): Promise<string | null> {
   const { memory, clock, log, view } = c
   if (!isSyncLeader(view.sync, c.name))
     noteCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
   const { since } = waitOf(c)
-  const verdict = mustCatchUp(c) ? await pollStandbys(c) : null
+  const verdict = mustCatchUp(c) ? await pollStandbys(c, heard) : null
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
@@ -65,14 +70,15 @@ function mustCatchUp(c: Scope): boolean {
 }
 
 /** Polls for a part of the cycle. The agents are asked once, and a silent one does not delay the polls of the WAL senders. */
-async function pollStandbys(c: Scope): Promise<CatchUpVerdict> {
+async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<CatchUpVerdict> {
   const { clock, signal } = c
   const end = await ownPosition(c)
-  let answered: readonly Standby[] = []
+  let answered = standbysAmong(heard)
   const poll = async (): Promise<CatchUpVerdict> =>
     judge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
   let verdict = await poll()
   if (verdict.kind === 'replicated') return verdict
+  answered = []
   const limitMs = insideCycleMs(c, IN_CYCLE_MS)
   const until = later(clock.now(), limitMs)
   const done = new AbortController()

@@ -15,13 +15,16 @@ import { hasOldPrimaryEnded, judgePromises, type PromiseVerdict, votesNeeded } f
 type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journal' | 'peers' | 'alarm'>
 
 /** A voter needs one cycle and a reload. There is no primary meanwhile. */
-const FIRST_POLL_MS = 15
+const FIRST_POLL_MS = 4
 const FIRST_ANSWER_MS = 200
 const IN_CYCLE_MS = 1000
 const STANDBYS_ALONE_MS = 3000
 
+/** `answers`: those of the last round, so that the next step need not ask again. */
+type Promises = PromiseVerdict & { readonly answers?: readonly PeerStatus[] }
+
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
-export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
+export async function collectPromises(c: Scope): Promise<Promises> {
   const { memory, view, name, settings, clock } = c
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
@@ -42,7 +45,7 @@ export async function collectPromises(c: Scope): Promise<PromiseVerdict> {
   return verdict.kind === 'wait' ? { ...verdict, kind: 'give up' } : verdict
 }
 
-async function askVoters(c: Scope, since: Instant): Promise<PromiseVerdict> {
+async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   const { memory, view, name, settings } = c
   const { sync } = view
   const hasEnded = memory.lease.taken && memory.freeLock.isOldPrimaryEnded
@@ -70,5 +73,5 @@ async function askVoters(c: Scope, since: Instant): Promise<PromiseVerdict> {
     askMembersUntil({ ...c, signal }, voters, isEnough),
   )
   if (hasOldPrimaryEnded(view, answers)) noteOldPrimaryEnded(memory)
-  return judge(answers)
+  return { ...judge(answers), answers }
 }

@@ -90,7 +90,7 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
     await staysStandby()
     return beginPrePromote(c, reasons.promoting)
   }
-  const lag = await letStandbysCatchUp(c)
+  const lag = await letStandbysCatchUp(c, promises.answers)
   if (lag !== null) {
     await staysStandby()
     return result('promotion-postponed-standbys', lag)
