@@ -184,14 +184,17 @@ async function inheritBacklog(
   c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
 }
 
+/** The checkpoint saturates the disk, and the first commits would wait behind it. */
+const CHECKPOINT_DELAY_MS = 300
+
 /**
  * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
  * from this server before. So one is made in the background (spec ha.md 7.2 row 2).
  */
 export async function checkpointAfterPromotion(
-  c: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,
+  c: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake' | 'clock'>,
 ): Promise<void> {
-  const { memory, sql, dataDirectory } = c
+  const { memory, sql, dataDirectory, clock } = c
   const { state, checkpoint } = memory.divergence
   if (state === 'checkpointed' || !(await isPrimary(c)) || checkpoint === 'running') return
   const seen = checkpoint === 'done' ? null : await observation(c)
@@ -200,8 +203,10 @@ export async function checkpointAfterPromotion(
     return noteCheckpoint(memory, 'confirmed')
   noteCheckpoint(memory, 'running')
   const forever = new AbortController().signal
-  void sql.checkpoint(forever).then((outcome) => {
-    if (memory.divergence.checkpoint !== 'running') return
+  const isWanted = (): boolean => memory.divergence.checkpoint === 'running'
+  void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
+    const outcome = isWanted() ? await sql.checkpoint(forever) : null
+    if (outcome === null || !isWanted()) return
     noteCheckpoint(memory, outcome)
     if (outcome === 'done') c.wake()
   })
