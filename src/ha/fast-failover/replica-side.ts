@@ -15,6 +15,8 @@ const PROBE_MS = 100
 /** The watch may report the deleted key before the voter that deleted it does. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
+/** So long before the promise ends, the voter opens the connection on which the leader race asks for its timeline. */
+const LOGIN_AHEAD_MS = 80
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
@@ -103,14 +105,17 @@ export class ReplicaSide {
   }
 
   async #watch(ticket: string): Promise<void> {
-    const { clock, signal, memory } = this.#c
+    const { clock, signal, memory, sql } = this.#c
     this.#watched = ticket
     while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
-      if (overdueMs < 0) await clock.sleep(Math.ceil(-overdueMs), signal)
-      else {
+      if (overdueMs < -LOGIN_AHEAD_MS) await clock.sleep(Math.ceil(-overdueMs - LOGIN_AHEAD_MS), signal)
+      else if (overdueMs < 0) {
+        void sql.identifyTimeline(signal)
+        await clock.sleep(Math.ceil(-overdueMs), signal)
+      } else {
         if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
         await clock.sleep(DCS_REPEAT_MS, signal)
       }

@@ -38,7 +38,8 @@ export function beginNewCopy(memory: Known): void {
 /** Marks that the histories must be compared before this server follows a leader, if anything could be done about a difference. */
 export async function requestDivergenceCheck(c: MayRepair, signal: AbortSignal): Promise<void> {
   change(c.memory, { checkpoint: 'none' })
-  if (c.memory.divergence.state !== 'needed' && (await canRepair(c, signal))) change(c.memory, { state: 'check' })
+  const { state } = c.memory.divergence
+  if (state !== 'needed' && state !== 'check' && (await canRepair(c, signal))) change(c.memory, { state: 'check' })
 }
 
 /** What was found out about another leader says nothing about this one. */

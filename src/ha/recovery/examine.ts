@@ -58,11 +58,11 @@ export async function examineData(
 /** Asks the leader for its history, and remembers how the local one stands beside it. */
 export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
   const { memory, recovery, log, journal } = c
+  if (source.kind === 'member' && source.member.data.role !== 'primary') return
   const name = upstreamName(source)
   const local = await recovery.localPosition(c.signal)
   if (!local) return
   log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
-  if (source.kind === 'member' && source.member.data.role !== 'primary') return
   const leader = await askSource(c, source)
   if (leader.kind === 'unreachable') {
     // A server that is being stopped is asked again. One that refuses the login has to be told to a person.

@@ -329,7 +329,7 @@ export class SqlSessions implements ServerSql {
 
   /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
-    return this.timelines.identify(() => this.#server.role === 'replica', signal)
+    return this.timelines.identify(() => ['replica', 'promoted'].includes(this.#server.role), signal)
   }
 
   /**

@@ -39,7 +39,6 @@ export async function promoteServer(
     return 'failed'
   }
   server.becomes('promoted')
-  parts.sql.timelines.close()
   callbacks.fire('on_role_change', 'primary')
   const { dataDir } = config().postgresql
   const since = clock.now()
@@ -48,6 +47,7 @@ export async function promoteServer(
     const state = await clusterState(parts, dataDir, signal)
     if (state === 'in production') {
       server.becomes('primary')
+      parts.sql.timelines.close()
       await forgetPromotion(dataDir)
       await forgetFormerPrimary(dataDir)
       return 'promoted'
