@@ -26,18 +26,19 @@ export function awaitNextLeader(
 
 /**
  * As `awaitNextLeader`, and then for the promotion, within the same limit. A member that follows at once logs in to the successor
- * several times while clients wait, and has to ask again afterwards. In synchronous mode it does follow at once: commits may need it.
+ * several times while clients wait, and has to ask again afterwards. It does follow at once where commits may need it.
  */
 export async function awaitPromotion(
   ha: Pick<Ha, 'clock' | 'dcs' | 'memory'>,
   limitMs: number,
   signal: AbortSignal,
+  mayCommitsNeedIt = syncMode(ha.memory.settings) !== 'off',
 ): Promise<void> {
-  const { clock, memory } = ha
+  const { clock } = ha
   const deadline = later(clock.now(), limitMs)
   await awaitNextLeader(ha, limitMs, signal)
   const leftMs = elapsedMs(clock.now(), deadline)
-  if (leftMs > 0 && syncMode(memory.settings) === 'off') await clock.sleep(Math.min(leftMs, PROMOTION_MS), signal)
+  if (leftMs > 0 && !mayCommitsNeedIt) await clock.sleep(Math.min(leftMs, PROMOTION_MS), signal)
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */

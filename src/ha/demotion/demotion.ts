@@ -146,11 +146,13 @@ async function settleLock(
 
 /** @returns false: the rest needs the data disk, so the cycle recovers the server when its processes are gone */
 async function prepareRestart(
-  c: Pick<Cycle, 'memory' | 'clock' | 'dcs' | 'postgres' | 'recovery'>,
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'dcs' | 'postgres' | 'recovery'>,
   { handover, signal }: Demotion,
 ): Promise<boolean> {
   if (c.postgres.hasKilledProcesses) return false
-  if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal)
+  // A quorum with a voter to spare confirms the successor's commits without this member.
+  const mayCommitsNeedIt = syncMode(c.settings) !== 'off' && c.view.sync.quorum === 0
+  if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal, mayCommitsNeedIt)
   await requestDivergenceCheck(c, signal)
   return true
 }
