@@ -1,5 +1,5 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import type { PeerStatus } from '../../ports/peers.ts'
+import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import type { Memory } from '../memory.ts'
 import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
@@ -9,6 +9,7 @@ const NOBODY_LEADS = { since: null, startSeenAt: null, aheadSeenAt: null, suspec
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
   win: null,
+  raced: [],
   isOldPrimaryEnded: false,
   promisesAskedAt: null,
   primarySeen: null,
@@ -46,8 +47,8 @@ export function noteStandbyAhead(memory: Known, isAhead: boolean, now: Instant):
   change(memory, { aheadSeenAt: isAhead ? (memory.freeLock.aheadSeenAt ?? now) : null })
 }
 
-export function noteWin(memory: Known, win: Win): void {
-  change(memory, { win, isOldPrimaryEnded: false, promisesAskedAt: null })
+export function noteWin(memory: Known, win: Win, raced: readonly PeerAddress[]): void {
+  change(memory, { win, raced, isOldPrimaryEnded: false, promisesAskedAt: null })
 }
 
 export function noteOldPrimaryEnded(memory: Known): void {

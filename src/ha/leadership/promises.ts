@@ -52,9 +52,11 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
-  const voters = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
-    .filter((member) => isSyncMember(sync, member.name))
-    .flatMap(({ address }) => address ?? [])
+  const listed = otherMembers({ view, settings, name, lockedView: memory.store.lockedView }).flatMap(
+    ({ address }) => address ?? [],
+  )
+  const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
+  const voters = [...listed, ...unlisted].filter((member) => isSyncMember(sync, member.name))
   const judge = (answers: readonly PeerStatus[]): PromiseVerdict =>
     judgePromises({ name, sync, position, answers, hasEnded, reserved: view.status.timeline ?? null })
   const waitedMs = elapsedMs(since, c.clock.now())

@@ -2,6 +2,7 @@ import { type Cycle, considered, decided } from '../world.ts'
 import { contestOf, elect } from './contests.ts'
 import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
+import { otherMembers } from './known-members.ts'
 import { cleanRequest } from './operator-request.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
@@ -14,26 +15,27 @@ import { unattendedServer } from './unattended-server.ts'
 /** Whether this member should try to take the lock that nobody has (spec ha.md 6.2). */
 export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
+  const raced = otherMembers(own).flatMap(({ address }) => address ?? [])
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
   if (early.verdict === 'lead' && own.server.kind !== 'primary') {
     // An order in pause is not raced for, but in pause no guard has stopped the old primary either.
     const verdict = decide([primaryWithoutAgent], { ...own, unattended: await unattendedServer(c) })
     await carryOut(c, verdict)
-    noteWin(c.memory, 'order')
+    noteWin(c.memory, 'order', raced)
     return verdict.verdict !== 'stand-back'
   }
   if (early.verdict !== 'undecided') {
     // As in a race: a standby goes on following a primary that still takes writes, and its vote needs a proven position.
     if (own.server.kind === 'standby' && !own.settings.paused) await Promise.all([unattendedServer(c), ownPosition(c)])
-    noteWin(c.memory, 'votes')
+    noteWin(c.memory, 'votes', raced)
     return early.verdict === 'lead'
   }
   const facts = await gatherRaceFacts(c, own)
   const verdict = elect(facts)
   // A revoked leader has not answered itself, and its lease proves nothing if its machine was paused.
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
-  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes')
+  noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', raced)
   if (hasOldPrimaryEnded(own.view, heard)) noteOldPrimaryEnded(c.memory)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)

@@ -1,4 +1,5 @@
 import type { Instant } from '../../cluster/time.ts'
+import type { PeerAddress } from '../../ports/peers.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { SignOfPrimary } from '../leadership/facts.ts'
 
@@ -12,6 +13,8 @@ export interface FreeLock {
   readonly aheadSeenAt: Instant | null
   /** How this member last won the race; `null`: it has not. */
   readonly win: Win | null
+  /** The other members of that race. Once it has the lock, its views lack those whose member keys have expired. */
+  readonly raced: readonly PeerAddress[]
   /** In that race or since, the old primary's agent has said that it has ended. Voters then have nothing to promise. */
   readonly isOldPrimaryEnded: boolean
   /** Since when this member has held the lock and waited for voters to follow it. */
