@@ -64,7 +64,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     lastSeen: Math.floor(clock.wallMs() / 1000),
     lockedView: isLocked(read) ? withLeaderAddress(read, before.lockedView) : (before.lockedView ?? read),
     owner,
-    trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs),
+    trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)

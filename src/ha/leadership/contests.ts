@@ -14,6 +14,7 @@ import {
   type RaceRule,
   synchronousStandby,
   synchronousStandbyOrVotes,
+  unknownToSuspendedPrimary,
   workingWatchdog,
 } from './race-rules.ts'
 import {
@@ -44,6 +45,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     consentFromBeforeTheStart,
     primaryWithoutAgent,
     primaryWithLease,
+    unknownToSuspendedPrimary,
     workingWatchdog,
     synchronousStandbyOrVotes,
     failsafeRecord,

@@ -15,7 +15,7 @@ function read(trust: DcsTrust, second: number, revision: number): DcsTrust {
   }
   const stored = (text: string) => ({ text, version: version(String(revision)), session: null })
   const view = viewFromKeys(new Map(Object.entries(texts).map(([key, text]) => [key, stored(text)])))
-  return trustAfterRead(trust, view, (second * 1000) as Instant, 20_000)
+  return trustAfterRead(trust, view, (second * 1000) as Instant, 20_000, 'self')
 }
 
 const FIRST = read(NO_TRUST, 0, 99)

@@ -1,5 +1,5 @@
 import type { Version } from '../../cluster/keys/stored.ts'
-import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -16,6 +16,8 @@ export interface DcsTrust {
   readonly previous: Read | null
   /** Since when the same running primary has had the lock in every read. */
   readonly ledSince: Instant | null
+  /** Since when this member's own key has been in every read; `null`: it was not in the last one. */
+  readonly listedSince: Instant | null
   /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a primary last vouched for the keys. */
   readonly syncVersion: Version | null
   readonly timeline: number
@@ -39,6 +41,7 @@ export const NO_TRUST: DcsTrust = {
   isConfirmed: false,
   previous: null,
   ledSince: null,
+  listedSince: null,
   syncVersion: null,
   timeline: 0,
   foundRequest: null,
@@ -65,7 +68,13 @@ export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[
   return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
 }
 
-export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant, ttlMs: number): DcsTrust {
+export function trustAfterRead(
+  trust: DcsTrust,
+  view: ClusterView,
+  now: Instant,
+  ttlMs: number,
+  self: string,
+): DcsTrust {
   const { status, sync } = view
   const read: Read = {
     at: now,
@@ -83,8 +92,12 @@ export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant,
   const mark = status.leader?.renewal
   const hasRenewed = mark !== undefined && mark !== trust.renewal?.mark
   const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
-  if (previous === null || !continues(read, previous, ttlMs))
-    return { ...NO_TRUST, ...highest, renewal, previous: read, foundRequest: view.failover?.version ?? null }
+  const isContinued = previous !== null && continues(read, previous, ttlMs)
+  const listedSince = memberNamed(view, self) ? ((isContinued ? trust.listedSince : null) ?? now) : null
+  if (!isContinued) {
+    const foundRequest = view.failover?.version ?? null
+    return { ...NO_TRUST, ...highest, renewal, previous: read, listedSince, foundRequest }
+  }
   const leader = leaderMember(view)?.data
   const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = isLed ? (trust.ledSince ?? now) : null
@@ -95,6 +108,7 @@ export function trustAfterRead(trust: DcsTrust, view: ClusterView, now: Instant,
     ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
     previous: read,
     ledSince,
+    listedSince,
     renewal,
     renewedAfter: hasAdvanced || hasRenewed ? previous.at : trust.renewedAfter,
   }

@@ -1,3 +1,4 @@
+import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { failsafeMembers } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
@@ -86,6 +87,30 @@ export const primaryWithLease: RaceRule = {
     const text = `Primary (${name}) ${state} without an answer of its agent, and its lease may run too: waiting, at most ttl`
     const because = `${name} ${isSlow ? 'was a primary a moment ago' : 'still is a primary'}, and its lease may not have ended`
     return { verdict: 'stand-back', because, notes: [{ level: 'info', text }], lookAgainAt: later(now, LOOK_AGAIN_MS) }
+  },
+}
+
+/**
+ * Invariant: a suspended primary asks every member that may have replaced it (fast-failover/successor.ts). It knows its voters, and
+ * each member whose key has lasted for `ttl`, because it reads the DCS before each renewal. It is killed before its own key expires.
+ */
+export const unknownToSuspendedPrimary: RaceRule = {
+  name: 'a member that has just appeared does not replace a primary that fast failover may have suspended',
+  // The voters revoke the key of A. Member C returns and is promoted. The DCS is restored from a snapshot without C, and A resumes.
+  prevents: 'Two servers take writes after a restore of the DCS, because the old primary does not know its successor.',
+  judge({ name, view, settings, trust, now, answers, unattended, revokedLeader }) {
+    if (revokedLeader || elapsedMs(trust.listedSince ?? now, now) >= settings.ttlMs) return null
+    const hasEnded = (member: string): boolean =>
+      (unattended?.name === member && unattended.role === 'not-running') ||
+      answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
+    const primary = view.members
+      .filter(({ data }) => data.role === 'primary' && data.raw['fast_failover'] !== undefined)
+      .filter(({ data }) => data.timeline === null || data.timeline >= clusterTimeline(view.history))
+      .find((member) => member.name !== name && !hasEnded(member.name))
+    if (!primary) return null
+    const because = `${primary.name} may be suspended and not know this member; waiting for its member key to expire, at most ttl`
+    const notes = [{ level: 'info', text: `Primary ${because}` }] as const
+    return { verdict: 'stand-back', because, notes, lookAgainAt: later(now, LOOK_AGAIN_MS) }
   },
 }
 

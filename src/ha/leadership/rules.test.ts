@@ -120,6 +120,7 @@ const ONLY_C_HAS_SLOT = {
 }
 const LACKS_CITEXT = { problems: [{ code: 'library_missing', text: 'citext' }] }
 const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT } }
+const B_HAS_PEER_LEASE = { 'members/b': { api_url: 'http://b:8008/', role: 'primary', fast_failover: { armed: true } } }
 const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
 
 /** Each rule by its name: where it decides, and the situation next to it where it does not. */
@@ -127,6 +128,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   'a member first streams the WAL of a standby that is ahead and will not lead': {
     decides: { c: { lsn: walEnd(2000), tags: { nofailover: true } } },
     silent: { c: { tags: { nofailover: true } } },
+  },
+  'a member that has just appeared does not replace a primary that fast failover may have suspended': {
+    decides: { keys: B_HAS_PEER_LEASE, b: null },
+    silent: { keys: B_HAS_PEER_LEASE, b: null, facts: { trust: { ...NO_TRUST, listedSince: LONG_AGO } } },
   },
   'a member whose promotion has just failed leaves the lock to others': {
     decides: { facts: { promotionFailedAt: JUST_NOW } },

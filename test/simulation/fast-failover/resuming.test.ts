@@ -386,3 +386,53 @@ for (const mode of [false, true, 'quorum']) {
       },
     }))
 }
+
+/** The primary is suspended and its only voter is cut off. Two members return, which neither that primary nor the snapshot lists. */
+async function returnUnknown(stage: Stage) {
+  const { leader: old, standbys, world } = stage
+  const [voter = assert.fail(), ...unknown] = standbys
+  for (const host of unknown) crashHost(world, host)
+  const listed = (): number | undefined => old.agent?.ha.memory.store.lockedView?.members.length
+  await stage.until('their member keys have expired', () => listed() === 2, 90_000)
+  restartAgent(stage, old)
+  await stage.until('one voter is left', () => votersOf(stage).join() === voter.name)
+  await stage.run(3000)
+  const snapshot = new Map(world.store.tree.keys)
+  const ends: (() => void)[] = []
+  world.store.tree.onChange((key) => {
+    if (key === KEYS.leader && ends.length === 0 && !world.store.tree.keys.has(key))
+      ends.push(cutFrom(stage, voter, [STORE, ...unknown.map(({ name }) => name)]))
+  })
+  killAgent(world, old, true)
+  await stage.until('the key is revoked', () => ends.length > 0)
+  for (const host of unknown) bootHost(world, host)
+  return { old, unknown, snapshot, ends }
+}
+
+const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
+
+test('a member that the suspended primary cannot know is no primary beside it after a restore', () =>
+  assertClean({
+    ...WITH_UNKNOWN,
+    async play(stage) {
+      const { world } = stage
+      const { old, unknown, snapshot, ends } = await returnUnknown(stage)
+      await stage.run(30_000)
+      ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
+      world.store.tree.restore(snapshot)
+      release(world, old)
+      await stage.until('it resumes', () => world.singleWriter.writers().includes(old.server), 5000)
+      await healAfter(stage, 10_000, ends)
+    },
+  }))
+
+test('without a restore that member takes over as late as without fast failover', () =>
+  assertClean({
+    ...WITH_UNKNOWN,
+    async play(stage) {
+      const { old, ends } = await returnUnknown(stage)
+      await replaced(stage, old, 62_000)
+      release(stage.world, old)
+      await healAfter(stage, 0, ends)
+    },
+  }))
