@@ -17,12 +17,11 @@ export async function passTimelines(
   if (begins <= own) return { refusal: `it is on timeline ${own} and cannot begin timeline ${begins}` }
   if (begins - own > MOST_PASSED_OVER) return { refusal: `timeline ${begins} is too far from its own, ${own}` }
   const directory = walDirectory(dataDir)
-  const { file: mode } = await dataDirectoryModes(dataDir)
   const written: string[] = []
   for (let number = own + 1; number < begins; number++) {
     const path = join(directory, `${timelineHex(number as Timeline)}.history`)
     if (await exists(path)) continue
-    await replaceFile(path, MARK, mode)
+    await replaceFile(path, MARK, (await dataDirectoryModes(dataDir)).file)
     written.push(path)
   }
   if (written.length > 0) await syncDirectory(directory)

@@ -101,11 +101,11 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   if (dataDirectoryVersion(dataDir) < 120000) return requestByProgram(parts, dataDir, signal)
   const running = server.current()
   if (!running || running.singleUser) return 'PostgreSQL is not running'
-  const state = await clusterState(parts, dataDir, signal)
+  const [state, { file: mode }] = await Promise.all([clusterState(parts, dataDir, signal), dataDirectoryModes(dataDir)])
   if (state !== 'in archive recovery') return `the cluster state is "${state ?? 'unknown'}", not "in archive recovery"`
   const file = join(dataDir, 'promote')
-  await notePromotion(dataDir, running)
-  await writeFile(file, '', { mode: (await dataDirectoryModes(dataDir)).file })
+  await notePromotion(dataDir, running, mode)
+  await writeFile(file, '', { mode })
   // Up to the signal a lost lock still counts.
   if (!signal.aborted && signalProcess(running.pid, 'SIGUSR1') === 'sent') return null
   try {

@@ -1,6 +1,6 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { dataDirectoryModes, readText } from '../files.ts'
+import { readText } from '../files.ts'
 import { identityText, type ProcessIdentity } from '../processes/process-table.ts'
 
 /**
@@ -8,8 +8,8 @@ import { identityText, type ProcessIdentity } from '../processes/process-table.t
  * under way, and it cannot be taken back. Holds for that one postmaster; a note about another one means nothing, so
  * it need not survive a power loss and may be left behind.
  */
-export async function notePromotion(dataDir: string, postmaster: ProcessIdentity): Promise<void> {
-  await writeFile(noteIn(dataDir), `${identityText(postmaster)}\n`, { mode: (await dataDirectoryModes(dataDir)).file })
+export async function notePromotion(dataDir: string, postmaster: ProcessIdentity, mode: number): Promise<void> {
+  await writeFile(noteIn(dataDir), `${identityText(postmaster)}\n`, { mode })
 }
 
 export async function forgetPromotion(dataDir: string): Promise<void> {

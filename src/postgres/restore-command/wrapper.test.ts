@@ -90,7 +90,7 @@ test('a history file above the limit is not fetched, and a promotion gets a mark
     writeFileSync(join(data, 'pg_wal/00000009.history'), '')
     const names = ['00000009.history', '0000000A.history', '0000000B.history', '0000000B0000000000000001']
     assert.deepEqual(names.map(fetch), ['1', '0 asked', '1', '0 asked'])
-    await notePromotion(data, self)
+    await notePromotion(data, self, 0o600)
     assert.deepEqual(['0000000B.history', '0000000C.history'].map(fetch), ['1 asked', '1 asked'])
     assert.equal(readFileSync(join(data, 'pg_wal/0000000B.history'), 'utf8'), MARK)
     assert.equal(existsSync(join(data, 'pg_wal/0000000C.history')), false)
