@@ -16,8 +16,8 @@ export interface DcsTrust {
   readonly previous: Read | null
   /** Since when the same running primary has had the lock in every read. */
   readonly ledSince: Instant | null
-  /** Since when this member's own key has been in every read; `null`: it was not in the last one. */
-  readonly listedSince: Instant | null
+  /** The first and last of the reads that all had this member's key, less than `ttl` apart; `null`: the last one lacked it. */
+  readonly listed: { readonly since: Instant; readonly at: Instant } | null
   /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a primary last vouched for the keys. */
   readonly syncVersion: Version | null
   readonly timeline: number
@@ -41,7 +41,7 @@ export const NO_TRUST: DcsTrust = {
   isConfirmed: false,
   previous: null,
   ledSince: null,
-  listedSince: null,
+  listed: null,
   syncVersion: null,
   timeline: 0,
   foundRequest: null,
@@ -92,12 +92,10 @@ export function trustAfterRead(
   const mark = status.leader?.renewal
   const hasRenewed = mark !== undefined && mark !== trust.renewal?.mark
   const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
-  const isContinued = previous !== null && continues(read, previous, ttlMs)
-  const listedSince = memberNamed(view, self) ? ((isContinued ? trust.listedSince : null) ?? now) : null
-  if (!isContinued) {
-    const foundRequest = view.failover?.version ?? null
-    return { ...NO_TRUST, ...highest, renewal, previous: read, listedSince, foundRequest }
-  }
+  const since = trust.listed && elapsedMs(trust.listed.at, now) < ttlMs ? trust.listed.since : now
+  const listed = memberNamed(view, self) ? { since, at: now } : null
+  if (previous === null || !continues(read, previous, ttlMs))
+    return { ...NO_TRUST, ...highest, renewal, listed, previous: read, foundRequest: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
   const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = isLed ? (trust.ledSince ?? now) : null
@@ -108,7 +106,7 @@ export function trustAfterRead(
     ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
     previous: read,
     ledSince,
-    listedSince,
+    listed,
     renewal,
     renewedAfter: hasAdvanced || hasRenewed ? previous.at : trust.renewedAfter,
   }

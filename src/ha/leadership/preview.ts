@@ -98,7 +98,7 @@ function race({ view, settings }: ClusterFacts, own: PeerStatus, all: readonly P
         : { kind: 'standby' },
     request: null,
     lockedView: view,
-    trust: { ...NO_TRUST, isConfirmed: true, listedSince: LONG_AGO },
+    trust: { ...NO_TRUST, isConfirmed: true, listed: { since: LONG_AGO, at: now } },
     freeSince: FREE_SINCE,
     agentStartedAt: LONG_AGO,
     promotionFailedAt: null,

@@ -131,7 +131,11 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   },
   'a member that has just appeared does not replace a primary that fast failover may have suspended': {
     decides: { keys: B_HAS_PEER_LEASE, b: null },
-    silent: { keys: B_HAS_PEER_LEASE, b: null, facts: { trust: { ...NO_TRUST, listedSince: LONG_AGO } } },
+    silent: {
+      keys: B_HAS_PEER_LEASE,
+      b: null,
+      facts: { trust: { ...NO_TRUST, listed: { since: LONG_AGO, at: NOW } } },
+    },
   },
   'a member whose promotion has just failed leaves the lock to others': {
     decides: { facts: { promotionFailedAt: JUST_NOW } },

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
-import { setPause } from '../faults/operator.ts'
+import { requestSwitchover, setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
+import { REAL_STORES } from '../store/styles.ts'
 import type { Host } from '../world/host.ts'
 import { WITNESS } from '../world/witness.ts'
 import { cutFrom, FIVE, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
@@ -388,7 +389,7 @@ for (const mode of [false, true, 'quorum']) {
 }
 
 /** The primary is suspended and its only voter is cut off. Two members return, which neither that primary nor the snapshot lists. */
-async function returnUnknown(stage: Stage) {
+async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
   const { leader: old, standbys, world } = stage
   const [voter = assert.fail(), ...unknown] = standbys
   for (const host of unknown) crashHost(world, host)
@@ -404,6 +405,7 @@ async function returnUnknown(stage: Stage) {
       ends.push(cutFrom(stage, voter, [STORE, ...unknown.map(({ name }) => name)]))
   })
   killAgent(world, old, true)
+  if (isSwitchoverAsked) requestSwitchover(world, old, null)
   await stage.until('the key is revoked', () => ends.length > 0)
   for (const host of unknown) bootHost(world, host)
   return { old, unknown, snapshot, ends }
@@ -411,20 +413,22 @@ async function returnUnknown(stage: Stage) {
 
 const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
 
-test('a member that the suspended primary cannot know is no primary beside it after a restore', () =>
-  assertClean({
-    ...WITH_UNKNOWN,
-    async play(stage) {
-      const { world } = stage
-      const { old, unknown, snapshot, ends } = await returnUnknown(stage)
-      await stage.run(30_000)
-      ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
-      world.store.tree.restore(snapshot)
-      release(world, old)
-      await stage.until('it resumes', () => world.singleWriter.writers().includes(old.server), 5000)
-      await healAfter(stage, 10_000, ends)
-    },
-  }))
+for (const request of ['none', 'switchover', 'switchover to it'])
+  test(`a member that the suspended primary cannot know is no primary beside it after a restore: request ${request}`, () =>
+    assertClean({
+      ...WITH_UNKNOWN,
+      async play(stage) {
+        const { world } = stage
+        const { old, unknown, snapshot, ends } = await returnUnknown(stage, request === 'switchover')
+        if (request === 'switchover to it') requestSwitchover(world, old, unknown[0] ?? null)
+        await stage.run(30_000)
+        ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
+        world.store.tree.restore(snapshot)
+        release(world, old)
+        await stage.until('it resumes', () => world.singleWriter.writers().includes(old.server), 5000)
+        await healAfter(stage, 10_000, ends)
+      },
+    }))
 
 test('without a restore that member takes over as late as without fast failover', () =>
   assertClean({
@@ -434,5 +438,25 @@ test('without a restore that member takes over as late as without fast failover'
       await replaced(stage, old, 62_000)
       release(stage.world, old)
       await healAfter(stage, 0, ends)
+    },
+  }))
+
+test('where member keys do not expire, errors of the DCS do not prolong that wait', () =>
+  assertClean({
+    options: { store: { ...REAL_STORES.kubernetes, tellsAll: false, watchDelayMs: 5 } },
+    async play(stage) {
+      const { world, leader: old, standbys } = stage
+      const heal = cutFrom(stage, old, [STORE, ...replicaNames(stage)])
+      crashHost(world, old)
+      // Without their tickets they cannot revoke the key.
+      for (const host of standbys) restartAgent(stage, host)
+      await stage.run(17_000)
+      const end = world.store.trouble('*', { kind: 'error', reason: '500', applies: false })
+      for (const host of standbys) host.agent?.wake()
+      await stage.run(11_000)
+      end()
+      await replaced(stage, old, 5000)
+      bootHost(world, old)
+      await healAfter(stage, 0, [heal])
     },
   }))
