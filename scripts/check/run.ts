@@ -56,7 +56,8 @@ export async function runJob(job: Job, { node, variables, limitMs, isStrict, onF
   }
 
   // `--test` costs a second process for each file. Server tests need it: they may give up root before the reporter is loaded.
-  const runner = job.tier === 'default' ? [] : ['--test']
+  // Without it the reporter is imported first, because a test may replace functions of node:fs.
+  const runner = job.tier === 'default' ? [`--import=${REPORTER}`] : ['--test']
   const [program = '', ...args] =
     'test' in job.work
       ? ['node', '--enable-source-maps', ...runner, `--test-reporter=${REPORTER}`, job.work.test]
