@@ -12,7 +12,14 @@ import { noteAwaited, noteCatchUp, noteCrashedLeader } from '../sync/readiness.t
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { type Asker, askStandbys, possibleStandbys } from './ask-standbys.ts'
-import { type CatchUpFacts, type CatchUpVerdict, judgeCatchUp, needsStandbys, type Standby, standbysAmong } from './rule.ts'
+import {
+  type CatchUpFacts,
+  type CatchUpVerdict,
+  judgeCatchUp,
+  needsStandbys,
+  type Standby,
+  standbysAmong,
+} from './rule.ts'
 
 type Scope = Asker & PositionSources & Pick<Cycle, 'alarm' | 'problems' | 'slots'>
 

@@ -24,7 +24,18 @@ export interface PeerLeasePorts {
 export type PeerLeaseContext = PeerLeasePorts &
   Pick<
     Ha,
-    'name' | 'clock' | 'memory' | 'actions' | 'postgres' | 'sql' | 'recovery' | 'dcs' | 'peers' | 'log' | 'journal' | 'wake'
+    | 'name'
+    | 'clock'
+    | 'memory'
+    | 'actions'
+    | 'postgres'
+    | 'sql'
+    | 'recovery'
+    | 'dcs'
+    | 'peers'
+    | 'log'
+    | 'journal'
+    | 'wake'
   > & {
     readonly signal: AbortSignal
   }
