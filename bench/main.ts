@@ -27,7 +27,7 @@ const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.m
 
 const USAGE = `usage: npm run bench -- [options]
 
-Measures three members as a client sees them. Each agent gets one cluster, and their runs alternate.
+Measures three members as a client sees them. Each agent gets one cluster, and their runs alternate; rest watches all at once.
 Each run is added to failover.jsonl, from which failover.md and failover.svg are written.
 
   --agent NAME        may be repeated; default: matriarch and patroni
@@ -151,14 +151,17 @@ async function compare(
       await scenarios[0]?.prepare?.(bench)
       await bench.start()
     }
-    for (const scenario of scenarios)
+    for (const scenario of scenarios) {
+      const runOn = async (bench: Bench): Promise<void> => {
+        const logged = watchLogs(bench.cluster.members)
+        const run = await measure(bench, scenario)
+        if (bench.options.showsLogs) process.stdout.write(logged())
+        if (!isInterrupted) keep(run)
+      }
       for (let i = 0; i < (scenario.repeats ? repeat : 1); i += 1)
-        for (const bench of benches) {
-          const logged = watchLogs(bench.cluster.members)
-          const run = await measure(bench, scenario)
-          if (bench.options.showsLogs) process.stdout.write(logged())
-          if (!isInterrupted) keep(run)
-        }
+        if (scenario.isSimultaneous) await Promise.all(benches.map(runOn))
+        else for (const bench of benches) await runOn(bench)
+    }
   } finally {
     over.abort()
     await close()

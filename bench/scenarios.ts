@@ -14,6 +14,8 @@ export interface Scenario {
   readonly name: string
   /** May be run several times in a row. */
   readonly repeats: boolean
+  /** Runs on all agents' clusters at once, so that they have the same age and share the machine's load. */
+  readonly isSimultaneous?: boolean
   /** Default: 3. Another number needs `prepare`. */
   readonly members?: number
   /** On which it can run; default: all. */
@@ -53,7 +55,7 @@ export const EVENTS: readonly Scenario[] = [
 /** Measured on an idle cluster only. */
 export const OF_AGENTS: readonly Scenario[] = [
   { name: 'bootstrap', repeats: false, run: async ({ bootstrap }) => bootstrap ?? {} },
-  { name: 'rest', repeats: true, run: rest },
+  { name: 'rest', repeats: true, isSimultaneous: true, run: rest },
   { name: 'health-checks', repeats: false, run: healthChecks },
   { name: 'ctl-list', repeats: false, run: ctlList },
   { name: 'agent-killed', repeats: true, run: agentKilled },
