@@ -27,7 +27,7 @@ export function parseAnswer(text: string, isEnd: boolean): Parsed {
   const answer = (body: string, end: number): Answer => ({
     kind: 'answer',
     status,
-    body: Buffer.from(body, 'latin1').toString(),
+    body: /[\x80-\xff]/.test(body) ? Buffer.from(body, 'latin1').toString() : body,
     isReusable: isKept && end === rest.length,
   })
   if (status === 204 || status === 304) return answer('', 0)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
+import { getEventListeners, once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
@@ -7,7 +7,8 @@ import net, { type AddressInfo, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { makeCertificates } from '../../test/support/certificates.ts'
 import { systemClock as clock } from '../../test/support/real.ts'
-import { budgetOf } from '../ports/clock.ts'
+import { type Instant, later } from '../cluster/time.ts'
+import { budgetOf, withBudget } from '../ports/clock.ts'
 import { parseAnswer } from './answer.ts'
 import { HeartbeatClient } from './heartbeat-client.ts'
 import { loadTls, NO_TLS_FILES, type TlsClientFiles } from './tls.ts'
@@ -15,10 +16,10 @@ import { loadTls, NO_TLS_FILES, type TlsClientFiles } from './tls.ts'
 const never = new AbortController().signal
 const ok = (body: string): string => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 
-function clientOf(t: TestContext, files: Partial<TlsClientFiles> = {}) {
+function clientOf(t: TestContext, files: Partial<TlsClientFiles> = {}, now = (): Instant => clock.now()) {
   const tls = () => loadTls({ ...NO_TLS_FILES, ...files }, 'chain')
   const credentials = { username: 'a', password: 'ü' }
-  const client = new HeartbeatClient('/beat', { tls, credentials, userAgent: 'test' }, clock)
+  const client = new HeartbeatClient('/beat', { tls, credentials, userAgent: 'test' }, { ...clock, now })
   t.after(() => client.close())
   const post = async (url: string, body = '', budget = budgetOf(clock, 30_000, never)): Promise<string> => {
     const reply = await client.post(url, body, budget)
@@ -117,10 +118,33 @@ test('a late or unasked answer is never taken for that of the next request, and 
   assert.equal(await post(url, '7'), 'cancelled')
   assert.deepEqual([seen.join(''), sockets.length], ['1234567', 6])
   react = () => null
-  assert.equal(await post(url, '8', budgetOf(clock, 20, never)), 'timed out')
+  assert.equal(await withBudget(clock, 20, never, (budget) => post(url, '8', budget)), 'timed out')
   server.close()
   assert.match(await post(url), /ECONNREFUSED/)
   assert.match(await post('ftp://127.0.0.1'), /not an HTTP URL/)
+})
+
+test('the next request ends an overdue one, an overdue answer does not count, and no listener is left', async (t) => {
+  let now = 0 as Instant
+  let react = (_socket: Socket): unknown => null
+  const server = net.createServer((socket) => socket.on('data', () => react(socket)))
+  const { url, sockets } = await listen(t, server)
+  const { post, client } = clientOf(t, {}, () => now)
+  const { signal } = new AbortController()
+  const beat = (): Promise<string> => post(url, '', { deadline: later(now, 1000), signal })
+  const unanswered = beat()
+  await new Promise((resolve) => (react = resolve))
+  now = later(now, 1000)
+  react = (socket) => socket.write(ok('yes'))
+  assert.deepEqual(await Promise.all([unanswered, beat()]), ['timed out', '200 yes'])
+  assert.equal(await beat(), '200 yes')
+  assert.deepEqual([sockets.length, getEventListeners(signal, 'abort').length], [2, 1])
+  const late = beat()
+  now = later(now, 1000)
+  assert.equal(await late, 'timed out')
+  assert.equal(await beat(), '200 yes')
+  client.close()
+  assert.deepEqual([sockets.length, getEventListeners(signal, 'abort').length], [3, 0])
 })
 
 test('TLS checks the server, and shows the client certificate that the files hold now', async (t) => {

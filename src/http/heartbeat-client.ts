@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { connect, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { MemberReply } from '../ports/insight.ts'
 import { type Parsed, parseAnswer } from './answer.ts'
@@ -14,6 +14,9 @@ import { type Material, materialOf } from './renewing-agent.ts'
  *
  * Invariant: a request is written once, and gets no other request's answer. A connection carries one request at a time, and is used
  * again only after exactly one whole answer. A timeout, an abort or a byte that no request waits for destroys it.
+ *
+ * It keeps no timers: the next request ends those that are overdue. A caller that waits for the answer passes a signal that aborts at
+ * the deadline, as `withBudget` does.
  */
 
 const ANSWER_MAX_BYTES = 64 * 1024
@@ -29,7 +32,11 @@ interface Connection {
   /** Of each request, up to the value of Content-Length. */
   readonly head: string
   received: string
-  idleSince: Instant
+  /** The deadline of its request, or the end of its idle time. */
+  expiresAt: Instant
+  /** Of its last request. The listener stays, because heartbeats share one signal. */
+  signal: AbortSignal | null
+  readonly cancel: () => void
   /** Ends the request that is under way; `null`: the connection is idle. */
   settle: ((reply: MemberReply) => void) | null
 }
@@ -51,43 +58,31 @@ export class HeartbeatClient {
 
   /** Never rejects. @param base any URL of the server */
   post(base: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
-    const leftMs = deadline - this.#clock.now()
-    if (signal.aborted || leftMs <= 0)
+    const now = this.#clock.now()
+    if (signal.aborted || deadline <= now)
       return Promise.resolve(silent(signal.aborted ? failureReason(null, signal) : 'timed out'))
-    const kept = this.#idle(base)
+    let kept: Connection | null = null
+    for (const one of this.#connections) {
+      if (one.expiresAt <= now) this.#drop(one, 'timed out')
+      else if (one.base === base && !one.settle) kept ??= one
+    }
     const connection = kept ?? this.#open(base)
     if (typeof connection === 'string') return Promise.resolve(silent(connection))
+    connection.expiresAt = deadline
+    if (connection.signal !== signal) follow(connection, signal)
+    const { socket, head } = connection
+    const request = `${head}${Buffer.byteLength(body)}\r\n\r\n${body}`
     return new Promise((resolve) => {
-      const { socket, head } = connection
-      const cancel = (): void => this.#drop(connection, failureReason(null, signal))
-      const timer = setTimeout(() => this.#drop(connection, 'timed out'), Math.min(leftMs, 2 ** 31 - 1))
-      setMaxListeners(0, signal)
-      signal.addEventListener('abort', cancel)
-      connection.settle = (reply) => {
-        connection.settle = null
-        clearTimeout(timer)
-        signal.removeEventListener('abort', cancel)
-        resolve(reply)
-      }
-      const write = (): void => void socket.write(`${head}${Buffer.byteLength(body)}\r\n\r\n${body}`)
+      connection.settle = resolve
       // The password leaves only after the server's certificate has been checked.
-      if (kept) write()
-      else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', write)
+      if (kept) socket.write(request)
+      else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => socket.write(request))
     })
   }
 
   /** Requests under way fail. */
   close(): void {
     for (const connection of this.#connections) this.#drop(connection, 'cancelled')
-  }
-
-  #idle(base: string): Connection | null {
-    for (const connection of this.#connections) {
-      if (connection.base !== base || connection.settle) continue
-      if (elapsedMs(connection.idleSince, this.#clock.now()) <= IDLE_MAX_MS) return connection
-      this.#drop(connection, '')
-    }
-    return null
   }
 
   /** @returns a text: why it cannot */
@@ -112,7 +107,19 @@ export class HeartbeatClient {
       ? connectTls({ ...options, ...name, ...tls.settings, secureContext: tls.secureContext })
       : connect(options)
     const head = this.#head(url.host)
-    const connection: Connection = { socket, base, head, received: '', idleSince: this.#clock.now(), settle: null }
+    const cancel = (): void => {
+      if (connection.settle) this.#drop(connection, failureReason(null, connection.signal ?? undefined))
+    }
+    const connection: Connection = {
+      socket,
+      base,
+      head,
+      cancel,
+      received: '',
+      expiresAt: LONG_AGO,
+      signal: null,
+      settle: null,
+    }
     socket.setNoDelay(true).setKeepAlive(true, PROBE_AFTER_MS).unref()
     const ended = (): void => {
       this.#take(connection, parseAnswer(connection.received, true))
@@ -153,17 +160,32 @@ export class HeartbeatClient {
   #take(connection: Connection, parsed: Parsed): void {
     if (parsed.kind === 'incomplete') return
     if (parsed.kind === 'malformed') return this.#drop(connection, 'the answer is not HTTP')
+    const now = this.#clock.now()
+    if (connection.expiresAt <= now) return this.#drop(connection, 'timed out')
     connection.received = ''
-    connection.idleSince = this.#clock.now()
-    connection.settle?.({ kind: 'answered', status: parsed.status, body: parsed.body })
+    connection.expiresAt = later(now, IDLE_MAX_MS)
+    settle(connection, { kind: 'answered', status: parsed.status, body: parsed.body })
     if (!parsed.isReusable) this.#drop(connection, '')
   }
 
   #drop(connection: Connection, reason: string): void {
     this.#connections.delete(connection)
     connection.socket.destroy()
-    connection.settle?.(silent(reason))
+    connection.signal?.removeEventListener('abort', connection.cancel)
+    settle(connection, silent(reason))
   }
+}
+
+function follow(connection: Connection, signal: AbortSignal): void {
+  connection.signal?.removeEventListener('abort', connection.cancel)
+  connection.signal = signal
+  setMaxListeners(0, signal)
+  signal.addEventListener('abort', connection.cancel)
+}
+
+function settle(connection: Connection, reply: MemberReply): void {
+  connection.settle?.(reply)
+  connection.settle = null
 }
 
 function silent(reason: string): MemberReply {

@@ -27,12 +27,15 @@ function sleep(ms: number, signal: AbortSignal): Promise<void> {
   shared(signal)
   return new Promise((resolve) => {
     const end = (): void => {
-      clearTimeout(timer)
-      signal.removeEventListener('abort', end)
+      signal.removeEventListener('abort', cancel)
       resolve()
     }
+    const cancel = (): void => {
+      clearTimeout(timer)
+      end()
+    }
     const timer = setTimeout(end, Math.min(ms, LONGEST_TIMER_MS))
-    signal.addEventListener('abort', end, { once: true })
+    signal.addEventListener('abort', cancel)
   })
 }
 

@@ -1,7 +1,7 @@
 import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/keys/peer-lease.ts'
 import type { Version } from '../../cluster/keys/stored.ts'
 import { later } from '../../cluster/time.ts'
-import { budgetOf, withBudget } from '../../ports/clock.ts'
+import { withBudget } from '../../ports/clock.ts'
 import { inStore } from '../world.ts'
 import { Acknowledgements, type NoteSilence } from './acknowledgements.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
@@ -98,7 +98,6 @@ export class Epoch {
 
   /** The first one arms the epoch: the guard must be bound by then. None is sent once `disarm` was called. */
   sendHeartbeat(): void {
-    const { clock, signal, send, guard } = this.#c
     // Some DCSs change the version with every renewal.
     const lock = this.#c.lock.ownLockVersion() ?? this.#lock
     if (lock === null) return
@@ -106,15 +105,15 @@ export class Epoch {
     const { voters } = this
     const { consents } = leaseQuorums(voters.length)
     const sequence = ++this.#sequence
-    const sentAt = clock.now()
-    const budget = budgetOf(clock, this.timing.leaseMs, signal)
-    for (const { name, url, ticket } of voters) {
-      void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents }, budget).then((answer) => {
-        if (answer.kind !== 'granted') return
-        const heardByEnough = this.#heard.note(name, sentAt, clock.now())
-        if (heardByEnough !== null && this.#end === null) guard.extend(later(heardByEnough, this.timing.leaseMs))
-      })
-    }
+    const { leaseMs } = this.timing
+    this.#heard.ask(
+      this.#c,
+      leaseMs,
+      (ticket) => ({ kind: 'heartbeat', ticket, sequence, lock, voters, consents }),
+      (heardByEnough) => {
+        if (this.#end === null) this.#c.guard.extend(later(heardByEnough, leaseMs))
+      },
+    )
   }
 
   /**

@@ -229,7 +229,9 @@ export class PrimarySide {
     const { guard, memory } = this.#c
     if (memory.settings.peerLeaseMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
     if (!guard.isWatching()) return 'the lease guard or PostgreSQL has exited'
-    const isUnheard = epoch.isUnheard || guard.hasExpired()
+    const hasExpired = guard.hasExpired()
+    if (!hasExpired && epoch.silentFor(epoch.timing.silenceMs).length === 0) return null
+    const isUnheard = epoch.isUnheard || hasExpired
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
     if (silent.length === 0 || silent.length === epoch.voters.length)

@@ -1,6 +1,5 @@
 import type { Voter } from '../../cluster/keys/peer-lease.ts'
 import { later } from '../../cluster/time.ts'
-import { withBudget } from '../../ports/clock.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { PeerLeaseContext } from './context.ts'
 import { type Evidence, TRIAL_MS } from './evidence.ts'
@@ -19,19 +18,11 @@ export async function runTrial(
   { voters, timeoutMs }: { readonly voters: readonly Voter[]; readonly timeoutMs: number },
   isOver: () => boolean,
 ): Promise<void> {
-  const { clock, signal, send } = c
+  const { clock, signal } = c
   const heard = new Acknowledgements(voters, clock.now(), evidence.recorder(timeoutMs))
   const until = later(clock.now(), TRIAL_MS + 1000)
   while (!signal.aborted && !isOver() && clock.now() < until && evidence.obstacle(timeoutMs, clock.now()) !== null) {
-    const sentAt = clock.now()
-    void withBudget(clock, timeoutMs, signal, (budget) =>
-      Promise.all(
-        voters.map(async ({ name, url, ticket }) => {
-          const answer = await send(url, { kind: 'release', ticket }, budget)
-          if (answer.kind === 'granted') heard.note(name, sentAt, clock.now())
-        }),
-      ),
-    )
+    heard.ask(c, timeoutMs, (ticket) => ({ kind: 'release', ticket }))
     await clock.sleep(peerTiming(timeoutMs).intervalMs, signal)
   }
 }

@@ -29,7 +29,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   [
     'the lease counts from the answer',
     'lateAnswers',
-    [`${HERE}/epoch.js`, 'later(heardByEnough,', 'later(clock.now(),'],
+    [`${HERE}/epoch.js`, 'later(heardByEnough,', 'later(this.#c.clock.now(),'],
   ],
   ['a restart forgets the promise', 'lastVoterRestarts', grantsAfterRestart('consent')],
   ['a restart forgets the consent', 'returnsToRestartedVoter', grantsAfterRestart('release')],
