@@ -39,12 +39,12 @@ function startTicks(pid: number): number {
   return Number(fields[19])
 }
 
-/** A "server": a shell with two busy children that a polite signal does not end. */
+/** A "server": a shell with two children that a polite signal does not end. One of them does `work`. */
 async function fakeServer(
   t: TestContext,
+  work = 'sleep 60',
 ): Promise<{ readonly child: ChildProcess; readonly pid: number; readonly exited: Promise<string> }> {
-  const script =
-    'trap "" TERM INT; (trap "" TERM INT; while :; do :; done) & (trap "" TERM INT; sleep 60) & echo up; wait'
+  const script = `trap "" TERM INT; (trap "" TERM INT; ${work}) & (trap "" TERM INT; sleep 60) & echo up; wait`
   const child = spawn('sh', ['-c', script], { stdio: ['ignore', 'pipe', 'ignore'], detached: true })
   const pid = child.pid as number
   t.after(() => {
@@ -98,7 +98,7 @@ function setUp(
 }
 
 test('a lease that is not renewed ends the server, busy children included, and no sooner', { skip }, async (t) => {
-  const server = await fakeServer(t)
+  const server = await fakeServer(t, 'while :; do :; done')
   const { guard, file } = setUp(t, server)
   const wall = systemClock.wallMs()
   const from = systemClock.now()
@@ -144,7 +144,7 @@ test('a lease that becomes shorter ends the server at its new end, not at the ol
   await guard.activate(later(systemClock.now(), 60_000))
   const from = systemClock.now()
   await guard.keepAlive(later(from, 2000))
-  assert.equal(await Promise.race([server.exited, systemClock.sleep(30_000, new AbortController().signal)]), 'SIGKILL')
+  assert.equal(await Promise.race([server.exited, systemClock.sleep(30_000, t.signal)]), 'SIGKILL')
   const after = systemClock.now() - from
   assert.ok(after >= 1980, `ended after ${after} ms`)
 })
