@@ -51,7 +51,7 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
   let isStarting = false
   return {
     inherit: () => guard.inherit(),
-    isWatching: () => guard.isWatching(),
+    isWatching: (byPid) => guard.isWatching(byPid),
     hasExpired: () => guard.hasExpired(),
     expiredForMs: () => guard.expiredForMs(),
     kill: () => guard.kill(),

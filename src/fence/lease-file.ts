@@ -62,6 +62,14 @@ export function printPeerRecord(record: PeerRecord): Buffer {
   return buffer
 }
 
+/** Changes the deadline of a printed record in place: each heartbeat does, and printing costs more than the write. */
+export function moveDeadline(record: DataView, deadlineMs: number): void {
+  const deadline = BigInt(Math.floor(deadlineMs))
+  const check = record.getBigUint64(RECORD_BYTES - 8, true) ^ record.getBigUint64(8, true) ^ deadline
+  record.setBigUint64(8, deadline, true)
+  record.setBigUint64(RECORD_BYTES - 8, check, true)
+}
+
 export function parsePeerRecord(buffer: Buffer): PeerRecord | null {
   const record = parseLeaseRecord(buffer, PEER_MAGIC)
   return record && { ...record, killAfterMs: buffer.readUInt32LE(20) }

@@ -75,6 +75,26 @@ test('the server and its children are suspended at the deadline, and resumed by 
   await guard.unbind()
 })
 
+test('the check by process id asks for the postmaster only once that id is gone', options, async (t) => {
+  const { directory, server, exited } = await setUp(t)
+  let [asked, running]: [number, Rig['server'] | null] = [0, server]
+  const postmaster = (): typeof running => {
+    asked += 1
+    return running
+  }
+  const file = async (): Promise<string> => join(directory, 'lease')
+  const guard = new PeerLeaseGuard({ program: PROGRAM, file }, { clock: systemClock, log, postmaster })
+  await guard.bind(inMs(3000), 60_000, TERMS)
+  asked = 0
+  assert.deepEqual([guard.isWatching(true), asked], [true, 0])
+  running = null
+  assert.equal(guard.isWatching(), false)
+  process.kill(-server.pid, 'SIGKILL')
+  await exited
+  assert.deepEqual([guard.isWatching(true), asked], [false, 2])
+  await guard.unbind()
+})
+
 test('the next agent inherits a suspended server, and resumes it', options, async (t) => {
   const { newGuard, untilBoth, directory } = await setUp(t)
   const [first, next] = [newGuard(), newGuard()]

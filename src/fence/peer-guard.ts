@@ -8,7 +8,7 @@ import type { Instant } from '../cluster/time.ts'
 import { openOwn } from '../files/own-file.ts'
 import type { PeerGuard } from '../ports/peer-lease.ts'
 import { GuardClock } from './guard-clock.ts'
-import { type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
+import { moveDeadline, type PeerRecord, parsePeerRecord, printPeerRecord, RECORD_BYTES } from './lease-file.ts'
 import type { LeaseGuardDeps, LeaseGuardOptions } from './lease-guard.ts'
 
 type Options = Pick<LeaseGuardOptions, 'program' | 'file'>
@@ -20,6 +20,8 @@ interface Binding {
   /** From the agent's clock to the guard's. It is never measured again: after a sleep of the host the lease stays expired. */
   readonly offsetMs: number
   record: PeerRecord
+  /** The record as it was last written; `null`: by an earlier agent, whose lease is never extended. */
+  printed: DataView | null
   watcher: ChildProcess | null
 }
 
@@ -54,7 +56,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
     const record = parsePeerRecord(buffer)
     if (record && record.deadlineMs !== 0 && this.#isCurrent(record)) {
-      this.#binding = { path, file, offsetMs: 0, record, watcher: null }
+      this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null }
       const { buffer: text, bytesRead } = await file.read(Buffer.alloc(TERMS.maxBytes), 0, TERMS.maxBytes, TERMS.at)
       return { terms: parseLeaseTerms(parseJson(text.toString('utf8', 0, bytesRead))) }
     }
@@ -73,7 +75,14 @@ export class PeerLeaseGuard implements PeerGuard {
       const path = await this.#path()
       await rm(path, { force: true })
       const record = { pid: server.pid, startTicks: server.startTicks, deadlineMs: until + offsetMs, killAfterMs }
-      const binding: Binding = { path, file: await openOwn(path, 'create'), offsetMs, record, watcher: null }
+      const binding: Binding = {
+        path,
+        file: await openOwn(path, 'create'),
+        offsetMs,
+        record,
+        printed: null,
+        watcher: null,
+      }
       this.#binding = binding
       writeTerms(binding, terms)
       write(binding, {})
@@ -96,17 +105,22 @@ export class PeerLeaseGuard implements PeerGuard {
 
   extend(until: Instant): void {
     const binding = this.#binding
-    if (!binding || until + binding.offsetMs <= binding.record.deadlineMs) return
+    if (!binding?.printed) return
+    const deadlineMs = until + binding.offsetMs
+    if (deadlineMs <= binding.record.deadlineMs) return
     try {
-      write(binding, { deadlineMs: until + binding.offsetMs })
+      moveDeadline(binding.printed, deadlineMs)
+      writeSync(binding.file.fd, binding.printed, 0, RECORD_BYTES, 0)
+      binding.record = { ...binding.record, deadlineMs }
     } catch (error) {
       this.#deps.log.error(`The peer lease cannot be written to ${binding.path}: ${String(error)}`)
     }
   }
 
-  isWatching(): boolean {
+  isWatching(byPid = false): boolean {
     const binding = this.#binding
-    return binding?.watcher?.exitCode === null && binding.watcher.signalCode === null && this.#isCurrent(binding.record)
+    if (binding?.watcher?.exitCode !== null || binding.watcher.signalCode !== null) return false
+    return (byPid && exists(binding.record.pid)) || this.#isCurrent(binding.record)
   }
 
   hasExpired(): boolean {
@@ -172,11 +186,21 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 }
 
+function exists(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
 /** Synchronous: the file is in memory, and the thread pool may be waiting for a disk. */
 function write(binding: Binding, changes: Partial<PeerRecord>): void {
   const record = { ...binding.record, ...changes }
-  writeSync(binding.file.fd, printPeerRecord(record), 0, RECORD_BYTES, 0)
+  const bytes = printPeerRecord(record)
+  writeSync(binding.file.fd, bytes, 0, RECORD_BYTES, 0)
   binding.record = record
+  binding.printed = new DataView(bytes.buffer, bytes.byteOffset, RECORD_BYTES)
 }
 
 /** Spaces cover the rest of longer terms, so that one write replaces them and a killed agent leaves no mixture. */

@@ -36,8 +36,11 @@ export interface PeerGuard {
   keep(terms: LeaseTerms): void
   /** Never shortens the lease. */
   extend(until: Instant): void
-  /** The guard runs, and the postmaster that runs now is the bound one. */
-  isWatching(): boolean
+  /**
+   * The guard runs, and the postmaster that runs now is the bound one.
+   * @param byPid it is enough that its process id exists, which is also what keeps PostgreSQL from starting a second postmaster
+   */
+  isWatching(byPid?: boolean): boolean
   /** By the guard's own clock, which also counts while the host sleeps. */
   hasExpired(): boolean
   /** How long ago the lease ended, by the same clock; 0 or less: it has not. */

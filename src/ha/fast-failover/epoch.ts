@@ -1,3 +1,4 @@
+import type { Member } from '../../cluster/keys/member.ts'
 import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/keys/peer-lease.ts'
 import type { Version } from '../../cluster/keys/stored.ts'
 import { later } from '../../cluster/time.ts'
@@ -5,7 +6,7 @@ import { withBudget } from '../../ports/clock.ts'
 import { inStore } from '../world.ts'
 import { Acknowledgements, type NoteSilence } from './acknowledgements.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
-import { isWitness } from './enrollment.ts'
+import { isWitness, nonVotersAmong } from './enrollment.ts'
 import { DCS_REPEAT_MS, type PeerTiming, peerTiming } from './timing.ts'
 
 type Scope = Pick<PeerLeaseContext, 'clock' | 'signal' | 'memory' | 'send' | 'lock' | 'guard' | 'log'>
@@ -25,6 +26,7 @@ export class Epoch {
   #heard: Acknowledgements
   readonly #releases = new Set<string>()
   #nonVoters: readonly NonVoter[]
+  #others: readonly Member[] | null = null
   #lock: Version | null
   #sequence = 0
   #end: EpochEnd | null = null
@@ -54,7 +56,10 @@ export class Epoch {
   }
 
   /** Only while the lease holds: afterwards the DCS may have been restored, and lack the successor. */
-  noteNonVoters(members: readonly NonVoter[]): void {
+  noteMembers(others: readonly Member[]): void {
+    if (others === this.#others) return
+    this.#others = others
+    const members = nonVotersAmong(others, this.voters)
     if (JSON.stringify(members) === JSON.stringify(this.#nonVoters)) return
     this.#nonVoters = members
     this.#c.guard.keep(this.terms)

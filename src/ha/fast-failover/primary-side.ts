@@ -49,6 +49,8 @@ export class PrimarySide {
   #endsBecause: string | null = null
   #state: FastFailoverState = { armed: false, reason: 'the replicas have not been asked yet' }
   #lostVoters: { readonly names: readonly string[]; readonly at: Instant } | null = null
+  /** The heartbeats between two cycles share one list. */
+  #members: Readonly<Record<'all' | 'others', readonly Member[]>> = { all: [], others: [] }
   #isRunning = false
   #isEnding = false
   #unarmedUntil: Instant = LONG_AGO
@@ -166,7 +168,7 @@ export class PrimarySide {
         this.#obstacle() ?? this.#outdated(epoch) ?? this.#evidence.obstacle(epoch.timeoutMs, clock.now())
       if (this.#endsBecause !== null) return
       epoch.sendHeartbeat()
-      epoch.noteNonVoters(nonVotersAmong(this.#others(), epoch.voters))
+      epoch.noteMembers(this.#others())
       if (elapsedMs(invitedAt, clock.now()) >= 2 * RETRY_MS) {
         invitedAt = clock.now()
         void this.#inviteOthers(epoch)
@@ -228,7 +230,8 @@ export class PrimarySide {
   #outdated(epoch: Epoch): string | null {
     const { guard, memory } = this.#c
     if (memory.settings.peerLeaseMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
-    if (!guard.isWatching()) return 'the lease guard or PostgreSQL has exited'
+    // Each cycle makes the full check, in `lapse`.
+    if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hasExpired = guard.hasExpired()
     if (!hasExpired && epoch.silentFor(epoch.timing.silenceMs).length === 0) return null
     const isUnheard = epoch.isUnheard || hasExpired
@@ -283,7 +286,9 @@ export class PrimarySide {
   }
 
   #others(): readonly Member[] {
-    return (this.#c.memory.store.lockedView?.members ?? []).filter(({ name }) => name !== this.#c.name)
+    const all = this.#c.memory.store.lockedView?.members ?? []
+    if (all !== this.#members.all) this.#members = { all, others: all.filter(({ name }) => name !== this.#c.name) }
+    return this.#members.others
   }
 
   #candidates(): readonly Candidate[] {
