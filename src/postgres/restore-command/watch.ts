@@ -21,6 +21,8 @@ export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 
 
 const IDLE_MS = 500
 const BUSY_MS = 100
+/** A primary calls no restore_command, so it is only polled for a change of role. */
+const PRIMARY_MS = 2000
 const ASK_MS = 1000
 /** Also a call that may take longer is named after this time. */
 const REPORT_AFTER_MS = 10_000
@@ -65,7 +67,8 @@ export class RestoreWatch {
     while (!signal.aborted) {
       await this.look(signal)
       const { waitedMs, skip } = this.#recovery?.patience ?? FULL_PATIENCE
-      await this.#parts.clock.sleep(waitedMs > 0 || skip ? BUSY_MS : IDLE_MS, signal)
+      const idleMs = this.#recovery === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
+      await this.#parts.clock.sleep(waitedMs > 0 || skip ? BUSY_MS : idleMs, signal)
     }
     await this.#forget().catch(() => undefined)
   }
