@@ -45,7 +45,7 @@ export async function probe(
 ): Promise<Figures> {
   const old = await cluster.healthy(HEAL_MS)
   await before?.(old)
-  if (waitsForLease) await sleep(randomInt(hasFastFailover ? 250 : timing.loopWait * 1000))
+  if (waitsForLease) await sleep(randomInt(hasFastFailover ? 300 : timing.loopWait * 1000))
   const load = await startLoad(old, options.conditions.load)
   let writer: Writer | undefined
   let routed: RoutedWriter | undefined

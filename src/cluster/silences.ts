@@ -74,7 +74,7 @@ const longestOf = (all: readonly Silence[]): readonly Silence[] => [...all].sort
 
 /**
  * The smallest `fast_failover_timeout` that this silence does not disturb: twice its length, rounded up to 0.1 s.
- * The pause behind it was at most half of that timeout. With the sixth between two heartbeats it stays below the lease of five sixths.
+ * The pause behind it was at most half of that timeout. With the fifth between two heartbeats it stays below the lease of five sixths.
  * @returns `null`: no permitted timeout is long enough
  */
 export function smallestSafeTimeoutMs(silenceMs: number): number | null {

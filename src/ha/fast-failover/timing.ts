@@ -17,7 +17,7 @@ export const GUARD_SHARE = 12
 
 export function peerTiming(timeoutMs: number): PeerTiming {
   const sixth = Math.round(timeoutMs / ROUND_TRIP_SHARE)
-  const intervalMs = isShortTimeout(timeoutMs) ? Math.round(PEER_LEASE_MS.min / 6) : sixth
+  const intervalMs = isShortTimeout(timeoutMs) ? Math.round(PEER_LEASE_MS.min / 6) : Math.round(timeoutMs / 5)
   return { intervalMs, roundTripMs: sixth, silenceMs: timeoutMs / 2, leaseMs: timeoutMs - sixth }
 }
 
