@@ -60,6 +60,12 @@ story(
       return /pg_prewarm has loaded/.test(standby.logSince())
     })
 
+    const [{ lsn } = {}] = await primary.sql('SELECT pg_current_wal_lsn()::text AS lsn')
+    await until('a top-up makes a restartpoint', LIMIT_MS, async () => {
+      await topUp()
+      return (await standby.sql('SELECT FROM pg_control_checkpoint() WHERE redo_lsn >= $1::pg_lsn', [lsn])).length > 0
+    })
+
     const logged = primary.logSize()
     const answer = await primary.rest('POST', '/switchover', { leader: primary.name }, LIMIT_MS)
     assert.equal(answer?.status, 200, answer?.text)
