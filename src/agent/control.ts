@@ -137,7 +137,7 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
-  const { view, proof, isIncomplete } = voterFacts(ha)
+  const { view, proof, isIncomplete, heardTimeline } = voterFacts(ha)
   return {
     name,
     scope,
@@ -170,6 +170,7 @@ function memberStatus({
     walOnDisk: memory.start.walOnDisk,
     walProof: proof,
     isIncomplete,
+    heardTimeline,
     localTimeline: position.timeline,
     onDeadTimeline: isOnDeadTimeline(ha),
     nextRunAt: loop.nextRunAt,

@@ -96,9 +96,9 @@ export function statusDocument(picture: Picture): JsonObject {
   }
 }
 
-function votePart({ view, walProof = null, isIncomplete }: MemberStatus, seen: Observation): JsonObject {
+function votePart({ view, walProof = null, isIncomplete, heardTimeline }: MemberStatus, seen: Observation): JsonObject {
   if (!seen.inRecovery || isIncomplete === undefined) return {}
-  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete })) }
+  return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline })) }
 }
 
 /** So that another member does not take over with an older copy a second before this one is up. */

@@ -34,6 +34,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   walOnDisk: true,
   walProof: true,
   isIncomplete: true,
+  heardTimeline: true,
   localTimeline: true,
   nextRunAt: false,
   longAction: false,

@@ -139,6 +139,8 @@ export interface MemberStatus {
       readonly location: number
       readonly timeline: number
     }
+    /** A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS */
+    readonly heard_timeline?: number
     /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
     readonly incomplete?: boolean
   }

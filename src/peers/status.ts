@@ -39,6 +39,7 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
     lsn: vote?.walEnd ?? walEnd(inRecovery ? receivedOrReplayed(wal) : ZERO_LSN),
     ...(vote ? { follows: vote.follows } : {}),
     ...(vote?.replayed ? { replayed: vote.replayed } : {}),
+    ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
     role,
     timeline: parseTimeline(document['timeline']),
     tags: isObject(tags) ? tags : {},

@@ -87,6 +87,7 @@ export interface MemberStatus {
   /** What its vote rests on; not said: it has none. */
   readonly walProof?: Voter['proof']
   readonly isIncomplete?: Voter['isIncomplete']
+  readonly heardTimeline?: Voter['heardTimeline']
   /** Cached timeline of a replica. */
   readonly localTimeline: Timeline | null
   /** When the next (or the running) cycle was due. */

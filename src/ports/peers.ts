@@ -29,6 +29,7 @@ export type PeerStatus =
       /** See `Vote`. Missing: it is Patroni or an older release, and its position may be that of an unfinished replay. */
       readonly follows?: string | null
       readonly replayed?: ReplayPoint
+      readonly heardTimeline?: Timeline
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags

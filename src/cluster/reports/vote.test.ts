@@ -80,3 +80,8 @@ test('a replay point reaches the candidates, and only for the run of the server 
   assert.deepEqual(parseVote(printVote(voteOf(RESTARTED, voter)))?.replayed, replayed)
   assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })
+
+test('a vote passes on a timeline that the DCS lacks, and none otherwise', () => {
+  const heard = (voter: Parameters<typeof voteOf>[1]) => parseVote(printVote(voteOf(RESTARTED, voter)))?.heardTimeline
+  assert.deepEqual([heard({ ...VOTER, heardTimeline: timeline(3) }), heard(VOTER)], [3, undefined])
+})

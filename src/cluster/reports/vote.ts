@@ -3,7 +3,7 @@ import { isSyncLeader } from '../keys/sync-state.ts'
 import { type ClusterView, lockOwner } from '../keys/view.ts'
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { parseLsn } from '../wal/lsn.ts'
-import { parseTimeline } from '../wal/timeline.ts'
+import { parseTimeline, type Timeline } from '../wal/timeline.ts'
 import { provenWalEnd, type ReplayPoint, runOf, type WalEnd, type WalProof, walEnd } from '../wal/wal-end.ts'
 import { memberAddress } from './member-rows.ts'
 
@@ -16,6 +16,8 @@ export interface Vote {
   /** The holder of the lock, once this standby has stopped confirming the WAL of the primary before; else `null`. */
   readonly follows: string | null
   readonly replayed?: ReplayPoint
+  /** A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS. */
+  readonly heardTimeline?: Timeline
 }
 
 interface Address {
@@ -33,15 +35,17 @@ export interface Voter {
   readonly view: ClusterView | null
   readonly proof: WalProof | null
   readonly isIncomplete: boolean | null
+  readonly heardTimeline?: Timeline | undefined
 }
 
 /** The position and the senders come from one statement, so the position includes all that an earlier sender was told. */
-export function voteOf(seen: Standby, { view, proof, isIncomplete }: Voter): Vote {
+export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline }: Voter): Vote {
   return {
     walEnd: isIncomplete === false ? provenWalEnd(seen, proof) : null,
     isIncomplete: isIncomplete === true,
     follows: view && followedLeader(seen, view),
     ...(proof?.replayed && proof.run === runOf(seen) ? { replayed: proof.replayed } : {}),
+    ...(heardTimeline ? { heardTimeline } : {}),
   }
 }
 
@@ -63,6 +67,7 @@ export function printVote(vote: Vote): JsonObject {
     follows: vote.follows,
     ...(vote.isIncomplete ? { incomplete: true } : {}),
     ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
+    ...(vote.heardTimeline ? { heard_timeline: vote.heardTimeline } : {}),
   }
 }
 
@@ -71,11 +76,13 @@ export function parseVote(value: Json | undefined): Vote | null {
   if (!isObject(value)) return null
   const end = parseLsn(value['wal_end'])
   const { follows } = value
+  const heardTimeline = parseTimeline(value['heard_timeline'])
   return {
     walEnd: end === null ? null : walEnd(end),
     isIncomplete: value['incomplete'] === true,
     follows: typeof follows === 'string' ? follows : null,
     ...parseReplayed(value['replayed']),
+    ...(heardTimeline ? { heardTimeline } : {}),
   }
 }
 

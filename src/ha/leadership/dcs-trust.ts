@@ -64,7 +64,9 @@ export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline:
 /** A member on a timeline that the DCS does not know stays a sign of a restore when it no longer answers. */
 export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[]): DcsTrust {
   if (trust.isConfirmed) return trust
-  const timelines = answers.map((peer) => walOf(peer)?.timeline ?? 0)
+  const timelines = answers.map((peer) =>
+    Math.max(walOf(peer)?.timeline ?? 0, (peer.kind === 'reachable' && peer.heardTimeline) || 0),
+  )
   return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
 }
 

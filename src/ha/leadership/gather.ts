@@ -87,6 +87,7 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const { doubt } = c.memory.wal
   return {
     ...before,
+    trust: c.memory.store.trust,
     doubt: doubt && doubtText(doubt),
     aheadSeenAt: c.memory.freeLock.aheadSeenAt,
     now,

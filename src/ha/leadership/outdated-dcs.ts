@@ -73,6 +73,14 @@ function possibleLoss(facts: AgeFacts): string | null {
   return memberAhead(facts)?.because ?? unknown
 }
 
+/** Its members may be missing from the snapshot, and publish their keys within `ttl`. Or it was reserved and never begun. */
+function unlistedTimeline(facts: AgeFacts): string | null {
+  const { trust, position, answers } = facts
+  const listed = [lastTimeline(facts), position?.timeline, ...answers.map((peer) => walOf(peer)?.timeline)]
+  const isListed = listed.some((timeline) => (timeline ?? 0) >= trust.timeline)
+  return isListed ? null : `no member that answers is on timeline ${trust.timeline}`
+}
+
 /**
  * The member ahead may not be allowed to lead, by the `sync` key or by its tags. Streaming its WAL first is safe whether or not
  * the key is current.
@@ -107,9 +115,10 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const evidence = whyOutdated(facts)
     if (evidence === null) return null
     const outdated = `the DCS is older than the data (${evidence})`
-    const loss = possibleLoss(facts)
+    const knownLoss = possibleLoss(facts)
+    const loss = knownLoss ?? unlistedTimeline(facts)
     // Asynchronous mode prefers availability, as in any failover.
-    const isBounded = syncMode(settings) === 'off'
+    const isBounded = syncMode(settings) === 'off' || knownLoss === null
     const obstacle = primaryAlive(facts) ?? (isBounded && elapsedMs(freeSince, now) >= settings.ttlMs ? null : loss)
     if (obstacle === null) {
       const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`

@@ -1,6 +1,7 @@
 import type { Voter } from '../../cluster/reports/vote.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
+import { timeline as asTimeline } from '../../cluster/wal/timeline.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal/wal-end.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -47,7 +48,10 @@ export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' |
 /** What this member's vote rests on, beside a fresh observation. */
 export function voterFacts({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): Voter {
   const { store, settings, position, wal } = memory
+  const { trust } = store
+  const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
   return {
+    ...(isNews ? { heardTimeline: asTimeline(trust.timeline) } : {}),
     view: elapsedMs(store.viewAt, clock.now()) < settings.ttlMs ? store.view : null,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,

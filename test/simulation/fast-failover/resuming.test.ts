@@ -24,6 +24,11 @@ function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
   return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
 }
 
+/** Without an order, a member whose key has just returned would wait. Unlike `orderFailover`, this permits no lost row. */
+function orderNewcomer({ world }: Stage, { name }: Host): void {
+  world.store.tree.put(KEYS.failover, JSON.stringify({ member: name }), null, null)
+}
+
 async function healAfter(stage: Stage, ms: number, ends: readonly (() => void)[]): Promise<void> {
   await stage.run(ms)
   for (const end of ends) end()
@@ -137,6 +142,8 @@ test('a release that comes late does not resume a primary whose key was deleted 
     async play(stage) {
       const { leader: old, standbys, world } = stage
       const [near = assert.fail(), far = assert.fail()] = standbys
+      // After ttl no member is a newcomer.
+      await stage.run(40_000)
       const ends = [cutFrom(stage, far, [old.name, near.name]), cutFrom(stage, near, [STORE])]
       const healNear = cutFrom(stage, old, [near.name])
       killAgent(world, old, true)
@@ -309,6 +316,7 @@ for (const mode of [true, 'quorum'])
         // The successor needs a synchronous standby.
         leaver.tags = {}
         bootHost(world, leaver)
+        orderNewcomer(stage, unlisted)
         await replaced(stage, old, 25_000)
         await stage.run(15_000)
         ends.push(...[unlisted, leaver].map((host) => cutFrom(stage, host, [STORE])))
@@ -354,6 +362,7 @@ for (const mode of [true, 'quorum'])
         // The successor needs a synchronous standby.
         spare.tags = {}
         bootHost(world, spare)
+        orderNewcomer(stage, other)
         await replaced(stage, old, 25_000)
         await stage.run(15_000)
         ends.push(...[other, spare].map((host) => cutFrom(stage, host, [STORE, old.name])))

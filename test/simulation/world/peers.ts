@@ -111,6 +111,7 @@ export class SimPeers implements Peers {
           lsn: vote?.walEnd ?? walEnd(0),
           ...(vote ? { follows: vote.follows } : {}),
           ...(vote?.replayed ? { replayed: vote.replayed } : {}),
+          ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
           role: agent.postgres.postgres.role,
           // As its REST server says it: a replica tells what its agent remembers.
           timeline: seen.inRecovery ? agent.ha.memory.position.timeline : seen.timeline,
