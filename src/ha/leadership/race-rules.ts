@@ -98,9 +98,9 @@ export const unknownToSuspendedPrimary: RaceRule = {
   name: 'a member that has just appeared does not replace a primary that fast failover may have suspended',
   // The voters revoke the key of A. Member C returns and is promoted. The DCS is restored from a snapshot without C, and A resumes.
   prevents: 'Two servers take writes after a restore of the DCS, because the old primary does not know its successor.',
-  judge({ name, view, settings, trust, now, answers, unattended, revokedLeader, freeSince }) {
+  judge({ name, view, settings, trust, now, answers, unattended, revokedLeader }) {
     if (revokedLeader || view.status.shutdownLsn !== undefined) return null
-    if ([trust.listed?.since ?? now, freeSince].some((since) => elapsedMs(since, now) >= settings.ttlMs)) return null
+    if (elapsedMs(trust.listed?.since ?? now, now) >= settings.ttlMs) return null
     const hasEnded = (member: string): boolean =>
       (unattended?.name === member && unattended.role === 'not-running') ||
       answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))

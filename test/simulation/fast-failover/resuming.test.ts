@@ -397,6 +397,20 @@ for (const mode of [false, true, 'quorum']) {
     }))
 }
 
+/** Kills the primary's agent, and cuts its voter off as the key is revoked. @returns what ends that cut */
+async function revokeAndCut(stage: Stage, voter: Host, unknown: readonly Host[], isSwitchoverAsked = false) {
+  const { leader: old, world } = stage
+  const ends: (() => void)[] = []
+  world.store.tree.onChange((key) => {
+    if (key === KEYS.leader && ends.length === 0 && !world.store.tree.keys.has(key))
+      ends.push(cutFrom(stage, voter, [STORE, ...unknown.map(({ name }) => name)]))
+  })
+  killAgent(world, old, true)
+  if (isSwitchoverAsked) requestSwitchover(world, old, null)
+  await stage.until('the key is revoked', () => ends.length > 0)
+  return ends
+}
+
 /** The primary is suspended and its only voter is cut off. Two members return, which neither that primary nor the snapshot lists. */
 async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
   const { leader: old, standbys, world } = stage
@@ -408,14 +422,7 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
   await stage.until('one voter is left', () => votersOf(stage).join() === voter.name)
   await stage.run(3000)
   const snapshot = new Map(world.store.tree.keys)
-  const ends: (() => void)[] = []
-  world.store.tree.onChange((key) => {
-    if (key === KEYS.leader && ends.length === 0 && !world.store.tree.keys.has(key))
-      ends.push(cutFrom(stage, voter, [STORE, ...unknown.map(({ name }) => name)]))
-  })
-  killAgent(world, old, true)
-  if (isSwitchoverAsked) requestSwitchover(world, old, null)
-  await stage.until('the key is revoked', () => ends.length > 0)
+  const ends = await revokeAndCut(stage, voter, unknown, isSwitchoverAsked)
   for (const host of unknown) bootHost(world, host)
   return { old, unknown, snapshot, ends }
 }
@@ -467,5 +474,30 @@ test('where member keys do not expire, errors of the DCS do not prolong that wai
       await replaced(stage, old, 5000)
       bootHost(world, old)
       await healAfter(stage, 0, [heal])
+    },
+  }))
+
+test('a member also waits if the lock was free when it lost the DCS, a whole term ago', () =>
+  assertClean({
+    ...WITH_UNKNOWN,
+    async play(stage) {
+      const { world, leader: voter } = stage
+      const [old = assert.fail(), ...unknown] = stage.standbys
+      requestSwitchover(world, voter, old)
+      await stage.until('the lock is free', () => !world.store.tree.keys.has(KEYS.leader))
+      const letWin = cutFrom(stage, old, [STORE])
+      await stage.until('they have seen that', () => unknown.every((one) => one.agent?.ha.memory.freeLock.since))
+      const cuts = unknown.map((host) => cutFrom(stage, host, [STORE]))
+      letWin()
+      await replaced(stage, voter, 60_000)
+      await stage.run(112_000)
+      const snapshot = new Map(world.store.tree.keys)
+      const ends = await revokeAndCut(stage, voter, unknown)
+      for (const end of cuts) end()
+      await stage.run(30_000)
+      ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
+      world.store.tree.restore(snapshot)
+      release(world, old)
+      await healAfter(stage, 10_000, ends)
     },
   }))
