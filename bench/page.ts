@@ -14,27 +14,38 @@ import {
 
 const METHOD = `## Method
 
-\`npm run bench\` (as root) measures the idle and busy rows and writes this page; \`--help\` lists the options for the others.
+\`npm run bench\` (as root) measures the rows and writes this page; \`--help\` lists further scenarios, DCSs and loads.
 Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the version that was measured last.
 
 - Three members in network namespaces of one machine; \`ttl\` 30, \`loop_wait\` 10, \`retry_timeout\` 10; asynchronous replication unless stated.
-  PostgreSQL runs with fsync on. The DCS is one etcd (API v3, without fsync) unless stated.
+  PostgreSQL runs with fsync on, and idle with \`shared_buffers\` 16 MB. The DCS is one etcd (API v3, without fsync) unless stated.
 - A client at each member inserts a row every 10 ms. The figure is the longest time between two acknowledged rows.
   A run also counts as failed if the old primary does not stream again within 10 minutes.
-- **busy**: pgbench scale 50, \`shared_buffers\` 1 GB, a checkpoint, then 1,000 transactions a second for 40 s. **large**: scale 500, and
-  a bulk update after the checkpoint for ten times the WAL. The table has the rate that was reached and the WAL since the checkpoint.
-- **killed**: SIGKILL to the host's agent and PostgreSQL. **silent**: its link drops every packet. **crash**: SIGKILL to the postmaster.
-  **led the DCS**: three etcd or Raft servers run on the members' hosts, and the lost one was their leader.
-- **site silent**: five members in three sites (2, 2 and 1) with \`synchronous_cross_site: remote_only\`; the primary and its neighbour are lost.
-  Patroni 4.1 ignores the sites.
-- **disk hangs**: fsfreeze on the primary's data directory, an ext4 image in memory, until writes go on or for 60 s. Patroni ignores \`primary_stall_timeout\`.
-- **streams again**: from the start of the lost primary's agent, about a second after the failover and with the load stopped, until \`pg_stat_replication\` shows it as streaming.
-- Load is the machine's one-minute load average at the end of a run, as a median. It includes other clusters and jobs that ran
-  at the same time; above the number of CPUs, times are too high.
-- **rest** is measured soon after the start. An agent's memory grows afterwards, while V8 compiles its code and bounded histories fill:
-  in one run with the quick start's cluster and embedded Raft, the leader went from 61 to 73 MB PSS in 90 minutes.
-- Through the router, one more client writes through PgBouncer in the same run. Idle rows have \`shared_buffers\` 16 MB.
-`
+- Load is the machine's one-minute load average at the end of a run, as a median. It includes the benchmark's own clusters.`
+
+/** The page explains only the terms that its tables use. */
+const TERMS: Readonly<Record<string, string>> = {
+  busy: 'pgbench scale 50, `shared_buffers` 1 GB, a checkpoint, then 1,000 transactions a second for 40 s. The table has the rate that was reached and the WAL since the checkpoint.',
+  large: 'as busy with scale 500, and a bulk update after the checkpoint for ten times the WAL.',
+  'quorum mode': '`synchronous_mode: quorum` with `synchronous_mode_strict`.',
+  killed: "SIGKILL to the host's agent and PostgreSQL.",
+  silent: "the host's link drops every packet.",
+  crash: 'SIGKILL to the postmaster.',
+  'led the DCS': "three etcd or Raft servers run on the members' hosts, and the lost one was their leader.",
+  'site silent':
+    'five members in three sites (2, 2 and 1) with `synchronous_cross_site: remote_only`; the primary and its neighbour are lost. Patroni 4.1 ignores the sites.',
+  'disk hangs':
+    "fsfreeze on the primary's data directory, an ext4 image in memory, until writes go on or for 60 s. Patroni ignores `primary_stall_timeout`.",
+  'streams again':
+    "from the start of the lost primary's agent, about a second after the failover and with the load stopped, until `pg_stat_replication` shows it as streaming.",
+  rest: "all agents' clusters in the same minute, soon after their start. An agent's memory grows afterwards: in one run with embedded Raft, from 61 to 73 MB PSS in 90 minutes.",
+  router: 'one more client writes through PgBouncer in the same run.',
+}
+
+function method(text: string): string {
+  const used = Object.entries(TERMS).filter(([term]) => new RegExp(`\\b${term}\\b`).test(text))
+  return `${[METHOD, ...used.map(([term, meaning]) => `- **${term}**: ${meaning}`)].join('\n')}\n`
+}
 
 export function page(runs: readonly Run[]): string {
   return `# Failover and switchover times
@@ -42,7 +53,7 @@ export function page(runs: readonly Run[]): string {
 ![Seconds without writes for each event, Matriarch beside Patroni](failover.svg)
 
 ${tables(runs)}
-${METHOD}
+${method(tables(runs))}
 ${versions(runs)}`
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chart } from './chart.ts'
 import { DEFAULT_TIMING } from './conditions.ts'
-import { tables } from './page.ts'
+import { page, tables } from './page.ts'
 import type { Figures } from './probe.ts'
 import type { Run } from './results.ts'
 import { median, outageRows } from './rows.ts'
@@ -56,4 +56,12 @@ test('the rejoin has a row only where it was measured', () => {
 test('a count that a run does not have is left out', () => {
   const figures = { pssMb: 40, cpuMsPerMinute: 60, storeRequestsPerMinute: 22 }
   assert.match(tables([run(figures, { scenario: 'rest' })]), /send 22 DCS requests a minute \|/)
+})
+
+test('the page explains the terms of its rows, and no others', () => {
+  const terms = [...page([run({ gapMs: 1500 }, { scenario: 'host-lost' })]).matchAll(/^- \*\*(.+)\*\*:/gm)]
+  assert.deepEqual(
+    terms.map(([, term]) => term),
+    ['busy', 'killed'],
+  )
 })
