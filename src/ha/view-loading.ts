@@ -2,9 +2,10 @@ import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from
 import { memberAddress } from '../cluster/reports/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { LONG_AGO } from '../cluster/time.ts'
+import { elapsedMs, LONG_AGO } from '../cluster/time.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 import { NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
+import { restartRaceWaits } from './leadership/free-lock.ts'
 import { withPromisedLeader } from './lock/failsafe.ts'
 import { forgetLease } from './lock/lease.ts'
 import type { Memory } from './memory.ts'
@@ -66,6 +67,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
+  if (elapsedMs(before.viewAt, clock.now()) >= memory.settings.ttlMs) restartRaceWaits(memory)
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
     saw(ha, 'leader', {

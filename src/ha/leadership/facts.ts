@@ -63,6 +63,8 @@ export interface RaceFacts extends OwnFacts {
   readonly doubt?: string | null
   /** Since when a standby that will not lead has had more WAL. */
   readonly aheadSeenAt?: Instant | null
+  /** When this member first found the DCS older than the data. */
+  readonly outdatedSeenAt?: Instant | null
   /** The former leader, if fast failover has just fenced its server: it counts as stopped and is not asked. */
   readonly revokedLeader?: string | null
   /** One answer of each member that was asked. */

@@ -4,7 +4,14 @@ import type { Memory } from '../memory.ts'
 import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
 
-const NOBODY_LEADS = { since: null, startSeenAt: null, aheadSeenAt: null, suspect: null, catchUpFrom: null } as const
+const NOBODY_LEADS = {
+  since: null,
+  startSeenAt: null,
+  aheadSeenAt: null,
+  outdatedSeenAt: null,
+  suspect: null,
+  catchUpFrom: null,
+} as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
@@ -28,6 +35,11 @@ export function forgetFreeLock(memory: Known): void {
   change(memory, NOBODY_LEADS)
 }
 
+/** A whole term may have passed unseen, so the waits of a race begin again. */
+export function restartRaceWaits(memory: Known): void {
+  change(memory, { since: null, outdatedSeenAt: null })
+}
+
 /** @returns since when the lock has been free */
 export function noteFreeLock(memory: Known, now: Instant): Instant {
   const since = memory.freeLock.since ?? now
@@ -45,6 +57,10 @@ export function noteCatchUp(memory: Known, catchUpFrom: string | null): void {
 
 export function noteStandbyAhead(memory: Known, isAhead: boolean, now: Instant): void {
   change(memory, { aheadSeenAt: isAhead ? (memory.freeLock.aheadSeenAt ?? now) : null })
+}
+
+export function noteOutdatedDcs(memory: Known, now: Instant): void {
+  change(memory, { outdatedSeenAt: memory.freeLock.outdatedSeenAt ?? now })
 }
 
 export function noteWin(memory: Known, win: Win, raced: readonly PeerAddress[]): void {

@@ -12,10 +12,11 @@ import { standbyToCatchUpFrom } from './catch-up.ts'
 import { areAnswersEnough, haveEnoughVotersAnswered, mayDoWithoutSome } from './enough-answers.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
-import { livingPrimary, noteFreeLock, noteRaceAnswers, noteStandbyAhead } from './free-lock.ts'
+import { livingPrimary, noteFreeLock, noteOutdatedDcs, noteRaceAnswers, noteStandbyAhead } from './free-lock.ts'
 import { otherMembers, withEveryCommit } from './known-members.ts'
 import { withLastLeader } from './last-leader.ts'
 import { requestInForce } from './operator-request.ts'
+import { whyOutdated } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
 import type { SuccessorSearch } from './successors.ts'
 import { unattendedServer } from './unattended-server.ts'
@@ -84,10 +85,13 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   noteRaceAnswers(c.memory, answers, now)
   noteTimelines(c.memory, answers)
   noteStandbyAhead(c.memory, standbyToCatchUpFrom({ ...before, answers }) !== null, now)
+  const { trust } = c.memory.store
+  if (whyOutdated({ ...before, trust, answers }) !== null) noteOutdatedDcs(c.memory, now)
   const { doubt } = c.memory.wal
   return {
     ...before,
-    trust: c.memory.store.trust,
+    trust,
+    outdatedSeenAt: c.memory.freeLock.outdatedSeenAt,
     doubt: doubt && doubtText(doubt),
     aheadSeenAt: c.memory.freeLock.aheadSeenAt,
     now,

@@ -2,7 +2,7 @@ import { slotName } from '../../cluster/connections/slot-name.ts'
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import { elapsedMs, later } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isSyncActive } from '../sync/active.ts'
@@ -81,13 +81,17 @@ function unlistedTimeline(facts: AgeFacts): string | null {
   return isListed ? null : `no member that answers is on timeline ${trust.timeline}`
 }
 
+function waitBegin({ outdatedSeenAt, freeSince }: RaceFacts): Instant {
+  return outdatedSeenAt ?? freeSince
+}
+
 /**
  * The member ahead may not be allowed to lead, by the `sync` key or by its tags. Streaming its WAL first is safe whether or not
  * the key is current.
  */
 function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUpFrom'> {
   const peer = memberAhead(facts)?.peer
-  const hasJustBegun = elapsedMs(facts.freeSince, facts.now) < facts.settings.ttlMs
+  const hasJustBegun = elapsedMs(waitBegin(facts), facts.now) < facts.settings.ttlMs
   return {
     ...(hasJustBegun ? { lookAgainAt: later(facts.now, LOOK_AGAIN_MS) } : {}),
     ...(peer?.kind === 'reachable' && peer.inRecovery ? { catchUpFrom: peer.name } : {}),
@@ -111,7 +115,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
   name: 'with a DCS that is older than the data a member leads only with the WAL of all members',
   prevents: 'Keys from a snapshot elect a member that lacks commits, and the member that has them is rewound.',
   judge(facts) {
-    const { settings, freeSince, now } = facts
+    const { settings, now } = facts
     const evidence = whyOutdated(facts)
     if (evidence === null) return null
     const outdated = `the DCS is older than the data (${evidence})`
@@ -119,7 +123,8 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const loss = knownLoss ?? unlistedTimeline(facts)
     // Asynchronous mode prefers availability, as in any failover.
     const isBounded = syncMode(settings) === 'off' || knownLoss === null
-    const obstacle = primaryAlive(facts) ?? (isBounded && elapsedMs(freeSince, now) >= settings.ttlMs ? null : loss)
+    const obstacle =
+      primaryAlive(facts) ?? (isBounded && elapsedMs(waitBegin(facts), now) >= settings.ttlMs ? null : loss)
     if (obstacle === null) {
       const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
       return { verdict: 'undecided', notes: [{ level: 'warning', text }] }

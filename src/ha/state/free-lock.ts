@@ -11,6 +11,8 @@ export interface FreeLock {
   readonly startSeenAt: Instant | null
   /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */
   readonly aheadSeenAt: Instant | null
+  /** When this member first found the DCS older than the data. The restore came before that; `since` may be earlier. */
+  readonly outdatedSeenAt: Instant | null
   /** How this member last won the race; `null`: it has not. */
   readonly win: Win | null
   /** The other members of that race. Once it has the lock, its views lack those whose member keys have expired. */

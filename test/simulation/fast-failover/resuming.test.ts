@@ -68,21 +68,51 @@ test('nor does it where the earlier agent was of a release that left no voters b
     },
   }))
 
+/** It lists only the primary and the first replica. Afterwards all members are back. */
+async function snapshotOfTwo(stage: Stage, absentMs = 45_000): Promise<Stage['world']['store']['tree']['keys']> {
+  const { world } = stage
+  const far = stage.standbys.slice(1)
+  for (const host of far) crashHost(world, host)
+  await stage.run(absentMs)
+  const snapshot = new Map(world.store.tree.keys)
+  for (const host of far) bootHost(world, host)
+  await stage.until('all replicas vote', () => votersOf(stage).length === 4)
+  await stage.settled()
+  await stage.run(20_000)
+  return snapshot
+}
+
 test('nor does it where the snapshot lacks the members that have taken over', () =>
   assertClean({
     members: FIVE,
+    // The partition ends while the server is still suspended. Afterwards nothing would tell of the restore (docs/dcs-failures.md).
+    play: async (stage) => returnToRestoredDcs(stage, await snapshotOfTwo(stage), 5000),
+  }))
+
+test('a standby that saw the lock free long before the restore still waits for ttl', () =>
+  assertClean({
+    members: FIVE,
+    config: { ttl: 60, retry_timeout: 25 },
     async play(stage) {
-      const { world } = stage
-      const far = stage.standbys.slice(1)
-      for (const host of far) crashHost(world, host)
-      await stage.run(45_000)
-      const snapshot = new Map(world.store.tree.keys)
-      for (const host of far) bootHost(world, host)
-      await stage.until('all replicas vote', () => votersOf(stage).length === 4)
-      await stage.settled()
-      await stage.run(20_000)
-      // The partition ends while the server is still suspended. Afterwards nothing would tell of the restore (docs/dcs-failures.md).
-      await returnToRestoredDcs(stage, snapshot, 5000)
+      const { leader: old, standbys, world } = stage
+      const [neighbour = assert.fail(), ...far] = standbys
+      const snapshot = await snapshotOfTwo(stage, 75_000)
+      const names = far.map(({ name }) => name)
+      const ends = [cutFrom(stage, old, names)]
+      const apart = cutFrom(stage, neighbour, names)
+      for (const host of standbys) host.tags = { nofailover: true }
+      killAgent(world, old, true)
+      await stage.until('it has seen the lock free', () => neighbour.agent?.ha.memory.freeLock.since != null)
+      ends.push(cutFrom(stage, neighbour, [STORE]))
+      for (const host of standbys) host.tags = {}
+      await replaced(stage, old, 25_000)
+      await stage.run(36_000)
+      const withoutDcs = far.map((host) => cutFrom(stage, host, [STORE]))
+      world.store.tree.restore(snapshot)
+      release(world, old)
+      await stage.run(5000)
+      for (const end of ends) end()
+      await healAfter(stage, 25_000, [apart, ...withoutDcs])
     },
   }))
 
