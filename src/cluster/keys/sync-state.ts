@@ -47,3 +47,8 @@ export function isSyncLeader(sync: SyncState, name: string): boolean {
 export function isSyncMember(sync: SyncState, name: string): boolean {
   return isVoter(sync, name) || isSyncLeader(sync, name)
 }
+
+/** From other members, for an election in quorum mode. */
+export function votesNeeded(sync: SyncState, name: string): number {
+  return isSyncLeader(sync, name) ? 0 : sync.quorum + (isSyncMember(sync, name) ? 0 : 1)
+}

@@ -1,4 +1,4 @@
-import { isVoter } from '../../cluster/keys/sync-state.ts'
+import { isVoter, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { unfitnessWords } from '../../cluster/reports/fitness.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
@@ -48,8 +48,7 @@ function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   const { sync } = facts.view
   const voters = heardMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
   const cutOff = voters.map(({ name }) => name).filter((name) => !hearsStore(facts, name))
-  const needed = sync.quorum + (isVoter(sync, member) ? 0 : 1)
-  if (cutOff.length === 0 || voters.length - cutOff.length >= needed) return null
+  if (cutOff.length === 0 || voters.length - cutOff.length >= votesNeeded(sync, member)) return null
   return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
 }
 

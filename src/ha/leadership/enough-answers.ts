@@ -1,4 +1,4 @@
-import { isSyncMember } from '../../cluster/keys/sync-state.ts'
+import { isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { isQuorumActive } from '../sync/active.ts'
@@ -7,7 +7,6 @@ import { formerLeader, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord, mayRunWithoutStore } from './failsafe-members.ts'
 import { knownMember } from './known-members.ts'
 import { lostBytesIfPromoted } from './lost-bytes.ts'
-import { votesNeeded } from './promise-rule.ts'
 import { leaveToCandidate } from './request-rules.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 

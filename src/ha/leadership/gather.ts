@@ -13,7 +13,7 @@ import { areAnswersEnough, haveEnoughVotersAnswered, mayDoWithoutSome } from './
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts } from './facts.ts'
 import { asksFailsafeRecord } from './failsafe-members.ts'
 import { livingPrimary, noteFreeLock, noteOutdatedDcs, noteRaceAnswers, noteStandbyAhead } from './free-lock.ts'
-import { otherMembers, withEveryCommit } from './known-members.ts'
+import { otherAddresses, otherMembers, withEveryCommit } from './known-members.ts'
 import { withLastLeader } from './last-leader.ts'
 import { requestInForce } from './operator-request.ts'
 import { whyOutdated } from './outdated-dcs.ts'
@@ -136,7 +136,7 @@ async function askOthers(
 }
 
 function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
-  const others = otherMembers(own).flatMap(({ address }) => address ?? [])
+  const others = otherAddresses(own)
   if (own.request || !asksFailsafeRecord(own)) return others
   const recorded = Object.entries(failsafeMembers(own.view) ?? {})
     .filter(([name]) => name !== own.name)

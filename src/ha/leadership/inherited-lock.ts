@@ -2,7 +2,7 @@ import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { noteTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { askMembers } from './ask-members.ts'
-import { otherMembers } from './known-members.ts'
+import { otherAddresses } from './known-members.ts'
 import { type AgeFacts, memberAhead, whyOutdated } from './outdated-dcs.ts'
 import { ownPosition, type PositionSources } from './own-position.ts'
 import { synchronousStandby } from './race-rules.ts'
@@ -101,7 +101,7 @@ async function objectionOf(
 ): Promise<string | null> {
   const { view, settings, memory, name, log } = c
   const { lockedView, trust } = memory.store
-  const others = otherMembers({ view, settings, name, lockedView }).flatMap(({ address }) => address ?? [])
+  const others = otherAddresses({ view, settings, name, lockedView })
   // The lock under this name may be that of the member of which this one is a clone.
   const { leader: last } = view.status
   const namesake = last?.name === name && last.apiUrl !== c.identity().apiUrl ? [{ name, apiUrl: last.apiUrl }] : []

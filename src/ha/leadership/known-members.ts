@@ -47,6 +47,10 @@ export function otherMembers({
   return [...known.values()]
 }
 
+export function otherAddresses(facts: Parameters<typeof otherMembers>[0]): readonly PeerAddress[] {
+  return otherMembers(facts).flatMap(({ address }) => address ?? [])
+}
+
 /** With synchronous replication only members that the `sync` key names have every commit. */
 export function withEveryCommit(cluster: ClusterFacts, members: readonly KnownMember[]): readonly KnownMember[] {
   return isSyncActive(cluster) ? members.filter(({ name }) => isSyncMember(cluster.view.sync, name)) : members

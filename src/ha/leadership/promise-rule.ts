@@ -7,7 +7,7 @@
  */
 
 import { clusterTimeline } from '../../cluster/keys/history.ts'
-import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/keys/sync-state.ts'
+import { isSyncLeader, isSyncMember, type SyncState, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
@@ -30,10 +30,6 @@ export type PromiseVerdict =
   | { readonly kind: 'promote' }
   /** `give up`: waiting does not help. */
   | { readonly kind: 'wait' | 'give up'; readonly because: string }
-
-export function votesNeeded(sync: SyncState, name: string): number {
-  return isSyncLeader(sync, name) ? 0 : sync.quorum + (isSyncMember(sync, name) ? 0 : 1)
-}
 
 /**
  * The agent of the last primary says that its server is none. It cannot become one without the lock.

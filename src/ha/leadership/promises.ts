@@ -1,4 +1,4 @@
-import { isSyncLeader, isSyncMember } from '../../cluster/keys/sync-state.ts'
+import { isSyncLeader, isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
@@ -8,9 +8,9 @@ import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { askMembersUntil } from './ask-members.ts'
 import { beginPromiseWait, endPromiseWait, noteOldPrimaryEnded } from './free-lock.ts'
-import { otherMembers } from './known-members.ts'
+import { otherAddresses } from './known-members.ts'
 import { ownPosition, type PositionSources } from './own-position.ts'
-import { hasOldPrimaryEnded, judgePromises, type PromiseVerdict, votesNeeded } from './promise-rule.ts'
+import { hasOldPrimaryEnded, judgePromises, type PromiseVerdict } from './promise-rule.ts'
 
 type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journal' | 'peers' | 'alarm'>
 
@@ -52,9 +52,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
-  const listed = otherMembers({ view, settings, name, lockedView: memory.store.lockedView }).flatMap(
-    ({ address }) => address ?? [],
-  )
+  const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
   const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
   const voters = [...listed, ...unlisted].filter((member) => isSyncMember(sync, member.name))
   const judge = (answers: readonly PeerStatus[]): PromiseVerdict =>

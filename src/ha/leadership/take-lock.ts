@@ -2,7 +2,7 @@ import { type Cycle, considered, decided } from '../world.ts'
 import { contestOf, elect } from './contests.ts'
 import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
-import { otherMembers } from './known-members.ts'
+import { otherAddresses } from './known-members.ts'
 import { cleanRequest } from './operator-request.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
@@ -15,7 +15,7 @@ import { unattendedServer } from './unattended-server.ts'
 /** Whether this member should try to take the lock that nobody has (spec ha.md 6.2). */
 export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
-  const raced = otherMembers(own).flatMap(({ address }) => address ?? [])
+  const raced = otherAddresses(own)
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
   if (early.verdict === 'lead' && own.server.kind !== 'primary') {
