@@ -2228,16 +2228,11 @@ paths:
     post:
       tags: [action]
       operationId: post_warm
-      summary: This standby reads the primary's hot blocks that it lacks and makes a restartpoint, for at most 5 seconds
+      summary: This standby reads the primary's hot blocks that it lacks, for at most 5 seconds
       security:
       - {}
       - basicAuth: []
       - mutualTLS: []
-      parameters:
-      - name: checkpoint
-        in: query
-        description: With `true` a primary instead makes the checkpoint for that restartpoint, and answers `done`, or 409 after 2.5 seconds
-        schema: {type: string}
       responses:
         '200':
           description: The share of the hot blocks that it has read, and what keeps it from reading all
@@ -2252,10 +2247,8 @@ paths:
                 properties:
                   ratio: {type: [number, 'null']}
                   obstacle: {type: [string, 'null']}
-            text/html:
-              schema: {type: string}
         '409':
-          description: This member is not warmed, or has made no checkpoint in time
+          description: This member is not warmed
           headers:
             Server: {$ref: '#/components/headers/Server'}
             Date: {$ref: '#/components/headers/Date'}

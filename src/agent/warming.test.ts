@@ -19,31 +19,16 @@ function standby() {
     view: viewOf(HEALTHY_KEYS),
     role: 'candidate',
   }
-  const world = {
-    facts,
-    reply: Promise.resolve(EMPTY),
-    blocksRead: 0,
-    asked: [] as string[],
-    readers: [] as boolean[],
-    primaryStatus: 409,
-    checkpoints: 0,
-    checkpointMs: 0,
-  }
+  const world = { facts, reply: Promise.resolve(EMPTY), blocksRead: 0, asked: [] as string[], readers: [] as boolean[] }
   const warming = new Warming({
     facts: () => world.facts,
     sql: {
       query: async () => ({ kind: 'rows', rows: [{ blocks: world.blocksRead }] }),
       rolledBack: () => assert.fail('a standby scans nothing'),
       warmingSession: () => assert.fail('an empty list needs no session'),
-      checkpoint: async () => {
-        world.checkpoints += 1
-        await clock.sleep(world.checkpointMs, signal)
-        return 'done'
-      },
     },
     log: { info: assert.fail },
     ask: (_url, { endpoint }) => {
-      if (endpoint === 'warm?checkpoint=true') return Promise.resolve({ ...EMPTY, status: world.primaryStatus })
       world.asked.push(endpoint)
       return world.reply
     },
@@ -140,29 +125,4 @@ test('the candidate of a scheduled switchover tops up shortly before it', async 
     await cycles(5)
     assert.deepEqual(world.asked, asked)
   }
-})
-
-test('a top-up waits for a restartpoint, if the primary has made a checkpoint', async () => {
-  for (const [primaryStatus, checkpointMs, expected] of [
-    [409, 2000, { checkpoints: 0, tookMs: 0 }],
-    [200, 2000, { checkpoints: 1, tookMs: 2000 }],
-    [200, 60_000, { checkpoints: 1, tookMs: 5000 }],
-  ] as const) {
-    const { clock, world, warming } = standby()
-    Object.assign(world, { primaryStatus, checkpointMs })
-    const since = clock.now()
-    const ended = warming.topUp().then(() => clock.now() - since)
-    await clock.advance(10_000)
-    assert.deepEqual({ checkpoints: world.checkpoints, tookMs: await ended }, expected)
-  }
-})
-
-test('only a primary confirms a checkpoint, and a slow one is neither confirmed nor begun again', async () => {
-  const { clock, world, warming } = standby()
-  const confirms = async (): Promise<boolean> => (await Promise.all([warming.checkpoint(), clock.advance(3000)]))[0]
-  assert.deepEqual([await confirms(), world.checkpoints], [false, 0])
-  world.facts = { ...world.facts, role: 'primary' }
-  assert.deepEqual([await confirms(), world.checkpoints], [true, 1])
-  world.checkpointMs = 60_000
-  assert.deepEqual([await confirms(), await confirms(), world.checkpoints], [false, false, 2])
 })

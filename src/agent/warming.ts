@@ -9,7 +9,7 @@ import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
-import { aborted, type Clock, withBudget } from '../ports/clock.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
 import { type Job } from '../ports/scheduler.ts'
@@ -55,7 +55,7 @@ export function warmingFacts(
 
 interface Parts {
   readonly facts: () => WarmingFacts
-  readonly sql: Pick<SqlSessions, 'query' | 'rolledBack' | 'warmingSession' | 'checkpoint'>
+  readonly sql: Pick<SqlSessions, 'query' | 'rolledBack' | 'warmingSession'>
   readonly log: Pick<Log, 'info'>
   readonly ask: Insight['ask']
   readonly clock: Clock
@@ -79,7 +79,6 @@ export class Warming implements WarmingApi {
   #leader: string | null = null
   #round: Round | null = null
   #failure: string | null = null
-  #checkpoint: Promise<boolean> | null = null
   #reads: { readonly blocks: number; readonly manyAt: Instant | null } | null = null
 
   constructor(parts: Parts) {
@@ -102,45 +101,12 @@ export class Warming implements WarmingApi {
   }
 
   async topUp(): Promise<void> {
+    const { clock, signal } = this.#parts
     this.#follow()
     if (this.#leader === null) return
     const { stop, ended } = this.#round?.isTopUp ? this.#round : this.#begin(true)
-    await this.#within(TOP_UP_MS, Promise.all([ended, this.#flush()]))
+    await Promise.race([ended, clock.sleep(TOP_UP_MS, signal.aborted ? signal : stop.signal)])
     stop.abort()
-  }
-
-  async checkpoint(): Promise<boolean> {
-    const { settings, role } = this.#parts.facts()
-    return settings.warmsStandbys && role === 'primary' && (await this.#within(TOP_UP_MS / 2, this.#write())) === true
-  }
-
-  /**
-   * The checkpoint after a promotion writes all that replay has dirtied, while the first clients wait for the same disk. A restartpoint
-   * writes it now, and needs a new checkpoint of the primary. Where that one is slow, the restartpoint would overlap the promotion.
-   */
-  async #flush(): Promise<void> {
-    const { facts, ask, clock, signal } = this.#parts
-    const source = sourceOf(facts())
-    if (!source) return
-    const request = { method: 'POST', endpoint: 'warm?checkpoint=true', needsCredentials: true } as const
-    const reply = await withBudget(clock, TOP_UP_MS, signal, (budget) => ask(source.apiUrl, request, budget))
-    if (reply.kind === 'answered' && reply.status === 200 && sourceOf(facts())?.name === source.name)
-      await this.#write()
-  }
-
-  /** One CHECKPOINT at a time, so that a disk that hangs holds one connection at most. */
-  #write(): Promise<boolean> {
-    this.#checkpoint ??= this.#parts.sql.checkpoint(this.#parts.signal).then((outcome) => {
-      this.#checkpoint = null
-      return outcome === 'done'
-    })
-    return this.#checkpoint
-  }
-
-  /** The work goes on afterwards. */
-  #within<T>(limitMs: number, work: Promise<T>): Promise<T | null> {
-    const { clock, signal } = this.#parts
-    return withBudget(clock, limitMs, signal, (budget) => Promise.race([work, aborted(budget.signal)]))
   }
 
   /** The regular rounds. One that meets a top-up is made up for after the next cycle. */

@@ -11,10 +11,8 @@ export const hotBlocks: Handler = async ({ query }, { control }) => {
   return list?.kind === 'listed' ? jsonText(200, list.document) : text(409, list?.reason ?? 'warm_standbys is off')
 }
 
-/** `POST /warm`: this standby reads the hot blocks that it lacks, or this primary makes the checkpoint that the standby asks for. */
-export const topUp: Handler = async ({ query }, { control: { warming } }) => {
-  if (query.get('checkpoint') === 'true')
-    return (await warming?.checkpoint()) ? text(200, 'done') : text(409, 'this member has made no checkpoint in time')
+/** `POST /warm`: this standby reads the hot blocks that it lacks. */
+export const topUp: Handler = async (_request, { control: { warming } }) => {
   await warming?.topUp()
   const warmth = warming?.warmth
   return warmth ? json(200, { ...warmth }) : text(409, 'this member is not warmed')

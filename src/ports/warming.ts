@@ -19,8 +19,6 @@ export interface WarmingApi {
   readonly warmth: Warmth | null
   /** What this primary has in shared_buffers. @param isUrgent a switchover waits for it */
   hotList(isUrgent: boolean): Promise<HotList>
-  /** Reads the hot blocks that this standby lacks, and writes its dirty ones. It resolves within `TOP_UP_MS`, even if the disk hangs. */
+  /** Reads the hot blocks that this standby lacks. It resolves within `TOP_UP_MS`, even if the disk hangs. */
   topUp(): Promise<void>
-  /** For a candidate's top-up. @returns whether this primary has finished a checkpoint in half of `TOP_UP_MS` */
-  checkpoint(): Promise<boolean>
 }
