@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type HistoryRecord, printHistory } from '../cluster/keys/history.ts'
 import { longAction } from '../cluster/reports/long-action.ts'
-import { printJson } from '../cluster/text/json.ts'
+import { type JsonObject, printJson } from '../cluster/text/json.ts'
+import type { Instant } from '../cluster/time.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { receiveFailsafe } from './lock/failsafe.ts'
@@ -225,6 +226,43 @@ test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are
   assert.match(s.keys.get('members/a') ?? '', /"checkpoint_after_promote":false/)
   await s.cycle()
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
+})
+
+test('with warm_standbys the checkpoint after a switchover is forced only for a member that may need a rewind', async () => {
+  const forces = async (config: JsonObject, sinceMs: number | null, c: JsonObject): Promise<boolean> => {
+    const s = new Scene().primary().config(config)
+    forgetDivergence(s.ha.memory)
+    s.server.timeline = 2
+    const afterShutdownAt = sinceMs === null ? null : ((s.nowMs - sinceMs) as Instant)
+    s.remembers('promotion', { reserved: timeline(2), afterShutdownAt })
+    s.keys.set('members/b', printJson(streaming))
+    s.keys.set('members/c', printJson(c))
+    Object.assign(s.ha.dataDirectory, { controlData: async () => ({ checkpointTimeline: 1 }) })
+    await s.cycle()
+    return s.did('checkpoint')
+  }
+  const warm = { warm_standbys: true }
+  const streaming = { role: 'replica', state: 'running', replication_state: 'streaming', timeline: 2 }
+  const stopped = { role: 'replica', state: 'stopped' }
+  assert.equal(await forces(warm, 60_000, streaming), false)
+  assert.equal(await forces(warm, 9000, stopped), false)
+  assert.equal(await forces(warm, 10_000, stopped), true)
+  assert.equal(await forces(warm, 10_000, { ...streaming, timeline: 1 }), true)
+  assert.equal(await forces(warm, null, streaming), true)
+  assert.equal(await forces({}, 0, streaming), true)
+})
+
+test('the waits of a race begin again when the DCS was not read for ttl', async () => {
+  const s = new Scene().leader(null)
+  s.tags = { nofailover: true }
+  await s.cycle()
+  const { since } = s.ha.memory.freeLock
+  s.nowMs += 20_000
+  await s.cycle()
+  assert.equal(s.ha.memory.freeLock.since, since)
+  const back = (s.nowMs += 30_000)
+  await s.cycle()
+  assert.equal(s.ha.memory.freeLock.since, back)
 })
 
 test('7.5 the lock holder of a standby cluster follows the remote primary, a former primary is demoted to it', async () => {

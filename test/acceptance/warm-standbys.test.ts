@@ -60,16 +60,41 @@ story(
       return /pg_prewarm has loaded/.test(standby.logSince())
     })
 
-    const [{ lsn } = {}] = await primary.sql('SELECT pg_current_wal_lsn()::text AS lsn')
-    await until('a top-up makes a restartpoint', LIMIT_MS, async () => {
-      await topUp()
-      return (await standby.sql('SELECT FROM pg_control_checkpoint() WHERE redo_lsn >= $1::pg_lsn', [lsn])).length > 0
-    })
-
     const logged = primary.logSize()
     const answer = await primary.rest('POST', '/switchover', { leader: primary.name }, LIMIT_MS)
     assert.equal(answer?.status, 200, answer?.text)
     assert.match(primary.logSince(logged), new RegExp(`warming ${standby.name} for at most 5 s`))
     assert.equal((await standby.rest('POST', '/warm'))?.status, 409)
+  },
+)
+
+story(
+  'a primary that is lost during the spread checkpoint after a switchover rejoins, and no row is lost',
+  () => cluster,
+  async () => {
+    const old = await cluster.healthy(LIMIT_MS)
+    const successor = cluster.members.find((one) => one !== old) as Member
+    // PostgreSQL pauses for 0.1 s after each of these pages.
+    await old.sql('CREATE TABLE dirty AS SELECT generate_series(1, 400000) AS n')
+    const answer = await old.rest('POST', '/switchover', { leader: old.name }, LIMIT_MS)
+    assert.equal(answer?.status, 200, answer?.text)
+    await cluster.healthy(LIMIT_MS)
+    await successor.sql('INSERT INTO dirty VALUES (0)')
+    await until(
+      'the row is replicated',
+      LIMIT_MS,
+      async () => (await old.sql('SELECT FROM dirty WHERE n = 0')).length > 0,
+    )
+    const isCheckpointed = `SELECT FROM pg_control_checkpoint()
+      WHERE timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int`
+    assert.equal((await successor.sql(isCheckpointed)).length, 0)
+
+    await successor.killHost()
+    await cluster.store.delete(cluster.key('leader'))
+    assert.equal(await cluster.writable(LIMIT_MS), old)
+    await cluster.revive()
+    await cluster.healthy(LIMIT_MS)
+    for (const member of cluster.members)
+      assert.deepEqual(await member.sql('SELECT count(*)::int AS n FROM dirty'), [{ n: 400_001 }])
   },
 )

@@ -14,7 +14,7 @@ import { storeOutage } from '../lock/store-outage.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Memory } from '../memory.ts'
 import { type CycleResult, fatal, result } from '../messages.ts'
-import { checkpointAfterPromotion } from '../promotion/promotion.ts'
+import { checkpointAfterPromotion } from '../promotion/first-checkpoint.ts'
 import {
   bootstrapStandbyLeader,
   chooseCloneSource,

@@ -6,12 +6,12 @@ import { backlogAt } from '../../cluster/wal/archiving.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { lastLsnAfterElection } from '../leadership/own-position.ts'
-import { isPrimary, observation, type ServerScope, walPosition } from '../local-server.ts'
+import { observation, type ServerScope, walPosition } from '../local-server.ts'
 import { isLeader } from '../lock/lease.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Memory } from '../memory.ts'
 import type { CycleResult } from '../messages.ts'
-import { forgetDivergence, noteCheckpoint } from '../recovery/divergence.ts'
+import { forgetDivergence } from '../recovery/divergence.ts'
 import type { Promotion, PromotionReplay } from '../state/promotion.ts'
 import { asLastLeader, currentSlotRecords } from '../status.ts'
 import { type Cycle, did, inStore } from '../world.ts'
@@ -21,6 +21,7 @@ export const NO_PROMOTION: Promotion = {
   failed: false,
   reserved: null,
   begun: false,
+  afterShutdownAt: null,
   replay: null,
   handedOverAt: null,
 }
@@ -166,7 +167,8 @@ export async function reserveTimeline(
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null
-  change(memory, { reserved: next, begun: false })
+  const afterShutdownAt = view.status.shutdownLsn === undefined ? null : c.clock.now()
+  change(memory, { reserved: next, begun: false, afterShutdownAt })
   return next
 }
 
@@ -182,32 +184,4 @@ async function inheritBacklog(
   if (!seen?.archiver) return
   const at = { primary: lastLsn, own: maxLsn(walPosition(seen), c.memory.position.proof?.end) }
   c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
-}
-
-/** The checkpoint saturates the disk, and the first commits would wait behind it. */
-const CHECKPOINT_DELAY_MS = 300
-
-/**
- * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
- * from this server before. So one is made in the background (spec ha.md 7.2 row 2).
- */
-export async function checkpointAfterPromotion(
-  c: Pick<Cycle, 'memory' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake' | 'clock'>,
-): Promise<void> {
-  const { memory, sql, dataDirectory, clock } = c
-  const { state, checkpoint } = memory.divergence
-  if (state === 'checkpointed' || !(await isPrimary(c)) || checkpoint === 'running') return
-  const seen = checkpoint === 'done' ? null : await observation(c)
-  const control = seen && (await dataDirectory.controlData(c.signal))
-  if (checkpoint === 'done' || (control && control.checkpointTimeline === seen.timeline))
-    return noteCheckpoint(memory, 'confirmed')
-  noteCheckpoint(memory, 'running')
-  const forever = new AbortController().signal
-  const isWanted = (): boolean => memory.divergence.checkpoint === 'running'
-  void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
-    const outcome = isWanted() ? await sql.checkpoint(forever) : null
-    if (outcome === null || !isWanted()) return
-    noteCheckpoint(memory, outcome)
-    if (outcome === 'done') c.wake()
-  })
 }
