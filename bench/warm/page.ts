@@ -26,6 +26,7 @@ const METHOD = `## Method
 - The standby restarts with its files dropped from the page cache. The load then runs for 25 s plus 0.6 s per unit of scale, with either agent, and for 35 s on the new primary.
 - The full throughput is the median of the last 10 s on the old primary. Time counts from the promotion, in whole seconds, to the end of the first second with 90 % of it.
   The [time without writes](failover.md) comes before that, and so does the top-up of a switchover. In a failover the primary's agent and PostgreSQL get SIGKILL.
+- **Control** is the same share for the first 10 s on the old primary. That server is warm and only the connections are new, so no agent can be expected to do better.
 - **cost** alternates a minute without \`warm_standbys\` and a minute with it. The standby's reads use the same CPUs, and so count too.
   Where the throughput varies by more than a few percent from minute to minute, this row cannot show a cost of that size.
 - **Evicted** is the page cache that the kernel reclaimed during a run. Where it exceeds the data, the standby has probably lost blocks that it had read.
@@ -33,6 +34,7 @@ const METHOD = `## Method
 
 const mean = (values: readonly number[]): number => values.reduce((sum, one) => sum + one, 0) / values.length
 const shares = ({ before, after }: Run): readonly number[] => after.map((tps) => (100 * tps) / median(before))
+const percent = (share: number): string => (Math.floor(share * 10) / 10).toFixed(1)
 const agentOf = ({ agent, version }: Run): string => `${agent === 'patroni' ? 'Patroni' : 'Matriarch'} ${version}`
 const caseOf = ({ event, scale, sharedBuffersMb }: Run): string =>
   `${event}, scale ${scale}, shared_buffers ${sharedBuffersMb} MB`
@@ -57,12 +59,14 @@ function cells(runs: Series): readonly string[] {
   const reached = runs.map((run) => shares(run).findIndex((share) => share >= 90) + 1 || Number.POSITIVE_INFINITY)
   const isCost = runs[0].event === 'cost'
   const kept = runs.map((run) => (isCost ? (100 * mean(run.after)) / mean(run.before) : mean(shares(run).slice(0, 10))))
+  const controls = runs.flatMap(({ control, before }) => (control ? (100 * mean(control)) / median(before) : []))
   return [
     caseOf(runs[0]),
     agentOf(runs[0]),
     String(runs.length),
     isCost ? '' : spread(reached, (s) => (Number.isFinite(s) ? String(s) : `over ${runs[0].after.length}`)),
-    spread(kept, (share) => (Math.floor(share * 10) / 10).toFixed(1)),
+    spread(kept, percent),
+    controls.length > 0 ? spread(controls, percent) : '',
     median(runs.map(({ before }) => median(before))).toFixed(0),
     median(runs.map(({ evictedMb }) => evictedMb)).toFixed(0),
     median(runs.map(({ loadAverage }) => loadAverage)).toFixed(1),
@@ -76,6 +80,7 @@ export function table(runs: readonly Run[]): string {
     'Runs',
     'Seconds until 90 %',
     '% in the first 10 s (cost: in all)',
+    'Control, %',
     'Full tps',
     'Evicted, MB',
     'Load',

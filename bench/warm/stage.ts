@@ -26,6 +26,8 @@ export interface Setup {
 
 /** Transactions in each second. */
 export interface Throughput {
+  /** The first 10 s of the same clients on the old primary, which was warm. */
+  readonly control?: readonly number[]
   readonly before: readonly number[]
   readonly after: readonly number[]
 }
@@ -89,7 +91,7 @@ export class Stage {
     await this.#start(standby)
     await cluster.healthy(LIMIT_MS)
     if (this.#setup.agent === 'matriarch') await armedPrimary(cluster, LIMIT_MS)
-    const before = (await throughput(primary, this.#secondsBefore)).slice(-10)
+    const onOld = await throughput(primary, this.#secondsBefore)
     const session = await Session.open(standby.server, 30_000)
     const body = { leader: primary.name, candidate: standby.name }
     const asked = event === 'failover' ? primary.killHost() : primary.rest('POST', '/switchover', body, 120_000)
@@ -98,7 +100,7 @@ export class Stage {
     await until('the standby is promoted', 180_000, isPromoted).finally(() => session.destroy())
     const after = await throughput(standby, SECONDS_AFTER)
     await asked
-    return { before, after }
+    return { control: onOld.slice(0, 10), before: onOld.slice(-10), after }
   }
 
   /** A minute without warming, then a minute with it, which has one round. */
