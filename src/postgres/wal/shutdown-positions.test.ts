@@ -46,6 +46,11 @@ test('1.12 without a switch both positions are the checkpoint', async () => {
     })
 })
 
+test('1.12 a checkpoint in the middle of a segment needs no pg_waldump', async () => {
+  const checkpoint = 0x3000100 as Lsn
+  assert.deepEqual(await positions({}, { ...CONTROL, checkpointLsn: checkpoint }), { checkpoint, previous: checkpoint })
+})
+
 test('1.12 a server that is not shut down, or whose record is another, has no positions', async () => {
   const all = { '0/3000028': CHECKPOINT }
   assert.equal(await positions(all, null), null)

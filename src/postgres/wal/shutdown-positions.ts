@@ -7,7 +7,7 @@ import { readWalRecord } from './waldump.ts'
 /**
  * Where a cleanly stopped primary ended (spec postgres.md 1.12). Archiving makes it switch the segment before the
  * shutdown checkpoint; a standby that has everything before that switch has all data.
- * @returns `null` when it was not shut down cleanly, or its last record is no shutdown checkpoint
+ * @returns `null` when it was not shut down cleanly, or the record before its checkpoint is needed and cannot be found
  */
 export async function shutdownPositions(
   commands: Commands,
@@ -18,10 +18,10 @@ export async function shutdownPositions(
   if (control?.clusterState !== 'shut down') return null
   const { checkpointLsn: checkpoint, checkpointTimeline: timeline } = control
   if (checkpoint === null || timeline === null) return null
+  // The record after a segment switch is the first of its segment. PostgreSQL writes `shut down` only after it has flushed the record.
+  if (checkpoint % LEAST_SEGMENT_BYTES > SEGMENT_HEADER_BYTES) return { checkpoint, previous: checkpoint }
   const record = await readWalRecord(commands, { dataDir, timeline }, checkpoint, signal)
   if (!record || !isShutdownCheckpoint(record) || record.lsn !== checkpoint) return null
-  // The record after a segment switch is the first of its segment.
-  if (checkpoint % LEAST_SEGMENT_BYTES > SEGMENT_HEADER_BYTES) return { checkpoint, previous: checkpoint }
   const before = await readWalRecord(commands, { dataDir, timeline }, record.previous, signal)
   return { checkpoint, previous: before && isSegmentSwitch(before) ? before.lsn : checkpoint }
 }
