@@ -26,6 +26,7 @@ import { scheduledRestart } from './requests/scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './retention/slots.ts'
 import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle, reloadView, type StoreReader, takeResumed } from './view-loading.ts'
+import { awaitOwnPromotion } from './waiting.ts'
 import { whileBusy } from './while-busy.ts'
 import { type Cycle, type Ha, holdsLock, inStore } from './world.ts'
 
@@ -74,6 +75,8 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   // Whatever went wrong: a member whose key ends is gone for the others, and with it its slots and its vote.
   const hadLock = holdsLock(c)
   const outcome = await guarded(ha, () => decideAndAct(c))
+  if (outcome.rule === 'promote-by-acquiring' || outcome.rule === 'promote-with-lock')
+    await awaitOwnPromotion(c, signal)
   settleWalOnDisk(memory)
   // Whoever has just adopted a server can pause the cluster at once: there is a configuration to write that into.
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))

@@ -60,8 +60,8 @@ export async function race(c: Cycle): Promise<CycleResult> {
 async function standBack(c: Cycle): Promise<CycleResult> {
   const nofailover = isNofailover(c.identity().tags)
   if (pending(c.view.failover)?.candidate || (nofailover && !c.settings.paused)) {
-    await requestDivergenceCheck(c, c.signal)
     await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
+    await requestDivergenceCheck(c, c.signal)
   }
   const reasons = nofailover
     ? { demoting: result('demote-not-allowed'), following: result('follow-not-allowed') }

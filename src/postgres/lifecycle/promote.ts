@@ -12,7 +12,7 @@ import { forgetPromotion, notePromotion } from './promotion-note.ts'
 import type { LifecycleParts } from './start.ts'
 
 const POLL_MS = 10
-const WAKE_EVERY_MS = 30
+const WAKE_EVERY_MS = 60
 
 /**
  * Ends the recovery of a standby (spec postgres.md 1.9): the file `promote` and a signal, which is all that
@@ -42,7 +42,7 @@ export async function promoteServer(
   callbacks.fire('on_role_change', 'primary')
   const { dataDir } = config().postgresql
   const since = clock.now()
-  let wakeAt = later(since, WAKE_EVERY_MS)
+  let wakeAt = later(since, POLL_MS)
   while (elapsedMs(since, clock.now()) < waitMs && !signal.aborted) {
     const state = await clusterState(parts, dataDir, signal)
     if (state === 'in production') {
