@@ -30,6 +30,23 @@ test('a leader reports the standby that lacks its WAL, and is promoted when that
   assert.deepEqual(problems(s), [])
 })
 
+test('a winner that was lost before its promotion does not count as an old primary that runs on', async () => {
+  for (const [timeline, rule] of [
+    [1, 'promotion-postponed-standbys'],
+    [2, 'promote-by-acquiring'],
+  ] as const) {
+    const s = new Scene()
+      .config(STRICT)
+      .leader(null)
+      .member('b', { timeline })
+      .peer('c', { lsn: lsn(900) })
+    s.peers.delete('b')
+    s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a,c' }))
+    s.keys.set('status', printJson({ optime: 1000, timeline: 2 }))
+    assert.equal((await s.cycle()).rule, rule)
+  }
+})
+
 test('a pause during the wait leaves the cluster with a primary', async () => {
   const s = (await waitingLeader()).config({ ...STRICT, pause: true })
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
