@@ -4,14 +4,8 @@ import type { Memory } from '../memory.ts'
 import type { FreeLock, Suspect, Win } from '../state/free-lock.ts'
 import type { Cycle } from '../world.ts'
 
-const NOBODY_LEADS = {
-  since: null,
-  startSeenAt: null,
-  aheadSeenAt: null,
-  outdatedSeenAt: null,
-  suspect: null,
-  catchUpFrom: null,
-} as const
+const NO_WAITS = { since: null, startSeenAt: null, aheadSeenAt: null, outdatedSeenAt: null } as const
+const NOBODY_LEADS = { ...NO_WAITS, suspect: null, catchUpFrom: null } as const
 
 export const NO_FREE_LOCK: FreeLock = {
   ...NOBODY_LEADS,
@@ -37,7 +31,7 @@ export function forgetFreeLock(memory: Known): void {
 
 /** A whole term may have passed unseen, so the waits of a race begin again. */
 export function restartRaceWaits(memory: Known): void {
-  change(memory, { since: null, outdatedSeenAt: null })
+  change(memory, NO_WAITS)
 }
 
 /** @returns since when the lock has been free */
