@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import { type HistoryRecord, printHistory } from '../cluster/keys/history.ts'
 import { longAction } from '../cluster/reports/long-action.ts'
 import { type JsonObject, printJson } from '../cluster/text/json.ts'
-import type { Instant } from '../cluster/time.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { receiveFailsafe } from './lock/failsafe.ts'
@@ -228,28 +227,24 @@ test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
 })
 
-test('with warm_standbys the checkpoint after a switchover is forced only for a member that may need a rewind', async () => {
-  const forces = async (config: JsonObject, sinceMs: number | null, c: JsonObject): Promise<boolean> => {
-    const s = new Scene().primary().config(config)
-    forgetDivergence(s.ha.memory)
+test('with warm_standbys the checkpoint waits 15 s, unless the former primary may need a rewind', async () => {
+  const delay = async (warm_standbys: boolean, status: JsonObject): Promise<number> => {
+    const s = new Scene().config({ warm_standbys }).leader(null)
+    s.keys.set('status', printJson(status))
+    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+    forgetDivergence(s.primary().ha.memory)
     s.server.timeline = 2
-    const afterShutdownAt = sinceMs === null ? null : ((s.nowMs - sinceMs) as Instant)
-    s.remembers('promotion', { reserved: timeline(2), afterShutdownAt })
-    s.keys.set('members/b', printJson(streaming))
-    s.keys.set('members/c', printJson(c))
     Object.assign(s.ha.dataDirectory, { controlData: async () => ({ checkpointTimeline: 1 }) })
+    const before = s.nowMs
     await s.cycle()
-    return s.did('checkpoint')
+    assert.ok(s.did('checkpoint'))
+    return s.nowMs - before
   }
-  const warm = { warm_standbys: true }
-  const streaming = { role: 'replica', state: 'running', replication_state: 'streaming', timeline: 2 }
-  const stopped = { role: 'replica', state: 'stopped' }
-  assert.equal(await forces(warm, 60_000, streaming), false)
-  assert.equal(await forces(warm, 9000, stopped), false)
-  assert.equal(await forces(warm, 10_000, stopped), true)
-  assert.equal(await forces(warm, 10_000, { ...streaming, timeline: 1 }), true)
-  assert.equal(await forces(warm, null, streaming), true)
-  assert.equal(await forces({}, 0, streaming), true)
+  const shutDownAt = (at: number) => ({ optime: at, shutdown_lsn: at })
+  assert.equal(await delay(true, shutDownAt(999)), 15_000)
+  assert.equal(await delay(true, shutDownAt(1000)), 300)
+  assert.equal(await delay(true, { optime: 999 }), 300)
+  assert.equal(await delay(false, shutDownAt(999)), 300)
 })
 
 test('the waits of a race begin again when the DCS was not read for ttl', async () => {
@@ -260,9 +255,13 @@ test('the waits of a race begin again when the DCS was not read for ttl', async 
   s.nowMs += 20_000
   await s.cycle()
   assert.equal(s.ha.memory.freeLock.since, since)
-  const back = (s.nowMs += 30_000)
+  s.remembers('freeLock', { aheadSeenAt: since, startSeenAt: since, outdatedSeenAt: since })
+  s.nowMs += 30_000
+  const back = s.nowMs
   await s.cycle()
-  assert.equal(s.ha.memory.freeLock.since, back)
+  const { freeLock } = s.ha.memory
+  assert.equal(freeLock.since, back)
+  assert.deepEqual([freeLock.aheadSeenAt, freeLock.startSeenAt, freeLock.outdatedSeenAt], [null, null, null])
 })
 
 test('7.5 the lock holder of a standby cluster follows the remote primary, a former primary is demoted to it', async () => {

@@ -69,12 +69,12 @@ story(
 )
 
 story(
-  'a primary that is lost during the spread checkpoint after a switchover rejoins, and no row is lost',
+  'a primary that is lost before its first checkpoint after a switchover rejoins, and no row is lost',
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
     const successor = cluster.members.find((one) => one !== old) as Member
-    // PostgreSQL pauses for 0.1 s after each of these pages.
+    // PostgreSQL's own checkpoint pauses for 0.1 s after each of these pages.
     await old.sql('CREATE TABLE dirty AS SELECT generate_series(1, 400000) AS n')
     const answer = await old.rest('POST', '/switchover', { leader: old.name }, LIMIT_MS)
     assert.equal(answer?.status, 200, answer?.text)

@@ -124,6 +124,8 @@ test('6.4 the leader before, that says nothing, holds a race up for 0.7 s, anoth
       },
     })
     s.leader(null)
+    // A promotion would add its own time.
+    s.answers.acquire = 'refused'
     const before = s.nowMs
     await s.cycle()
     assert.equal(s.nowMs - before, waits, silent)

@@ -1,21 +1,18 @@
-import { elapsedMs } from '../../cluster/time.ts'
 import { isPrimary, observation } from '../local-server.ts'
 import { noteCheckpoint } from '../recovery/divergence.ts'
 import type { Cycle } from '../world.ts'
 
 /** The checkpoint saturates the disk, and the first commits would wait behind it. */
 const CHECKPOINT_DELAY_MS = 300
-/** For the former primary to restart and stream. */
-const REJOIN_MS = 10_000
-
-type Scope = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock'>
+/** After a switchover to a warm standby, the clients first reconnect and work off their backlog. The former primary needs no rewind. */
+const WARM_DELAY_MS = 15_000
 
 /**
  * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
  * from this server before. So one is made in the background (spec ha.md 7.2 row 2).
  */
 export async function checkpointAfterPromotion(
-  c: Scope & Pick<Cycle, 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,
+  c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,
 ): Promise<void> {
   const { memory, sql, dataDirectory, clock } = c
   const { state, checkpoint } = memory.divergence
@@ -24,28 +21,14 @@ export async function checkpointAfterPromotion(
   const control = seen && (await dataDirectory.controlData(c.signal))
   if (checkpoint === 'done' || (control && control.checkpointTimeline === seen.timeline))
     return noteCheckpoint(memory, 'confirmed')
-  if (mayBeSpread(c)) return
   noteCheckpoint(memory, 'running')
   const forever = new AbortController().signal
   const isWanted = (): boolean => memory.divergence.checkpoint === 'running'
-  void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
+  const delayMs = c.settings.warmsStandbys && memory.promotion.hasAllWal ? WARM_DELAY_MS : CHECKPOINT_DELAY_MS
+  void clock.sleep(delayMs, forever).then(async () => {
     const outcome = isWanted() ? await sql.checkpoint(forever) : null
     if (outcome === null || !isWanted()) return
     noteCheckpoint(memory, outcome)
     if (outcome === 'done') c.wake()
   })
-}
-
-/**
- * PostgreSQL has begun a spread checkpoint itself. Hurrying it costs a warm primary much of its throughput, and helps only a member
- * that needs a rewind. After a clean shutdown of the former primary, the members get some time to show that none does.
- */
-function mayBeSpread({ name, view, settings, memory, clock }: Scope): boolean {
-  const { afterShutdownAt, reserved } = memory.promotion
-  if (!settings.warmsStandbys || afterShutdownAt === null) return false
-  if (elapsedMs(afterShutdownAt, clock.now()) < REJOIN_MS) return true
-  return view.members.every(
-    (member) =>
-      member.name === name || (member.data.replicationState === 'streaming' && member.data.timeline === reserved),
-  )
 }

@@ -21,7 +21,7 @@ export const NO_PROMOTION: Promotion = {
   failed: false,
   reserved: null,
   begun: false,
-  afterShutdownAt: null,
+  hasAllWal: false,
   replay: null,
   handedOverAt: null,
 }
@@ -164,12 +164,19 @@ export async function reserveTimeline(
     timeline: next,
     leader: asLastLeader(c),
   }
+  const hasAllWal = await hasShutdownCheckpoint(c)
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null
-  const afterShutdownAt = view.status.shutdownLsn === undefined ? null : c.clock.now()
-  change(memory, { reserved: next, begun: false, afterShutdownAt })
+  change(memory, { reserved: next, begun: false, hasAllWal })
   return next
+}
+
+async function hasShutdownCheckpoint(c: ServerScope & Pick<Cycle, 'view'>): Promise<boolean> {
+  const { shutdownLsn } = c.view.status
+  if (shutdownLsn === undefined) return false
+  const seen = await observation(c)
+  return seen !== null && walPosition(seen) > shutdownLsn
 }
 
 /** In a switchover the former primary archives its WAL itself. A record of another timeline is left over from an earlier leader. */

@@ -12,8 +12,8 @@ export interface Promotion {
   readonly reserved: Timeline | null
   /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
   readonly begun: boolean
-  /** When that number was reserved, if the former primary had shut down cleanly; else `null`. */
-  readonly afterShutdownAt: Instant | null
+  /** When it reserved that number, this member had the former primary's shutdown checkpoint. */
+  readonly hasAllWal: boolean
   /** Of a promotion that outlasts the wait for it. */
   readonly replay: PromotionReplay | null
   /** When this member last gave up a stuck promotion. */
