@@ -46,29 +46,38 @@ function inTurn(...steps: readonly MemberStep[]): Trouble {
 }
 
 /** None of these is a reason to fail over. */
-const PHASES: Readonly<Record<string, readonly Trouble[]>> = {
-  'all four together': [packetLoss, dcsStalls, inTurn(upgradePackage, restartReplica)],
-  'DCS stalls of 10 s': [dcsStalls],
-  '5 % packet loss': [packetLoss],
-  'replica restarts': [inTurn(restartReplica)],
-  'package upgrades': [inTurn(upgradePackage)],
+function phasesWith(losesPackets: boolean): Readonly<Record<string, readonly Trouble[]>> {
+  const loss = losesPackets ? [packetLoss] : []
+  return {
+    'all together': [...loss, dcsStalls, inTurn(upgradePackage, restartReplica)],
+    'DCS stalls of 10 s': [dcsStalls],
+    [losesPackets ? '5 % packet loss' : 'no fault']: loss,
+    'replica restarts': [inTurn(restartReplica)],
+    'package upgrades': [inTurn(upgradePackage)],
+  }
+}
+
+interface Conditions {
+  /** Seconds. With it the cluster runs in quorum mode, which the shortest timeouts need. */
+  readonly timeout: number | undefined
+  /** A short timeout is disarmed for 5 minutes after a lost heartbeat. */
+  readonly losesPackets: boolean
 }
 
 /**
  * It adds no CPU load, and reports what the machine has.
- * @param timeout seconds. With it the cluster runs in quorum mode, which the shortest timeouts need.
  * @returns whether the same postmaster was primary throughout, with every row
  */
 export function fastSoak(
   minutes: number,
   options: RunOptions,
   say: (text: string) => void,
-  timeout?: number,
+  { timeout, losesPackets }: Conditions,
 ): Promise<boolean> {
   const chosen = timeout === undefined ? {} : { synchronous_mode: 'quorum', fast_failover_timeout: timeout }
   return withScene({ settings: { ...SETTINGS, ...chosen } }, options, async (scene) => {
     const { writers, world } = scene
-    const phases = Object.entries(PHASES)
+    const phases = Object.entries(phasesWith(losesPackets))
     const forMs = (minutes * 60_000) / (ROUNDS * phases.length)
     let primary = await armedPrimary(world.cluster, 120_000)
     let failovers = 0

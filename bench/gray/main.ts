@@ -17,6 +17,7 @@ namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can 
       --soak MINUTES   instead of scenarios: trouble that must not cause a failover
       --fast-failover  with --soak: DCS stalls, packet loss, replica restarts and package upgrades, with fast_failover on
       --timeout S      with --fast-failover: this fast_failover_timeout, in quorum mode
+      --no-loss        with --fast-failover: without packet loss, which keeps a short timeout unarmed
       --verbose        print what status, why and the other commands said
       --keep           keep the logs; --verbose says where
 
@@ -36,6 +37,7 @@ async function main(): Promise<number> {
       soak: { type: 'string' },
       'fast-failover': { type: 'boolean', default: false },
       timeout: { type: 'string' },
+      'no-loss': { type: 'boolean', default: false },
       verbose: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
@@ -63,7 +65,8 @@ async function main(): Promise<number> {
     if (values.verbose) say(`${new Date().toISOString().slice(11, 21)} ${text}`)
   }
   const options = { agent, machine, keep: values.keep, signal: stop.signal, trace }
-  if (values['fast-failover']) return (await fastSoak(Number(values.soak), options, say, timeout)) ? 0 : 1
+  const conditions = { timeout, losesPackets: !values['no-loss'] }
+  if (values['fast-failover']) return (await fastSoak(Number(values.soak), options, say, conditions)) ? 0 : 1
   if (values.soak !== undefined) return (await soak(Number(values.soak), options, say)) ? 0 : 1
   return (await measureAll(positionals.length > 0 ? positionals : Object.keys(SCENARIOS), options)) ? 0 : 1
 }
