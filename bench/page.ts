@@ -48,12 +48,13 @@ function method(text: string): string {
 }
 
 export function page(runs: readonly Run[]): string {
+  const figures = tables(runs)
   return `# Failover and switchover times
 
 ![Seconds without writes for each event, Matriarch beside Patroni](failover.svg)
 
-${tables(runs)}
-${method(tables(runs))}
+${figures}
+${method(figures)}
 ${versions(runs)}`
 }
 

@@ -82,12 +82,11 @@ function mustCatchUp(c: Scope): boolean {
 async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<CatchUpVerdict> {
   const { clock, signal } = c
   const end = await ownPosition(c)
-  let answered = standbysAmong(heard)
-  const poll = async (): Promise<CatchUpVerdict> =>
+  const poll = async (answered: readonly Standby[]): Promise<CatchUpVerdict> =>
     judge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
-  let verdict = await poll()
+  let verdict = await poll(standbysAmong(heard))
   if (verdict.kind === 'replicated') return verdict
-  answered = []
+  let answered: readonly Standby[] = []
   const limitMs = insideCycleMs(c, IN_CYCLE_MS)
   const until = later(clock.now(), limitMs)
   const done = new AbortController()
@@ -100,7 +99,7 @@ async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<Cat
   for (let ms = POLL_MS; verdict.kind !== 'replicated' && clock.now() < until && !signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, signal)
     c.sql.forgetObservation()
-    verdict = await poll()
+    verdict = await poll(answered)
   }
   done.abort()
   await asking
