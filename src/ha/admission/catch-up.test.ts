@@ -32,6 +32,7 @@ test('a leader reports the standby that lacks its WAL, and is promoted when that
 
 test('a winner that was lost before its promotion does not count as an old primary that runs on', async () => {
   for (const [timeline, rule] of [
+    [null, 'promotion-postponed-standbys'],
     [1, 'promotion-postponed-standbys'],
     [2, 'promote-by-acquiring'],
   ] as const) {

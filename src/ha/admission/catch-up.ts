@@ -73,7 +73,7 @@ function mustCatchUp(c: Scope): boolean {
   if (isSyncLeader(view.sync, name)) return true
   const old = memberNamed(view, view.sync.leader)?.data
   // A winner names itself in the `sync` key while it is still a replica, on a timeline before the one that it has reserved.
-  const runsOn = old?.role === 'replica' && (old.timeline ?? Number.POSITIVE_INFINITY) >= (view.status.timeline ?? 0)
+  const runsOn = old?.role === 'replica' && (old.timeline ?? 0) >= (view.status.timeline ?? 0)
   const isOnOldPrimary = view.status.shutdownLsn !== undefined || old?.role === 'demoted' || runsOn
   return !isOnOldPrimary && !(memory.lease.taken && memory.freeLock.win === 'order')
 }
