@@ -75,12 +75,13 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   // Whatever went wrong: a member whose key ends is gone for the others, and with it its slots and its vote.
   const hadLock = holdsLock(c)
   const outcome = await guarded(ha, () => decideAndAct(c))
-  if (outcome.rule === 'promote-by-acquiring' || outcome.rule === 'promote-with-lock')
-    await awaitOwnPromotion(c, signal)
   settleWalOnDisk(memory)
   // Whoever has just adopted a server can pause the cluster at once: there is a configuration to write that into.
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
   if (!c.storeFailed) await endOfCycle(c)
+  // After the member key: on Kubernetes its label moves the Service, which takes time too.
+  if (outcome.rule === 'promote-by-acquiring' || outcome.rule === 'promote-with-lock')
+    await awaitOwnPromotion(c, signal)
   if (!c.storeFailed) await watchProgress(c)
   return outcome
 }

@@ -43,8 +43,8 @@ export async function awaitPromotion(
 }
 
 /**
- * Nobody can write during a promotion, and the rest of the cycle would compete with it: each write to the DCS wakes all members,
- * and each reload interrupts PostgreSQL. A slow promotion goes on beside the loop.
+ * Nobody can write during a promotion, and the next cycles and the reload of the configuration would compete
+ * with it. A slow promotion goes on beside the loop.
  */
 export async function awaitOwnPromotion(
   ha: Pick<Ha, 'clock' | 'memory' | 'actions'>,
