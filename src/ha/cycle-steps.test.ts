@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { type HistoryRecord, printHistory } from '../cluster/keys/history.ts'
 import { longAction } from '../cluster/reports/long-action.ts'
 import { type JsonObject, printJson } from '../cluster/text/json.ts'
@@ -227,24 +227,53 @@ test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
 })
 
-test('with warm_standbys the checkpoint waits 15 s, unless the former primary may need a rewind', async () => {
-  const delay = async (warm_standbys: boolean, status: JsonObject): Promise<number> => {
-    const s = new Scene().config({ warm_standbys }).leader(null)
+test('with warm_standbys the checkpoint waits 15 s, unless commits may wait for a rewind', async () => {
+  const delay = async (status: JsonObject, config: JsonObject, gone = 'none'): Promise<number | undefined> => {
+    const s = new Scene().leader(null)
     s.keys.set('status', printJson(status))
     assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-    forgetDivergence(s.primary().ha.memory)
+    forgetDivergence(s.config(config).primary().ha.memory)
+    s.keys.delete(`members/${gone}`)
     s.server.timeline = 2
     Object.assign(s.ha.dataDirectory, { controlData: async () => ({ checkpointTimeline: 1 }) })
-    const before = s.nowMs
+    const sleep = mock.method(s.ha.clock, 'sleep')
     await s.cycle()
     assert.ok(s.did('checkpoint'))
-    return s.nowMs - before
+    return sleep.mock.calls[0]?.arguments[0]
   }
   const shutDownAt = (at: number) => ({ optime: at, shutdown_lsn: at })
-  assert.equal(await delay(true, shutDownAt(999)), 15_000)
-  assert.equal(await delay(true, shutDownAt(1000)), 300)
-  assert.equal(await delay(true, { optime: 999 }), 300)
-  assert.equal(await delay(false, shutDownAt(999)), 300)
+  const warm = { warm_standbys: true }
+  const strict = { ...warm, synchronous_mode: true, synchronous_mode_strict: true }
+  assert.equal(await delay(shutDownAt(999), warm, 'c'), 15_000)
+  assert.equal(await delay(shutDownAt(999), strict), 15_000)
+  assert.equal(await delay(shutDownAt(999), strict, 'c'), 300)
+  assert.equal(await delay(shutDownAt(1000), warm), 300)
+  assert.equal(await delay({ optime: 999 }, warm), 300)
+  assert.equal(await delay(shutDownAt(999), {}), 300)
+})
+
+test('a slow promotion holds its cycle up for 250 ms, after the member key is written', async () => {
+  const s = new Scene().leader(null)
+  Object.assign(s.ha.lifecycle, { promote: () => new Promise(() => {}) })
+  const { dcs } = s.ha
+  const before = s.nowMs
+  const written: number[] = []
+  Object.assign(s.ha, { dcs: { ...dcs, touchMember: async () => (written.push(s.nowMs - before), { kind: 'done' }) } })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.deepEqual([written, s.nowMs - before], [[0], 250])
+})
+
+test('a standby that turns to a new leader pauses only while that is not promoted', async () => {
+  for (const [role, pauseMs] of [
+    ['replica', 250],
+    ['primary', 0],
+  ] as const) {
+    const s = new Scene().leader('b').member('b', { role })
+    s.server.difference = 'reload'
+    const before = s.nowMs
+    assert.equal((await s.cycle()).rule, 'following-leader')
+    assert.equal(s.nowMs - before, pauseMs)
+  }
 })
 
 test('the waits of a race begin again when the DCS was not read for ttl', async () => {

@@ -164,7 +164,7 @@ export async function reserveTimeline(
     timeline: next,
     leader: asLastLeader(c),
   }
-  const hasAllWal = await hasShutdownCheckpoint(c)
+  const hasAllWal = await isPastShutdown(c)
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null
@@ -172,7 +172,7 @@ export async function reserveTimeline(
   return next
 }
 
-async function hasShutdownCheckpoint(c: ServerScope & Pick<Cycle, 'view'>): Promise<boolean> {
+async function isPastShutdown(c: ServerScope & Pick<Cycle, 'view'>): Promise<boolean> {
   const { shutdownLsn } = c.view.status
   if (shutdownLsn === undefined) return false
   const seen = await observation(c)
