@@ -10,7 +10,7 @@ const SEEDS = 400
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: RegExp, Edit])[] = [
   [
     'a replay position counts as the end of WAL',
-    277,
+    354,
     /no acknowledged row lost/,
     [
       'src/cluster/wal/wal-end.js',
