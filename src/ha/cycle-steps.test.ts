@@ -263,6 +263,15 @@ test('a slow promotion holds its cycle up for 250 ms, after the member key is wr
   assert.deepEqual([written, s.nowMs - before], [[0], 250])
 })
 
+test('settings for the primary alone do not wait for the end of the promotion', async () => {
+  const s = new Scene().leader(null)
+  Object.assign(s.ha.lifecycle, { promote: () => new Promise(() => {}) })
+  Object.assign(s.ha.configuration, { differsAsPrimary: true })
+  const before = s.nowMs
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.equal(s.nowMs, before)
+})
+
 test('a standby that turns to a new leader pauses only while that is not promoted', async () => {
   for (const [role, pauseMs] of [
     ['replica', 250],

@@ -153,3 +153,7 @@ export function isHeartbeat(rule: RuleId): boolean {
     'no-action',
   ].includes(rule)
 }
+
+export function beginsPromotion({ rule }: CycleResult): boolean {
+  return rule === 'promote-by-acquiring' || rule === 'promote-with-lock'
+}

@@ -47,9 +47,11 @@ export async function awaitPromotion(
  * with it. A slow promotion goes on beside the loop.
  */
 export async function awaitOwnPromotion(
-  ha: Pick<Ha, 'clock' | 'memory' | 'actions'>,
+  ha: Pick<Ha, 'clock' | 'memory' | 'actions' | 'configuration'>,
   signal: AbortSignal,
 ): Promise<void> {
+  // Then that reload has to come before the first clients do.
+  if (ha.configuration.differsAsPrimary) return
   const polling = { everyMs: 10, limitMs: insideCycleMs(ha, PROMOTION_MS), signal }
   await pollUntil(ha.clock, polling, () => ha.actions.running === null)
 }

@@ -1,5 +1,6 @@
 import { appendFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { type Role, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import type { Config } from '../../config/types.ts'
@@ -147,6 +148,18 @@ export class ConfigurationFiles implements ServerFiles {
     const settings = this.#parts.settings()
     const computed = serverParameters({ config: this.config(role), settings, role, version, syncNames })
     return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
+  }
+
+  get differsAsPrimary(): boolean {
+    const { majorVersion: version, syncNames } = this
+    const wanted = (role: Role): unknown => {
+      const config = this.config(role)
+      return [
+        config.postgresql,
+        serverParameters({ config, settings: this.#parts.settings(), role, version, syncNames }),
+      ]
+    }
+    return !isDeepStrictEqual(wanted('primary'), wanted('replica'))
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */

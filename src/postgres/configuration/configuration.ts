@@ -68,6 +68,10 @@ export class Configuration implements ServerConfiguration {
     return this.#files.syncOverride
   }
 
+  get differsAsPrimary(): boolean {
+    return this.#files.differsAsPrimary
+  }
+
   forgetSyncOverride(): void {
     this.#files.syncOverride = null
   }

@@ -115,6 +115,7 @@ function simConfiguration(local: Local): ServerConfiguration {
       return files.upstream === upstreamHost(upstream) && files.usesSlot === usesSlot(upstream) ? 'none' : 'reload'
     },
     syncOverride: null,
+    differsAsPrimary: false,
     forgetSyncOverride() {},
     async setSynchronousStandbyNames(text, signal) {
       const { files } = server
