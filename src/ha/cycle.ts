@@ -11,7 +11,7 @@ import { forgetFailsafe } from './lock/failsafe.ts'
 import { isLeader } from './lock/lease.ts'
 import { storeOutage } from './lock/store-outage.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
-import { beginsPromotion, type CycleResult, result } from './messages.ts'
+import { type CycleResult, isWonRace, result } from './messages.ts'
 import { beginProgressWatch, watchProgress } from './progress/watch.ts'
 import { race } from './race.ts'
 import { rebuildIfWalIsGone } from './rebuild/rebuild.ts'
@@ -80,7 +80,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
   if (!c.storeFailed) await endOfCycle(c)
   // After the member key: on Kubernetes its label moves the Service, which takes time too.
-  if (beginsPromotion(outcome)) await awaitOwnPromotion(c, signal)
+  if (isWonRace(outcome)) await awaitOwnPromotion(c, signal)
   if (!c.storeFailed) await watchProgress(c)
   return outcome
 }

@@ -154,6 +154,7 @@ export function isHeartbeat(rule: RuleId): boolean {
   ].includes(rule)
 }
 
-export function beginsPromotion({ rule }: CycleResult): boolean {
-  return rule === 'promote-by-acquiring' || rule === 'promote-with-lock'
+/** Not `promote-with-lock`: the edit that promotes a standby cluster may bring settings that are not applied yet. */
+export function isWonRace({ rule }: CycleResult): boolean {
+  return rule === 'promote-by-acquiring'
 }

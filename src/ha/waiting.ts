@@ -50,7 +50,7 @@ export async function awaitOwnPromotion(
   ha: Pick<Ha, 'clock' | 'memory' | 'actions' | 'configuration'>,
   signal: AbortSignal,
 ): Promise<void> {
-  // Then that reload has to come before the first clients do.
+  // Then that reload should come as early as it can.
   if (ha.configuration.differsAsPrimary) return
   const polling = { everyMs: 10, limitMs: insideCycleMs(ha, PROMOTION_MS), signal }
   await pollUntil(ha.clock, polling, () => ha.actions.running === null)

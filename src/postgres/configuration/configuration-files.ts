@@ -159,7 +159,7 @@ export class ConfigurationFiles implements ServerFiles {
         serverParameters({ config, settings: this.#parts.settings(), role, version, syncNames }),
       ]
     }
-    return !isDeepStrictEqual(wanted('primary'), wanted('replica'))
+    return (['replica', 'standby_leader'] as const).some((role) => !isDeepStrictEqual(wanted('primary'), wanted(role)))
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
