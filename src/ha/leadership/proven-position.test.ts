@@ -95,8 +95,10 @@ test('an unknown position gives no vote, and in asynchronous mode it is waited f
   const s = new Scene()
   s.peers.set('c', { ...UNKNOWN, name: 'c' })
   await s.cycle()
+  s.nowMs += 20_000
+  await s.cycle()
   assert.equal(s.did('acquire'), false)
-  s.nowMs += 30_000
+  s.nowMs += 10_000
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
