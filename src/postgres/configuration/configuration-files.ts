@@ -144,22 +144,19 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   compute(role = this.#parts.server.role): ServerParameters {
-    const { majorVersion: version, syncNames } = this
-    const settings = this.#parts.settings()
-    const computed = serverParameters({ config: this.config(role), settings, role, version, syncNames })
+    const computed = this.#configured(role)
     return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
   }
 
   get differsAsPrimary(): boolean {
+    const wanted = (role: Role): unknown => [this.config(role).postgresql, this.#configured(role)]
+    const asPrimary = wanted('primary')
+    return (['replica', 'standby_leader'] as const).some((role) => !isDeepStrictEqual(asPrimary, wanted(role)))
+  }
+
+  #configured(role: Role): ServerParameters {
     const { majorVersion: version, syncNames } = this
-    const wanted = (role: Role): unknown => {
-      const config = this.config(role)
-      return [
-        config.postgresql,
-        serverParameters({ config, settings: this.#parts.settings(), role, version, syncNames }),
-      ]
-    }
-    return (['replica', 'standby_leader'] as const).some((role) => !isDeepStrictEqual(wanted('primary'), wanted(role)))
+    return serverParameters({ config: this.config(role), settings: this.#parts.settings(), role, version, syncNames })
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
