@@ -63,7 +63,12 @@ async function buildProgram({ entry, file, format = 'cjs', banner = BANNER }) {
       handle(level, log)
     },
   })
-  const { output } = await bundle.generate({ format, banner, codeSplitting: false })
+  // V8 keeps the source in memory, with two bytes for each character as soon as one of them is beyond Latin-1.
+  const lean = {
+    comments: { legal: true, annotation: false, jsdoc: false },
+    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+  }
+  const { output } = await bundle.generate({ format, banner, codeSplitting: false, ...(format === 'cjs' && lean) })
   await bundle.close()
   const [chunk, ...more] = output
   if (more.length > 0)
