@@ -25,7 +25,11 @@ export interface LeaseGuardDeps {
   readonly log: Log
   readonly problems: MemberProblems
   /** The postmaster that is guarded; `null`: none runs. */
-  readonly postmaster: () => { readonly pid: number; readonly startTicks: number } | null
+  readonly postmaster: () => {
+    readonly pid: number
+    readonly startTicks: number
+    readonly isLaunchedHere?: true
+  } | null
   /** The guard died although there is something to guard. */
   readonly onDeath: () => void
 }
@@ -125,7 +129,8 @@ export class LeaseGuard implements Fence {
    */
   async #endEarlierGuards(): Promise<void> {
     const server = this.#deps.postmaster()
-    if (this.#sawEarlier || !server) return
+    // The search reads all of /proc, and would compete with the first promotion.
+    if (this.#sawEarlier || !server || server.isLaunchedHere) return
     this.#sawEarlier = true
     for (const pid of await earlierGuards(server)) {
       // Ours may have been started meanwhile.

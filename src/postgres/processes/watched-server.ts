@@ -29,6 +29,8 @@ import { WatchedProcess } from './watched-process.ts'
 export interface Postmaster extends ProcessIdentity {
   /** It runs in single-user mode: it cannot be stopped by signals. */
   readonly singleUser: boolean
+  /** This agent has started it. */
+  readonly isLaunchedHere?: true
 }
 
 /** Where no event tells the end, it is found after this. */
@@ -126,7 +128,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   adopt(child: ChildProcess): Postmaster | null {
     const stat = child.pid === undefined ? null : processStat(child.pid)
     if (!stat) return null
-    const postmaster = { pid: stat.pid, startTicks: stat.startTicks, singleUser: false }
+    const postmaster = { pid: stat.pid, startTicks: stat.startTicks, singleUser: false, isLaunchedHere: true } as const
     this.#know(postmaster, child)
     launchedHere.add(identityText(postmaster))
     child.once('exit', () => {
