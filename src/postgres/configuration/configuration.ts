@@ -2,7 +2,7 @@ import { realpath } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import { elapsedMs } from '../../cluster/time.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { DERIVED_PARAMETERS, ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { PendingRestart, RecoveryDifference, ServerConfiguration } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -47,6 +47,7 @@ export class Configuration implements ServerConfiguration {
   /** Load time of the configuration for which the server was last asked what waits for a restart. */
   #askedFor: string | null = null
   #isAdopted = false
+  #inRecoveryAt: Instant | null = null
 
   constructor(parts: RunningParts) {
     this.#parts = parts
@@ -149,7 +150,8 @@ export class Configuration implements ServerConfiguration {
     if (!this.#isAdopted) return
     const { log, server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
-    if (inRecovery && this.#hasJustReloaded()) return
+    if (inRecovery) this.#inRecoveryAt = seen.at
+    if (this.#isInFailover()) return
     this.#files.installed
       .refresh(server.life)
       .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
@@ -174,10 +176,14 @@ export class Configuration implements ServerConfiguration {
     }
   }
 
-  /** For a standby, a failover is a series of reloads. Examining each would delay the next step, so a later cycle does it. */
-  #hasJustReloaded(): boolean {
+  /**
+   * For a standby, a failover is a series of reloads, up to its first commits as a primary. Examining each would delay the next step,
+   * so a later cycle does it.
+   */
+  #isInFailover(): boolean {
     const { clock, server } = this.#parts
-    return server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_SERIES_MS
+    const isRecent = (at: Instant | null): boolean => at !== null && elapsedMs(at, clock.now()) < RELOAD_SERIES_MS
+    return isRecent(server.reloadedAt) && isRecent(this.#inRecoveryAt)
   }
 
   async #joinRunning(signal: AbortSignal): Promise<void> {
