@@ -9,7 +9,7 @@ import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
-import { type Clock, withBudget } from '../ports/clock.ts'
+import { aborted, type Clock, withBudget } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
 import { type Job } from '../ports/scheduler.ts'
@@ -105,7 +105,8 @@ export class Warming implements WarmingApi {
     this.#follow()
     if (this.#leader === null) return
     const { stop, ended } = this.#round?.isTopUp ? this.#round : this.#begin(true)
-    await Promise.race([ended, clock.sleep(TOP_UP_MS, signal.aborted ? signal : stop.signal)])
+    const ends = [ended, aborted(stop.signal)]
+    await withBudget(clock, TOP_UP_MS, signal, (budget) => Promise.race([...ends, aborted(budget.signal)]))
     stop.abort()
   }
 
