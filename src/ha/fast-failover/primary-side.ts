@@ -246,6 +246,7 @@ export class PrimarySide {
     const missing = this.#candidates()
       .filter(({ name }) => !epoch.voters.some((voter) => voter.name === name))
       .filter((one) => !isWitness(one) || hasRoomForWitness(epoch.voters))
+    if (missing.length === 0) return
     const [joined] = (await enroll(this.#c, missing, epoch.timeoutMs)).voters
     if (joined && this.#epoch === epoch) this.#endsBecause ??= `${joined.name} is being added to the voters`
   }

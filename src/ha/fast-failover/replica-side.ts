@@ -4,6 +4,7 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import { did } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
+import { isWitness } from './enrollment.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
 import { DCS_REPEAT_MS, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
 import { judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
@@ -15,8 +16,8 @@ const PROBE_MS = 100
 /** The watch may report the deleted key before the voter that deleted it does. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
-/** So long before the promise ends, the voter opens the connection on which the leader race asks for its timeline. */
-const LOGIN_AHEAD_MS = 80
+/** So long before its promise ends, the voter prepares for the leader race. */
+const AHEAD_MS = 150
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
@@ -105,21 +106,31 @@ export class ReplicaSide {
   }
 
   async #watch(ticket: string): Promise<void> {
-    const { clock, signal, memory, sql } = this.#c
+    const { clock, signal, memory } = this.#c
     this.#watched = ticket
     while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
-      if (overdueMs < -LOGIN_AHEAD_MS) await clock.sleep(Math.ceil(-overdueMs - LOGIN_AHEAD_MS), signal)
+      if (overdueMs < -AHEAD_MS) await clock.sleep(Math.ceil(-overdueMs - AHEAD_MS), signal)
       else if (overdueMs < 0) {
-        void sql.identifyTimeline(signal)
+        this.#prepareRace(vote, vote.heartbeat)
         await clock.sleep(Math.ceil(-overdueMs), signal)
       } else {
         if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
         await clock.sleep(DCS_REPEAT_MS, signal)
       }
     }
+  }
+
+  /** Opens the connections that the consents and the leader race use. A login or a TLS handshake costs more than their questions. */
+  #prepareRace({ ticket }: Vote, { voters }: Heartbeat): void {
+    const { clock, signal, sql, peers } = this.#c
+    void sql.identifyTimeline(signal)
+    const others = voters
+      .filter((voter) => voter.ticket !== ticket && !isWitness(voter))
+      .map(({ name, url }) => ({ name, apiUrl: url }))
+    void withBudget(clock, AHEAD_MS, signal, (budget) => peers.statuses(others, budget))
   }
 
   #leftToRevokeMs({ promisedUntil }: Vote): number {
