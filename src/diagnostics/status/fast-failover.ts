@@ -11,6 +11,8 @@ import { type ClusterFacts, leaderOf } from './facts.ts'
 
 /** A leader of a release before 5.2 arms with its default in place of a short timeout. */
 const OLDER_RELEASE_MS = 1500
+/** A shorter observation may not have met a single checkpoint. */
+const JUDGED_AFTER_SECONDS = 600
 
 /** As the leader has published it; `null`: the setting is off, or there is no leader. */
 function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
@@ -50,6 +52,7 @@ function silenceText(facts: ClusterFacts): string {
   const [longest] = silences?.longest_seconds ?? []
   if (!silences || longest === undefined) return ''
   const { observed_seconds: observed, smallest_safe_timeout: timeout } = silences
-  const advice = timeout === null ? 'no timeout is safe' : `smallest safe timeout ${timeout} s`
+  const safe = observed < JUDGED_AFTER_SECONDS ? 'not known yet' : `${timeout} s`
+  const advice = timeout === null ? 'no timeout is safe' : `smallest safe timeout ${safe}`
   return `; longest silence ${longest} s in ${spanText(observed * 1000)}, ${advice}`
 }

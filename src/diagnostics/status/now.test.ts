@@ -8,6 +8,7 @@ import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { findingsOf } from '../doctor/findings.ts'
 import { clusterActions, memberActions } from './actions.ts'
 import type { ClusterFacts, SeenMember } from './facts.ts'
+import { failoverDelayText } from './fast-failover.ts'
 import { readState } from './read-state.ts'
 import { readReport } from './report.ts'
 import { stateOf } from './state.ts'
@@ -295,6 +296,27 @@ describe('can clients write', () => {
       const { code, sentence } = stateOf(facts).verdict
       assert.deepEqual([rule?.name, `${code}: ${sentence}`], [name, said])
     })
+
+  test('with fast failover a member that has just started may wait for a suspended primary', () => {
+    const [scene = assert.fail()] = CASES['no member is a primary'] ?? []
+    const { sentence } = stateOf(factsOf({ ...scene, config: { fast_failover: true } })).verdict
+    assert.match(sentence, /can take over by itself now, or within ttl if its agent has just started\.$/)
+  })
+
+  test('the smallest safe timeout is named only after ten minutes of heartbeats', () => {
+    const textAfter = (seconds: number): string => {
+      const silences = { observed_seconds: seconds, longest_seconds: [0.31], smallest_safe_timeout: 0.7 }
+      return failoverDelayText(
+        factsOf({
+          config: { fast_failover: true },
+          keys: { 'members/n1': { fast_failover: { armed: true, voters: ['n2', 'n3'] } } },
+          members: { n1: leader({ heartbeat_silences: silences }) },
+        }),
+      )
+    }
+    assert.match(textAfter(599), /smallest safe timeout not known yet\)$/)
+    assert.match(textAfter(600), /smallest safe timeout 0\.7 s\)$/)
+  })
 
   test('commits are said to wait only if the server shows its standby names', () => {
     const codeOf = (shown: JsonObject): string => stateOf(factsOf(strictWith(shown))).verdict.code
