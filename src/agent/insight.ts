@@ -33,7 +33,7 @@ export function createInsight(
   const startedAt = clock.now()
   return {
     view,
-    storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.viewAt : startedAt, clock.now()),
+    storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.trust.readAt : startedAt, clock.now()),
     isStoreSilent() {
       probe.noteQuestion()
       return probe.silentForMs !== null

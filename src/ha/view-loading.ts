@@ -2,9 +2,8 @@ import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from
 import { memberAddress } from '../cluster/reports/member-rows.ts'
 import { adjustedTiming, clusterSettings, type Timing } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { elapsedMs, LONG_AGO } from '../cluster/time.ts'
 import type { PeerStatus } from '../ports/peers.ts'
-import { NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
+import { hasGap, NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/free-lock.ts'
 import { withPromisedLeader } from './lock/failsafe.ts'
 import { forgetLease } from './lock/lease.ts'
@@ -13,7 +12,7 @@ import type { LastRead } from './state/last-read.ts'
 import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
 
 export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
-  const nothing = { view: null, viewAt: LONG_AGO, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
+  const nothing = { view: null, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
   return { ...nothing, dynamicConfig, timing, trust: NO_TRUST }
 }
 
@@ -61,13 +60,12 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   const owner = lockOwner(view)
   change(memory, {
     view: read,
-    viewAt: clock.now(),
     lastSeen: Math.floor(clock.wallMs() / 1000),
     lockedView: isLocked(read) ? withLeaderAddress(read, before.lockedView) : (before.lockedView ?? read),
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
-  if (elapsedMs(before.viewAt, clock.now()) >= memory.settings.ttlMs) restartRaceWaits(memory)
+  if (hasGap(before.trust, clock.now(), memory.settings.ttlMs)) restartRaceWaits(memory)
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
     saw(ha, 'leader', {

@@ -61,7 +61,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     fitGoFirst,
     slotsGoFirst,
   ],
-  'ordered-to-me': [outdatedRequest, primaryWithoutAgent, primaryWithLease, noSecondPrimary],
+  'ordered-to-me': [outdatedRequest, primaryWithoutAgent, primaryWithLease, unknownToSuspendedPrimary, noSecondPrimary],
   'ordered-to-another': [
     outdatedRequest,
     primaryWithoutAgent,

@@ -1,6 +1,6 @@
 import type { Version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
@@ -12,12 +12,14 @@ import type { PeerStatus } from '../../ports/peers.ts'
 export interface DcsTrust {
   /** This agent has seen a primary at work, and has read the DCS without a gap or a rollback since. */
   readonly isConfirmed: boolean
+  /** Of the last read that succeeded. */
+  readonly readAt: Instant
   /** The previous read; `null`: it failed, or there was none. */
   readonly previous: Read | null
   /** Since when the same running primary has had the lock in every read. */
   readonly ledSince: Instant | null
-  /** The first and last of the reads that all had this member's key, less than `ttl` apart; `null`: the last one lacked it. */
-  readonly listed: { readonly since: Instant; readonly at: Instant } | null
+  /** Since when every read has had this member's key, without a gap; `null`: the last one lacked it. */
+  readonly listedSince: Instant | null
   /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a primary last vouched for the keys. */
   readonly syncVersion: Version | null
   readonly timeline: number
@@ -30,7 +32,6 @@ export interface DcsTrust {
 }
 
 interface Read {
-  readonly at: Instant
   readonly owner: string | null
   readonly lsn: number
   readonly status: Version | null
@@ -39,9 +40,10 @@ interface Read {
 
 export const NO_TRUST: DcsTrust = {
   isConfirmed: false,
+  readAt: LONG_AGO,
   previous: null,
   ledSince: null,
-  listed: null,
+  listedSince: null,
   syncVersion: null,
   timeline: 0,
   foundRequest: null,
@@ -70,6 +72,11 @@ export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[
   return { ...trust, timeline: Math.max(trust.timeline, ...timelines) }
 }
 
+/** Whether a whole term may have passed unseen before a read at `now`. */
+export function hasGap({ readAt }: DcsTrust, now: Instant, ttlMs: number): boolean {
+  return elapsedMs(readAt, now) >= ttlMs
+}
+
 export function trustAfterRead(
   trust: DcsTrust,
   view: ClusterView,
@@ -79,7 +86,6 @@ export function trustAfterRead(
 ): DcsTrust {
   const { status, sync } = view
   const read: Read = {
-    at: now,
     owner: lockOwner(view),
     lsn: status.lastLsn,
     status: status.version,
@@ -94,10 +100,11 @@ export function trustAfterRead(
   const mark = status.leader?.renewal
   const hasRenewed = mark !== undefined && mark !== trust.renewal?.mark
   const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
-  const since = trust.listed && elapsedMs(trust.listed.at, now) < ttlMs ? trust.listed.since : now
-  const listed = memberNamed(view, self) ? { since, at: now } : null
-  if (previous === null || !continues(read, previous, ttlMs))
-    return { ...NO_TRUST, ...highest, renewal, listed, previous: read, foundRequest: view.failover?.version ?? null }
+  const isAfterGap = hasGap(trust, now, ttlMs)
+  const listedSince = memberNamed(view, self) ? ((isAfterGap ? null : trust.listedSince) ?? now) : null
+  const noted = { readAt: now, previous: read, listedSince, renewal }
+  if (previous === null || isAfterGap || isRolledBack(read, previous))
+    return { ...NO_TRUST, ...highest, ...noted, foundRequest: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
   const isLed = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = isLed ? (trust.ledSince ?? now) : null
@@ -106,17 +113,14 @@ export function trustAfterRead(
   return {
     ...trust,
     ...(isVouchedFor ? { ...current, isConfirmed: true } : highest),
-    previous: read,
+    ...noted,
     ledSince,
-    listed,
-    renewal,
-    renewedAfter: hasAdvanced || hasRenewed ? previous.at : trust.renewedAfter,
+    renewedAfter: hasAdvanced || hasRenewed ? trust.readAt : trust.renewedAfter,
   }
 }
 
-function continues(read: Read, previous: Read, ttlMs: number): boolean {
-  const isRolledBack = isOlder(read.status, previous.status) || isOlder(read.sync, previous.sync)
-  return !isRolledBack && elapsedMs(previous.at, read.at) < ttlMs
+function isRolledBack(read: Read, previous: Read): boolean {
+  return isOlder(read.status, previous.status) || isOlder(read.sync, previous.sync)
 }
 
 /** In every DCS the versions of `sync` and `status` are decimal revisions that only grow. */

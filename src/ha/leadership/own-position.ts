@@ -1,5 +1,4 @@
 import type { Voter } from '../../cluster/reports/vote.ts'
-import { elapsedMs } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { timeline as asTimeline } from '../../cluster/wal/timeline.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../cluster/wal/wal-end.ts'
@@ -9,6 +8,7 @@ import { learnTimeline, noteMeasuring, noteWalEnd, observation, type ServerScope
 import { isSyncActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
+import { hasGap } from './dcs-trust.ts'
 import type { WalPosition } from './facts.ts'
 
 export type PositionSources = ServerScope & Pick<Cycle, 'clock' | 'dataDirectory' | 'log' | 'recovery'>
@@ -52,7 +52,7 @@ export function voterFacts({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): 
   const isNews = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
   return {
     ...(isNews ? { heardTimeline: asTimeline(trust.timeline) } : {}),
-    view: elapsedMs(store.viewAt, clock.now()) < settings.ttlMs ? store.view : null,
+    view: hasGap(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,
   }

@@ -82,7 +82,7 @@ export function previewStandbys({ view, settings }: ClusterFacts, primary: strin
   return orderBySite(policy, standbys).map(({ name }) => name)
 }
 
-/** As `shouldTakeLock` and `collectPromises` decide for one member. Its agent is taken to have run, and read the DCS, for long. */
+/** As `judgeCandidacy` and `collectPromises` decide for one member. Its agent is taken to have run, and read the DCS, for long. */
 function race({ view, settings }: ClusterFacts, own: PeerStatus, all: readonly PeerStatus[], now: Instant): Verdict {
   const { name } = own
   const peer = own.kind === 'reachable' ? own : null
@@ -98,7 +98,7 @@ function race({ view, settings }: ClusterFacts, own: PeerStatus, all: readonly P
         : { kind: 'standby' },
     request: null,
     lockedView: view,
-    trust: { ...NO_TRUST, isConfirmed: true, listed: { since: LONG_AGO, at: now } },
+    trust: { ...NO_TRUST, isConfirmed: true, listedSince: LONG_AGO },
     freeSince: FREE_SINCE,
     agentStartedAt: LONG_AGO,
     promotionFailedAt: null,

@@ -1,8 +1,9 @@
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
-import { failsafeMembers } from '../../cluster/keys/view.ts'
+import { failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
+import { walOf } from './dcs-trust.ts'
 import type { RaceFacts, SignOfPrimary } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
@@ -98,21 +99,34 @@ export const unknownToSuspendedPrimary: RaceRule = {
   name: 'a member that has just appeared does not replace a primary that fast failover may have suspended',
   // The voters revoke the key of A. Member C returns and is promoted. The DCS is restored from a snapshot without C, and A resumes.
   prevents: 'Two servers take writes after a restore of the DCS, because the old primary does not know its successor.',
-  judge({ name, view, settings, trust, now, answers, unattended, revokedLeader }) {
+  judge(facts) {
+    const { name, view, settings, trust, now, answers, unattended, revokedLeader } = facts
     if (revokedLeader || view.status.shutdownLsn !== undefined) return null
-    if (elapsedMs(trust.listed?.since ?? now, now) >= settings.ttlMs) return null
+    if (elapsedMs(trust.listedSince ?? now, now) >= settings.ttlMs) return null
     const hasEnded = (member: string): boolean =>
       (unattended?.name === member && unattended.role === 'not-running') ||
       answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
-    const primary = view.members
-      .filter(({ data }) => data.role === 'primary' && data.raw['fast_failover'] !== undefined)
-      .filter(({ data }) => data.timeline === null || data.timeline >= clusterTimeline(view.history))
-      .find((member) => member.name !== name && !hasEnded(member.name))
+    const primary = possiblyBound(facts).find((member) => member !== name && !hasEnded(member))
     if (!primary) return null
-    const because = `${primary.name} may be suspended and not know this member; waiting for its member key to expire, at most ttl`
-    const notes = [{ level: 'info', text: `Primary ${because}` }] as const
+    const because = `${primary} may be suspended by fast failover and not know this member; waiting, at most ttl`
+    const notes = [{ level: 'info', text: `Not taking the lock yet: ${because}` }] as const
     return { verdict: 'stand-back', because, notes, lookAgainAt: later(now, LOOK_AGAIN_MS) }
   },
+}
+
+/** The members that may run a primary under a peer lease. A member that has just appeared cannot tell an expired key from a deleted one. */
+function possiblyBound({ view, settings, position, answers }: RaceFacts): readonly string[] {
+  const listed = view.members
+    .filter(({ data }) => data.role === 'primary' && data.raw['fast_failover'] !== undefined)
+    .filter(({ data }) => data.timeline === null || data.timeline >= clusterTimeline(view.history))
+    .map(({ name }) => name)
+  const last = view.status.leader?.name
+  if (settings.peerLeaseMs === null || settings.standbyCluster || last === undefined) return listed
+  const timelines = [clusterTimeline(view.history), ...[position, ...answers.map(walOf)].map((wal) => wal?.timeline)]
+  // A winner replaces the record of the last leader before its promotion.
+  const isPromoted = timelines.some((timeline) => (timeline ?? 0) >= (view.status.timeline ?? 0))
+  const before = isPromoted || listed.length > 0 ? [] : [`the leader before ${last}`]
+  return [...listed, ...(memberNamed(view, last) ? [] : [last]), ...before]
 }
 
 export const workingWatchdog: RaceRule = {

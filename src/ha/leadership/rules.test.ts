@@ -15,6 +15,7 @@ import { areAnswersEnough } from './enough-answers.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { outdatedDcs } from './outdated-dcs.ts'
 import { OWN_RULES } from './own-rules.ts'
+import { unknownToSuspendedPrimary } from './race-rules.ts'
 import { decide, type Rule } from './rule.ts'
 
 const NOW = 1_000_000 as Instant
@@ -134,7 +135,7 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     silent: {
       keys: B_HAS_PEER_LEASE,
       b: null,
-      facts: { trust: { ...NO_TRUST, listed: { since: LONG_AGO, at: NOW } } },
+      facts: { trust: { ...NO_TRUST, listedSince: LONG_AGO } },
     },
   },
   'a member whose promotion has just failed leaves the lock to others': {
@@ -339,4 +340,16 @@ test('with an outdated DCS no failover is advised beside a running primary', () 
   }
   assert.match(advice({ inRecovery: false }), /c is still a primary. Do not fail over/)
   assert.match(advice(null), /Only if no host runs a primary, .* failover --candidate/)
+})
+
+test('a member that has just appeared waits for a primary without a member key only with fast failover', () => {
+  const ruleFor = (more: Situation): string | null =>
+    elect(situation({ config: { fast_failover: true }, ...more })).rule
+  const lost = { b: null, keys: { status: SNAPSHOT.status, 'members/b': null } }
+  assert.equal(ruleFor(lost), unknownToSuspendedPrimary.name)
+  assert.equal(ruleFor({ ...lost, config: {} }), null)
+  assert.equal(ruleFor({ ...lost, facts: { unattended: { ...LEASE_MAY_RUN, role: 'not-running' } } }), null)
+  // The record names a winner that answers, and whose timeline has not begun.
+  assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 2 } } }), unknownToSuspendedPrimary.name)
+  assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 1 } } }), null)
 })

@@ -1,14 +1,12 @@
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { Timing } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import type { Instant } from '../../cluster/time.ts'
 import type { DcsTrust } from '../leadership/dcs-trust.ts'
 
 /** The cluster as the store showed it last, and what it is configured by. Written only by view-loading.ts. */
 export interface LastRead {
   /** What the REST server answers from; dropped by a failed read. */
   readonly view: ClusterView | null
-  readonly viewAt: Instant
   /** Seconds since 1970. */
   readonly lastSeen: number
   /** The last view that had a leader: members whose keys have expired since still take part in the race. */

@@ -50,7 +50,7 @@ export async function factsSeenBy(
     at: 0,
     teller: self,
     scope: 'forecast',
-    storeHeardMsAgo: elapsedMs(memory.store.viewAt, clock.now()),
+    storeHeardMsAgo: elapsedMs(memory.store.trust.readAt, clock.now()),
     silentOwner: null,
     members: members.sort((a, b) => a.name.localeCompare(b.name)),
     raftGroup: group(),
@@ -82,7 +82,7 @@ function documentOf({ ha, host, isStopping }: Agent): JsonObject {
     failsafe_mode_is_active: isFailsafeActive(ha),
     dashboard: {
       holds_lock: isLeader(ha),
-      store_heard_ms_ago: elapsedMs(ha.memory.store.viewAt, ha.clock.now()),
+      store_heard_ms_ago: elapsedMs(ha.memory.store.trust.readAt, ha.clock.now()),
       agent_stopping: isStopping,
       action: ha.actions.running?.text ?? null,
       commit_settings: { fsync: true, synchronous_standby_names: seen?.synchronousStandbyNames ?? '' },

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
+import { LONG_AGO } from '../../../src/cluster/time.ts'
 import { requestSwitchover, setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Stage } from '../scenario.ts'
@@ -24,9 +25,18 @@ function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
   return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
 }
 
-/** Without an order, a member whose key has just returned would wait. Unlike `orderFailover`, this permits no lost row. */
-function orderNewcomer({ world }: Stage, { name }: Host): void {
+/** Unlike `orderFailover`, this permits no lost row. */
+function order({ world }: Stage, { name }: Host): void {
   world.store.tree.put(KEYS.failover, JSON.stringify({ member: name }), null, null)
+}
+
+/** A member whose key has just returned would wait. One of release 5.1 does not, so the old primary must not rely on that. */
+async function orderNewcomer(stage: Stage, host: Host): Promise<void> {
+  const { memory, clock } = host.agent?.ha ?? assert.fail()
+  const returnedAt = clock.now()
+  await stage.until('it has read its new key', () => (memory.store.trust.listedSince ?? LONG_AGO) >= returnedAt)
+  memory.store = { ...memory.store, trust: { ...memory.store.trust, listedSince: LONG_AGO } }
+  order(stage, host)
 }
 
 async function healAfter(stage: Stage, ms: number, ends: readonly (() => void)[]): Promise<void> {
@@ -346,7 +356,7 @@ for (const mode of [true, 'quorum'])
         // The successor needs a synchronous standby.
         leaver.tags = {}
         bootHost(world, leaver)
-        orderNewcomer(stage, unlisted)
+        await orderNewcomer(stage, unlisted)
         await replaced(stage, old, 25_000)
         await stage.run(15_000)
         ends.push(...[unlisted, leaver].map((host) => cutFrom(stage, host, [STORE])))
@@ -392,7 +402,7 @@ for (const mode of [true, 'quorum'])
         // The successor needs a synchronous standby.
         spare.tags = {}
         bootHost(world, spare)
-        orderNewcomer(stage, other)
+        await orderNewcomer(stage, other)
         await replaced(stage, old, 25_000)
         await stage.run(15_000)
         ends.push(...[other, spare].map((host) => cutFrom(stage, host, [STORE, old.name])))
@@ -459,14 +469,17 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
 
 const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
 
-for (const request of ['none', 'switchover', 'switchover to it'])
+for (const request of ['none', 'switchover', 'switchover to it', 'failover to it', 'none, and no member key'])
   test(`a member that the suspended primary cannot know is no primary beside it after a restore: request ${request}`, () =>
     assertClean({
       ...WITH_UNKNOWN,
       async play(stage) {
         const { world } = stage
         const { old, unknown, snapshot, ends } = await returnUnknown(stage, request === 'switchover')
-        if (request === 'switchover to it') requestSwitchover(world, old, unknown[0] ?? null)
+        const [first = assert.fail()] = unknown
+        if (request === 'switchover to it') requestSwitchover(world, old, first)
+        if (request === 'failover to it') order(stage, first)
+        if (request === 'none, and no member key') world.store.tree.delete(KEYS.members + old.name, null)
         await stage.run(30_000)
         ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
         world.store.tree.restore(snapshot)
@@ -482,6 +495,20 @@ test('without a restore that member takes over as late as without fast failover'
     async play(stage) {
       const { old, ends } = await returnUnknown(stage)
       await replaced(stage, old, 62_000)
+      release(stage.world, old)
+      await healAfter(stage, 0, ends)
+    },
+  }))
+
+test('a manual failover to that member is carried out after ttl', () =>
+  assertClean({
+    ...WITH_UNKNOWN,
+    async play(stage) {
+      const { old, unknown, ends } = await returnUnknown(stage)
+      const candidate = unknown.at(-1) ?? assert.fail()
+      order(stage, candidate)
+      await replaced(stage, old, 62_000)
+      stage.expect(stage.holder === candidate.name, 'the candidate leads')
       release(stage.world, old)
       await healAfter(stage, 0, ends)
     },
