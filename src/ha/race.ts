@@ -5,7 +5,7 @@ import { endCatchUp } from './admission/catch-up.ts'
 import { locked } from './leader.ts'
 import { noteFreeLock } from './leadership/free-lock.ts'
 import { settleRequest } from './leadership/operator-request.ts'
-import { shouldTakeLock } from './leadership/take-lock.ts'
+import { judgeCandidacy } from './leadership/take-lock.ts'
 import { isPrimary, isReceiving, observation, type ServerScope } from './local-server.ts'
 import { hasPromised } from './lock/failsafe.ts'
 import { isLeader } from './lock/lease.ts'
@@ -25,6 +25,9 @@ import { type Cycle, holdsLock } from './world.ts'
 /** A member that may not take over waits so long for somebody who may, before it decides whom to follow. */
 const ANOTHER_LEADER_MS = 2000
 
+/** A standby that first followed nobody would reload twice, while the winner waits for it. */
+const RIVAL_MS = 250
+
 const RACE_LOST = { demoting: result('demoted-race-lost'), following: result('follow-race-lost') }
 
 /** Nobody has the lock (spec ha.md 6). */
@@ -33,7 +36,8 @@ export async function race(c: Cycle): Promise<CycleResult> {
   if (backoff) return backoff
   // A promotion would hang on this disk: an equally good member goes first.
   if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, ANOTHER_LEADER_MS, c.signal)
-  if (!(await shouldTakeLock(c))) return standBack(c)
+  const candidacy = await judgeCandidacy(c)
+  if (candidacy !== 'lead') return standBack(c, candidacy === 'yield')
   const answer = await acquireLock(c)
   if (answer === 'unknown') return storeOutage(c)
   if (answer === 'refused') {
@@ -57,12 +61,12 @@ export async function race(c: Cycle): Promise<CycleResult> {
   return enforcePrimary(c, { already: result('acquired-lock'), promoting: result('promote-by-acquiring') })
 }
 
-async function standBack(c: Cycle): Promise<CycleResult> {
+async function standBack(c: Cycle, hasBetterRival: boolean): Promise<CycleResult> {
   const nofailover = isNofailover(c.identity().tags)
   if (pending(c.view.failover)?.candidate || (nofailover && !c.settings.paused)) {
     await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
     await requestDivergenceCheck(c, c.signal)
-  }
+  } else if (hasBetterRival) await awaitNextLeader(c, insideCycleMs(c, RIVAL_MS), c.signal)
   const reasons = nofailover
     ? { demoting: result('demote-not-allowed'), following: result('follow-not-allowed') }
     : { demoting: result('demote-not-healthiest'), following: result('follow-not-healthiest') }

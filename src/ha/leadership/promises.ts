@@ -1,12 +1,13 @@
 import { isSyncLeader, isSyncMember, votesNeeded } from '../../cluster/keys/sync-state.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { PeerStatus } from '../../ports/peers.ts'
+import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { doubtText } from '../recovery/wal-doubt.ts'
 import { isQuorumActive } from '../sync/active.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { askMembersUntil } from './ask-members.ts'
+import type { WalPosition } from './facts.ts'
 import { beginPromiseWait, endPromiseWait, noteOldPrimaryEnded } from './free-lock.ts'
 import { otherAddresses } from './known-members.ts'
 import { ownPosition, type PositionSources } from './own-position.ts'
@@ -32,10 +33,12 @@ export async function collectPromises(c: Scope): Promise<Promises> {
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
   const until = later(clock.now(), insideCycleMs(c, IN_CYCLE_MS))
-  let verdict = await askVoters(c, since)
+  const position = hasEndedEarlier(c) ? null : await ownPosition(c)
+  const ask = async (): Promise<Promises> => (await askStandbys(c, since, position)) ?? askVoters(c, since)
+  let verdict = await ask()
   for (let ms = FIRST_POLL_MS; verdict.kind === 'wait' && clock.now() < until && !c.signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, c.signal)
-    verdict = await askVoters(c, since)
+    verdict = await ask()
   }
   if (verdict.kind === 'wait' && elapsedMs(since, clock.now()) < settings.ttlMs) {
     c.alarm.set(clock.now())
@@ -45,24 +48,38 @@ export async function collectPromises(c: Scope): Promise<Promises> {
   return verdict.kind === 'wait' ? { ...verdict, kind: 'give up' } : verdict
 }
 
+/**
+ * A cheap round for the time in which voters usually turn to the winner. It leaves out the old primary, and judges by an earlier
+ * position of this member. That is enough to promote, because its WAL only grows.
+ * @returns `null`: it takes a full round
+ */
+async function askStandbys(c: Scope, since: Instant, position: WalPosition | null): Promise<Promises | null> {
+  if (position === null || elapsedMs(since, c.clock.now()) >= FIRST_ANSWER_MS) return null
+  const standbys = votersToAsk(c).filter(({ name }) => !isSyncLeader(c.view.sync, name))
+  const judge = judgeBy(c, position)
+  const answers = await withBudget(c.clock, FIRST_ANSWER_MS, c.signal, ({ signal }) =>
+    askMembersUntil({ ...c, signal }, standbys, (said) => judge(said).kind === 'promote'),
+  )
+  const verdict = judge(answers)
+  if (verdict.kind === 'give up' || countReachable(answers) < votesNeeded(c.view.sync, c.name)) return null
+  // The next steps need this member's position as it is now.
+  c.sql.forgetObservation()
+  return { ...verdict, answers }
+}
+
 async function askVoters(c: Scope, since: Instant): Promise<Promises> {
-  const { memory, view, name, settings } = c
+  const { memory, view, name } = c
   const { sync } = view
-  const hasEnded = memory.lease.taken && memory.freeLock.isOldPrimaryEnded
+  const hasEnded = hasEndedEarlier(c)
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
-  const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
-  const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
-  const voters = [...listed, ...unlisted].filter((member) => isSyncMember(sync, member.name))
-  const judge = (answers: readonly PeerStatus[]): PromiseVerdict =>
-    judgePromises({ name, sync, position, answers, hasEnded, reserved: view.status.timeline ?? null })
+  const voters = votersToAsk(c)
+  const judge = judgeBy(c, position)
   const waitedMs = elapsedMs(since, c.clock.now())
   // The old primary is usually lost. A round ends without its answer only while the standbys are about to be enough.
   const needsOldPrimary = (answers: readonly PeerStatus[]): boolean =>
-    hasEnded ||
-    waitedMs >= STANDBYS_ALONE_MS ||
-    answers.filter((peer) => peer.kind === 'reachable').length < votesNeeded(sync, name)
+    hasEnded || waitedMs >= STANDBYS_ALONE_MS || countReachable(answers) < votesNeeded(sync, name)
   const isEnough = (answers: readonly PeerStatus[]): boolean =>
     judge(answers).kind === 'promote' ||
     (!needsOldPrimary(answers) &&
@@ -74,4 +91,31 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   )
   if (hasOldPrimaryEnded(view, answers)) noteOldPrimaryEnded(memory)
   return { ...judge(answers), answers }
+}
+
+function hasEndedEarlier({ memory }: Scope): boolean {
+  return memory.lease.taken && memory.freeLock.isOldPrimaryEnded
+}
+
+function votersToAsk({ memory, view, name, settings }: Scope): readonly PeerAddress[] {
+  const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
+  const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
+  return [...listed, ...unlisted].filter((member) => isSyncMember(view.sync, member.name))
+}
+
+/** Call it before asking: an answer counts by what was known then. */
+function judgeBy(c: Scope, position: WalPosition): (answers: readonly PeerStatus[]) => PromiseVerdict {
+  const { name, view } = c
+  const facts = {
+    name,
+    sync: view.sync,
+    position,
+    hasEnded: hasEndedEarlier(c),
+    reserved: view.status.timeline ?? null,
+  }
+  return (answers) => judgePromises({ ...facts, answers })
+}
+
+function countReachable(answers: readonly PeerStatus[]): number {
+  return answers.filter((peer) => peer.kind === 'reachable').length
 }

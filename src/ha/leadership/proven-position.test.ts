@@ -16,6 +16,13 @@ function quorum(leader = 'b', voters = 'a,c'): Scene {
   return s
 }
 
+/** Its agent has seen `b` at work, so it does not suspect a restore of the DCS. */
+function withCurrentKeys(s: Scene): Scene {
+  const previous = { owner: 'b', lsn: 0, status: null, sync: null }
+  const trust = { ...s.ha.memory.store.trust, isConfirmed: true, readAt: s.ha.clock.now(), previous }
+  return s.remembers('store', { trust })
+}
+
 function restarted(s: Scene): Scene {
   Object.assign(s.server, { replaysAt: 500, streams: false })
   return s
@@ -121,6 +128,52 @@ test('the winner gives the lock back when its voter has got more WAL, or has not
   assert.deepEqual([...rules], ['promotion-postponed-votes', 'lock-released-votes'])
 })
 
+/** @param answer runs before each question, with the number of times that `c` was asked */
+function askedMembers(s: Scene, answer: (times: number) => void): string[] {
+  const asked: string[] = []
+  const statuses = s.ha.peers.statuses.bind(s.ha.peers)
+  s.ha.peers.statuses = (members, budget) => {
+    if (s.did('acquire')) asked.push(...members.map(({ name }) => name))
+    answer(asked.filter((name) => name === 'c').length)
+    return statuses(members, budget)
+  }
+  return asked
+}
+
+test('the winner sets its names while it waits for a voter, and leaves the lost primary alone', async () => {
+  const s = quorum().peer('c', { follows: null })
+  const asked = askedMembers(s, (times) => {
+    if (times === 1) assert.ok(s.did('names ANY 1 (b,c)'))
+    if (times === 3) s.peer('c', { follows: 'a' })
+  })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.deepEqual(asked, ['c', 'c', 'c'])
+})
+
+test('the winner keeps the lock when it has received the same further WAL as its voter', async () => {
+  const s = quorum().peer('c', { follows: null })
+  askedMembers(s, (times) => {
+    if (times !== 2) return
+    s.server.lsn = 1200
+    s.peer('c', { follows: 'a', lsn: lsn(1200) })
+  })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+test('a standby that is behind turns straight to the rival that takes the lock, and waits no more than 250 ms for it', async () => {
+  for (const isTaken of [true, false]) {
+    const s = withCurrentKeys(quorum()).peer('c', { lsn: lsn(1001) })
+    s.server.difference = 'reload'
+    const slept: number[] = []
+    s.ha.clock.sleep = async (ms) => {
+      if (isTaken && slept.length === 0) s.leader('c')
+      slept.push(ms)
+    }
+    await s.cycle()
+    assert.deepEqual([s.did('reload following c'), slept], [isTaken, [250]])
+  }
+})
+
 test('no promise is awaited from an older release, after an order, or when the old primary has ended', async () => {
   const ended = quorum().peer('c', { follows: null })
   ended.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true })
@@ -162,16 +215,9 @@ test('a change from quorum mode to mode on does not waive the votes that the syn
 })
 
 test('an old leader that is ahead is streamed from first, for at most retry_timeout', async () => {
-  const s = quorum()
+  const s = withCurrentKeys(quorum())
     .peer('c', { follows: 'a' })
     .peer('b', { lsn: lsn(1336) })
-  s.remembers('store', {
-    trust: {
-      ...s.ha.memory.store.trust,
-      isConfirmed: true,
-      previous: { at: s.ha.clock.now(), owner: 'b', lsn: 0, status: null, sync: null },
-    },
-  })
   s.server.difference = 'reload'
   await s.cycle()
   assert.equal(s.did('acquire'), false)

@@ -1,4 +1,5 @@
 import { type Cycle, considered, decided } from '../world.ts'
+import { bestCopy } from './best-copy.ts'
 import { contestOf, elect } from './contests.ts'
 import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
@@ -12,8 +13,13 @@ import { primaryWithoutAgent } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
+/** `yield`: this standby stands back for a rival that has just answered, and that is about to take the lock. */
+export type Candidacy = 'lead' | 'yield' | 'stand back'
+
 /** Whether this member should try to take the lock that nobody has (spec ha.md 6.2). */
-export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
+export async function judgeCandidacy(
+  c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>,
+): Promise<Candidacy> {
   const own = await gatherOwnFacts(c)
   const raced = otherAddresses(own)
   const early = decide(OWN_RULES, own)
@@ -23,13 +29,13 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
     const verdict = decide([primaryWithoutAgent], { ...own, unattended: await unattendedServer(c) })
     await carryOut(c, verdict)
     noteWin(c.memory, 'order', raced)
-    return verdict.verdict !== 'stand-back'
+    return verdict.verdict === 'stand-back' ? 'stand back' : 'lead'
   }
   if (early.verdict !== 'undecided') {
     // As in a race: a standby goes on following a primary that still takes writes, and its vote needs a proven position.
     if (own.server.kind === 'standby' && !own.settings.paused) await Promise.all([unattendedServer(c), ownPosition(c)])
     noteWin(c.memory, 'votes', raced)
-    return early.verdict === 'lead'
+    return early.verdict === 'lead' ? 'lead' : 'stand back'
   }
   const facts = await gatherRaceFacts(c, own)
   const verdict = elect(facts)
@@ -40,7 +46,9 @@ export async function shouldTakeLock(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
   await carryOut(c, verdict)
-  return verdict.verdict !== 'stand-back'
+  if (verdict.verdict !== 'stand-back') return 'lead'
+  const hasBetterRival = verdict.considered.some((one) => one.verdict === 'ahead' || one.verdict.startsWith('equal-'))
+  return hasBetterRival && verdict.rule === bestCopy.name && own.server.kind === 'standby' ? 'yield' : 'stand back'
 }
 
 /** This wait may need an operator, so `status` shows it. */
