@@ -78,7 +78,8 @@ export function asLastLeader({
   const { connUrl, apiUrl, version: agentVersion } = identity()
   const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
   const renewal = dcs.losesSessions ? { renewal: Math.max(0, Math.round(memory.lease.until)) } : {}
-  return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...renewal }
+  const peerLease = memory.settings.peerLeaseMs === null ? {} : { hasPeerLease: true }
+  return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...peerLease, ...renewal }
 }
 
 /** Publishes `status`, and `failsafe` where it is on (spec ha.md 8.2). Failures are left to the next cycle. */

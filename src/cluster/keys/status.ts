@@ -39,6 +39,8 @@ export interface LastLeader {
   readonly agentVersion: string
   /** In pause no lease guard stops its server. */
   readonly paused: boolean
+  /** `fast_failover` was on, so its server may be suspended. */
+  readonly hasPeerLease?: boolean
   /** How long it counts on the lock after a renewal. */
   readonly leaseMs: number
   /** Changes with each renewal. Only on a DCS that loses sessions, because it costs an idle leader a write per cycle. */
@@ -114,7 +116,9 @@ function parseLastLeader(value: Json | undefined): LastLeader | null {
   const renewal = typeof value['renewal'] === 'number' ? { renewal: value['renewal'] } : {}
   const { unarchived } = value
   const backlog = typeof unarchived === 'string' && SEGMENT_NAME.test(unarchived) ? { unarchived } : {}
-  return { name, connUrl, apiUrl, agentVersion, paused: value['pause'] === true, leaseMs, ...renewal, ...backlog }
+  const peerLease = value['peer_lease'] === true ? { hasPeerLease: true } : {}
+  const paused = value['pause'] === true
+  return { name, connUrl, apiUrl, agentVersion, paused, leaseMs, ...peerLease, ...renewal, ...backlog }
 }
 
 /** With the field names of a member key. */
@@ -124,6 +128,7 @@ export function printLastLeader({
   apiUrl,
   agentVersion,
   paused,
+  hasPeerLease,
   leaseMs,
   renewal,
   unarchived,
@@ -136,6 +141,7 @@ export function printLastLeader({
     version: agentVersion,
     lease_ms: leaseMs,
     ...pause,
+    ...(hasPeerLease ? { peer_lease: true } : {}),
     ...(renewal === undefined ? {} : { renewal }),
     ...(unarchived === undefined ? {} : { unarchived }),
   }

@@ -300,7 +300,10 @@ describe('can clients write', () => {
   test('with fast failover a member that has just started may wait for a suspended primary', () => {
     const [scene = assert.fail()] = CASES['no member is a primary'] ?? []
     const { sentence } = stateOf(factsOf({ ...scene, config: { fast_failover: true } })).verdict
-    assert.match(sentence, /can take over by itself now, or within ttl if its agent has just started\.$/)
+    assert.match(
+      sentence,
+      /can take over by itself now, or within ttl if it has just started or reached the DCS again\.$/,
+    )
   })
 
   test('the smallest safe timeout is named only after ten minutes of heartbeats', () => {

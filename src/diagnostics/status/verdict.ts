@@ -263,7 +263,10 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
           'no-primary',
           `${facts.view.status.leader?.name ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL. Start it again, or accept the loss with matriarchctl failover.`,
         )
-      const when = facts.settings.peerLeaseMs === null ? 'now' : 'now, or within ttl if its agent has just started'
+      const when =
+        facts.settings.peerLeaseMs === null
+          ? 'now'
+          : 'now, or within ttl if it has just started or reached the DCS again'
       return next.length > 0
         ? say('no-primary', `No member has the lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
         : say('no-primary', 'No member has the lock, and no member may take over: see why below.')

@@ -17,6 +17,7 @@ type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journ
 
 /** A voter needs one cycle and a reload. There is no primary meanwhile. */
 const FIRST_POLL_MS = 4
+const CHEAP_ROUNDS_MS = 100
 const FIRST_ANSWER_MS = 200
 const IN_CYCLE_MS = 1000
 const STANDBYS_ALONE_MS = 3000
@@ -54,10 +55,10 @@ export async function collectPromises(c: Scope): Promise<Promises> {
  * @returns `null`: it takes a full round
  */
 async function askStandbys(c: Scope, since: Instant, position: WalPosition | null): Promise<Promises | null> {
-  if (position === null || elapsedMs(since, c.clock.now()) >= FIRST_ANSWER_MS) return null
+  if (position === null || elapsedMs(since, c.clock.now()) >= CHEAP_ROUNDS_MS) return null
   const standbys = votersToAsk(c).filter(({ name }) => !isSyncLeader(c.view.sync, name))
   const judge = judgeBy(c, position)
-  const answers = await withBudget(c.clock, FIRST_ANSWER_MS, c.signal, ({ signal }) =>
+  const answers = await withBudget(c.clock, CHEAP_ROUNDS_MS, c.signal, ({ signal }) =>
     askMembersUntil({ ...c, signal }, standbys, (said) => judge(said).kind === 'promote'),
   )
   const verdict = judge(answers)

@@ -4,7 +4,7 @@ import { failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { isQuorumActive, isSyncActive } from '../sync/active.ts'
 import { walOf } from './dcs-trust.ts'
-import type { RaceFacts, SignOfPrimary } from './facts.ts'
+import type { OwnFacts, RaceFacts, SignOfPrimary } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
 import type { Rule } from './rule.ts'
@@ -91,11 +91,13 @@ export const primaryWithLease: RaceRule = {
   },
 }
 
+export type SuspensionFacts = OwnFacts & Pick<RaceFacts, 'position' | 'answers' | 'unattended' | 'revokedLeader'>
+
 /**
  * Invariant: a suspended primary asks every member that may have replaced it (fast-failover/successor.ts). It knows its voters, and
  * each member whose key has lasted for `ttl`, because it reads the DCS before each renewal. It is killed before its own key expires.
  */
-export const unknownToSuspendedPrimary: RaceRule = {
+export const unknownToSuspendedPrimary: Rule<SuspensionFacts> = {
   name: 'a member that has just appeared does not replace a primary that fast failover may have suspended',
   // The voters revoke the key of A. Member C returns and is promoted. The DCS is restored from a snapshot without C, and A resumes.
   prevents: 'Two servers take writes after a restore of the DCS, because the old primary does not know its successor.',
@@ -115,13 +117,14 @@ export const unknownToSuspendedPrimary: RaceRule = {
 }
 
 /** The members that may run a primary under a peer lease. A member that has just appeared cannot tell an expired key from a deleted one. */
-function possiblyBound({ view, settings, position, answers }: RaceFacts): readonly string[] {
+function possiblyBound({ view, settings, position, answers }: SuspensionFacts): readonly string[] {
   const listed = view.members
     .filter(({ data }) => data.role === 'primary' && data.raw['fast_failover'] !== undefined)
     .filter(({ data }) => data.timeline === null || data.timeline >= clusterTimeline(view.history))
     .map(({ name }) => name)
-  const last = view.status.leader?.name
-  if (settings.peerLeaseMs === null || settings.standbyCluster || last === undefined) return listed
+  const { name: last, hasPeerLease = false } = view.status.leader ?? {}
+  // Release 5.1 does not write `hasPeerLease`.
+  if (last === undefined || (!hasPeerLease && settings.peerLeaseMs === null) || settings.standbyCluster) return listed
   const timelines = [clusterTimeline(view.history), ...[position, ...answers.map(walOf)].map((wal) => wal?.timeline)]
   // A winner replaces the record of the last leader before its promotion.
   const isPromoted = timelines.some((timeline) => (timeline ?? 0) >= (view.status.timeline ?? 0))

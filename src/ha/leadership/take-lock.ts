@@ -1,6 +1,7 @@
 import { type Cycle, considered, decided } from '../world.ts'
 import { bestCopy } from './best-copy.ts'
 import { contestOf, elect } from './contests.ts'
+import { formerLeader, type OwnFacts } from './facts.ts'
 import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { otherAddresses } from './known-members.ts'
@@ -9,7 +10,7 @@ import { outdatedDcs } from './outdated-dcs.ts'
 import { ownPosition } from './own-position.ts'
 import { OWN_RULES } from './own-rules.ts'
 import { hasOldPrimaryEnded } from './promise-rule.ts'
-import { primaryWithoutAgent } from './race-rules.ts'
+import { primaryWithoutAgent, type SuspensionFacts, unknownToSuspendedPrimary } from './race-rules.ts'
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
@@ -25,8 +26,7 @@ export async function judgeCandidacy(
   const early = decide(OWN_RULES, own)
   await carryOut(c, early)
   if (early.verdict === 'lead' && own.server.kind !== 'primary') {
-    // An order in pause is not raced for, but in pause no guard has stopped the old primary either.
-    const verdict = decide([primaryWithoutAgent], { ...own, unattended: await unattendedServer(c) })
+    const verdict = await judgeOrderInPause(c, own)
     await carryOut(c, verdict)
     noteWin(c.memory, 'order', raced)
     return verdict.verdict === 'stand-back' ? 'stand back' : 'lead'
@@ -47,8 +47,18 @@ export async function judgeCandidacy(
   reportOutdatedDcs(c, verdict.objection)
   await carryOut(c, verdict)
   if (verdict.verdict !== 'stand-back') return 'lead'
-  const hasBetterRival = verdict.considered.some((one) => one.verdict === 'ahead' || one.verdict.startsWith('equal-'))
+  const hasBetterRival = verdict.considered
+    .filter(({ member }) => member !== formerLeader(own))
+    .some((one) => one.verdict === 'ahead' || one.verdict.startsWith('equal-'))
   return hasBetterRival && verdict.rule === bestCopy.name && own.server.kind === 'standby' ? 'yield' : 'stand back'
+}
+
+/** It is not raced for, but the old primary may still run. The others are asked only if that decides. */
+async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
+  const rules = [primaryWithoutAgent, unknownToSuspendedPrimary]
+  const unasked = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
+  const verdict = decide<SuspensionFacts>(rules, unasked)
+  return verdict.rule === unknownToSuspendedPrimary.name ? decide(rules, await gatherRaceFacts(c, own)) : verdict
 }
 
 /** This wait may need an operator, so `status` shows it. */

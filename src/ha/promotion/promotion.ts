@@ -162,7 +162,8 @@ export async function reserveTimeline(
     ...withSlotRecords(currentSlotRecords(c, null)),
     lastLsn: await lastLsnAfterElection(c),
     timeline: next,
-    leader: asLastLeader(c),
+    // The primary before may stay suspended, and the next winner has to know if this promotion fails.
+    leader: { ...asLastLeader(c), ...(view.status.leader?.hasPeerLease && { hasPeerLease: true }) },
   }
   const hasAllWal = await isPastShutdown(c)
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))

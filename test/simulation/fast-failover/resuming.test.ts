@@ -1,7 +1,7 @@
 // Whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS } from '../../../src/cluster/keys/view.ts'
+import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { LONG_AGO } from '../../../src/cluster/time.ts'
 import { requestSwitchover, setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
@@ -469,7 +469,15 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
 
 const WITH_UNKNOWN = { members: ['a', 'b', 'c', 'd'], config: { ttl: 60, maximum_lag_on_failover: 2 ** 40 } }
 
-for (const request of ['none', 'switchover', 'switchover to it', 'failover to it', 'none, and no member key'])
+for (const request of [
+  'none',
+  'switchover',
+  'switchover to it',
+  'failover to it',
+  'failover in pause',
+  'none, and no member key',
+  'none, no member key, and the setting off',
+])
   test(`a member that the suspended primary cannot know is no primary beside it after a restore: request ${request}`, () =>
     assertClean({
       ...WITH_UNKNOWN,
@@ -479,12 +487,20 @@ for (const request of ['none', 'switchover', 'switchover to it', 'failover to it
         const [first = assert.fail()] = unknown
         if (request === 'switchover to it') requestSwitchover(world, old, first)
         if (request === 'failover to it') order(stage, first)
-        if (request === 'none, and no member key') world.store.tree.delete(KEYS.members + old.name, null)
-        await stage.run(30_000)
+        if (request.includes('no member key')) world.store.tree.delete(KEYS.members + old.name, null)
+        const off = { ...viewFromKeys(snapshot).config?.document, fast_failover: false }
+        if (request.endsWith('the setting off')) world.store.tree.put(KEYS.config, JSON.stringify(off), null, null)
+        await stage.run(8000)
+        if (request === 'failover in pause') setPause(world, true)
+        await stage.run(3000)
+        if (request === 'failover in pause') order(stage, first)
+        await stage.run(19_000)
         ends.push(...unknown.map((host) => cutFrom(stage, host, [STORE, old.name])))
         world.store.tree.restore(snapshot)
         release(world, old)
         await stage.until('it resumes', () => world.singleWriter.writers().includes(old.server), 5000)
+        // A pause waives the simulator's own check.
+        stage.expect(world.singleWriter.writers().length === 1, 'it is the only primary')
         await healAfter(stage, 10_000, ends)
       },
     }))
