@@ -51,6 +51,7 @@ export class Acknowledgements {
    */
   #note(voter: string, sentAt: Instant, now: Instant): Instant | null {
     if (sentAt > (this.#heard.get(voter) ?? sentAt)) this.#heard.set(voter, sentAt)
+    if (sentAt <= this.#heardByEnough) return null
     const heardByEnough = [...this.#heard.values()].sort((a, b) => b - a)[this.needed - 1]
     if (heardByEnough === undefined || heardByEnough <= this.#heardByEnough) return null
     this.#noteSilence(this.#heardByEnough, now)

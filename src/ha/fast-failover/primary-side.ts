@@ -31,6 +31,8 @@ import { runTrial } from './trial.ts'
 /** Between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
+/** A heartbeat checks only the guard and the voters. The rest mostly changes in a cycle, and is checked after each and this often. */
+const REVIEW_MS = 1000
 /** The guard's time grows with the number of processes. */
 const TIME_GUARD_MS = 60_000
 
@@ -42,6 +44,7 @@ export class PrimarySide {
   readonly #unbound: Wakeup
   readonly #evidence = new Evidence()
   #guardTimedAt: Instant = LONG_AGO
+  #reviewedAt: Instant = LONG_AGO
   /** From before the guard is bound until after it is unbound. */
   #epoch: Epoch | null = null
   #isGuardStarting = false
@@ -100,7 +103,7 @@ export class PrimarySide {
 
   /** After each cycle: settings, members or the version of the leader key may have changed. */
   notice(): void {
-    if (this.#isRunning) this.#tick.wake()
+    if (this.#isRunning) this.#reconsider()
     else if (this.#obstacle() === null) void this.#run()
   }
 
@@ -116,6 +119,11 @@ export class PrimarySide {
   /** Disarms for a while, so that the agent can be killed and started again without a failover. */
   expectReplacement(): void {
     this.#unarmedUntil = later(this.#c.clock.now(), REPLACEMENT_MS)
+    this.#reconsider()
+  }
+
+  #reconsider(): void {
+    this.#reviewedAt = LONG_AGO
     this.#tick.wake()
   }
 
@@ -163,18 +171,23 @@ export class PrimarySide {
     this.#publish(armedState(epoch.voters))
     const { clock, signal } = this.#c
     let invitedAt = clock.now()
+    this.#reviewedAt = LONG_AGO
     while (!signal.aborted) {
+      const now = clock.now()
+      const isReviewed = elapsedMs(this.#reviewedAt, now) >= REVIEW_MS
       this.#endsBecause ??=
-        this.#obstacle() ?? this.#outdated(epoch) ?? this.#evidence.obstacle(epoch.timeoutMs, clock.now())
+        (isReviewed ? this.#obstacle() : null) ??
+        this.#outdated(epoch, isReviewed) ??
+        this.#evidence.obstacle(epoch.timeoutMs, now)
       if (this.#endsBecause !== null) return
+      if (isReviewed) this.#reviewedAt = now
       epoch.sendHeartbeat()
       epoch.noteMembers(this.#others())
-      if (elapsedMs(invitedAt, clock.now()) >= 2 * RETRY_MS) {
-        invitedAt = clock.now()
+      if (elapsedMs(invitedAt, now) >= 2 * RETRY_MS) {
+        invitedAt = now
         void this.#inviteOthers(epoch)
       }
-      if (isShortTimeout(epoch.timeoutMs) && elapsedMs(this.#guardTimedAt, clock.now()) >= TIME_GUARD_MS)
-        void this.#timeGuard()
+      if (isShortTimeout(epoch.timeoutMs) && elapsedMs(this.#guardTimedAt, now) >= TIME_GUARD_MS) void this.#timeGuard()
       await this.#tick.sleep(epoch.timing.intervalMs)
     }
   }
@@ -227,13 +240,15 @@ export class PrimarySide {
       this.#lostVoters = { ...lost, names: lost.names.filter((one) => !voters.some(({ name }) => name === one)) }
   }
 
-  #outdated(epoch: Epoch): string | null {
+  #outdated(epoch: Epoch, isReviewed: boolean): string | null {
     const { guard, memory } = this.#c
     if (memory.settings.peerLeaseMs !== epoch.timeoutMs) return 'fast_failover_timeout has changed'
     // Each cycle makes the full check, in `lapse`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
-    const hasExpired = guard.hasExpired()
-    if (!hasExpired && epoch.silentFor(epoch.timing.silenceMs).length === 0) return null
+    const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
+    // Only a sleep of the host ends the lease without a silence.
+    const hasExpired = (isReviewed || !hearsAll) && guard.hasExpired()
+    if (hearsAll && !hasExpired) return null
     const isUnheard = epoch.isUnheard || hasExpired
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
     if (silent.length > 0) this.#lostVoters = { names: silent, at: this.#c.clock.now() }
