@@ -108,6 +108,8 @@ export class ReplicaSide {
   async #watch(ticket: string): Promise<void> {
     const { clock, signal, memory } = this.#c
     this.#watched = ticket
+    // A lost host does not refuse the probe, which would then delay the revocation by its whole limit.
+    let probed: { readonly vote: Vote; readonly takesWrites: Promise<boolean> } | null = null
     while (!signal.aborted && this.#watched === ticket && this.#revoked !== ticket) {
       const vote = this.#vote
       if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
@@ -115,9 +117,12 @@ export class ReplicaSide {
       if (overdueMs < -AHEAD_MS) await clock.sleep(Math.ceil(-overdueMs - AHEAD_MS), signal)
       else if (overdueMs < 0) {
         this.#prepareRace(vote, vote.heartbeat)
+        probed = { vote, takesWrites: this.#takesWrites(vote.leader) }
         await clock.sleep(Math.ceil(-overdueMs), signal)
       } else {
-        if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused) await this.#tryToRevoke(vote, vote.heartbeat)
+        const early = probed?.vote === vote && overdueMs < PROBE_MS ? probed.takesWrites : true
+        if (this.#leftToRevokeMs(vote) > 0 && !memory.settings.paused)
+          await this.#tryToRevoke(vote, vote.heartbeat, early)
         await clock.sleep(DCS_REPEAT_MS, signal)
       }
     }
@@ -144,8 +149,9 @@ export class ReplicaSide {
     if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
   }
 
-  async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
-    if (await this.#takesWrites(vote.leader)) return
+  /** @param mayTakeWrites by a probe of a moment ago, when the primary's lease may not have ended yet */
+  async #tryToRevoke(vote: Vote, heartbeat: Heartbeat, mayTakeWrites: Promise<boolean> | true): Promise<void> {
+    if ((await mayTakeWrites) && (await this.#takesWrites(vote.leader))) return
     this.#keepTrying(vote)
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
