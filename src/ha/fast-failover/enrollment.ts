@@ -4,9 +4,12 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import type { PeerLeaseContext } from './context.ts'
+import type { Evidence } from './evidence.ts'
 import { peerTiming, ROUND_TRIP_SHARE, timeoutAdvice } from './timing.ts'
 
-type Enrolling = Pick<PeerLeaseContext, 'name' | 'clock' | 'signal' | 'send'>
+type Enrolling = Pick<PeerLeaseContext, 'name' | 'clock' | 'signal' | 'send'> & {
+  readonly evidence: Pick<Evidence, 'noteRoundTrip'>
+}
 
 /** Under a short timeout too, a round trip is measured up to this length. */
 const MEASURED_MS = 500
@@ -74,9 +77,9 @@ async function enrollOne(c: Enrolling, { name, url }: Candidate, timeoutMs: numb
   const tookMs = elapsedMs(sentAt, c.clock.now())
   if (tookMs > roundTripMs) {
     // Rounded: the text goes into the member key, and each change of it is a DCS write.
-    const shownMs = Math.ceil(tookMs / 10) * 10
+    const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
     const limit = `the ${roundTripMs} ms that fast_failover_timeout ${timeoutMs / 1000} allows`
-    return `${name}: the round trip exceeds ${limit}; it takes ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`
+    return `${name}: the round trip exceeds ${limit}; it takes up to ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`
   }
   return { name, url, ticket: answer.ticket }
 }

@@ -14,6 +14,7 @@ export class Evidence {
   #intervalMs = 0
   #reported = new Silences()
   #recent = new Silences()
+  readonly #roundTrips = new Map<string, Silences>()
   /** How long the guard takes to suspend a server, or why that is unknown. */
   guard: number | string = 'it has not run yet'
 
@@ -29,6 +30,14 @@ export class Evidence {
     return (from, to) => {
       for (const record of records) record.note(from, to)
     }
+  }
+
+  /** @returns the longest recent one: advice from a single round trip would not hold on a network that varies */
+  noteRoundTrip(voter: string, from: Instant, to: Instant): number {
+    const record = this.#roundTrips.get(voter) ?? new Silences(RECENT_MINUTES * 60_000)
+    this.#roundTrips.set(voter, record)
+    record.note(from, to)
+    return record.summary(to).longest[0]?.ms ?? 0
   }
 
   summary(now: Instant): SilenceSummary {

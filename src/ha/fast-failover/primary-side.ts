@@ -16,6 +16,7 @@ import { type PeerLeaseContext, Wakeup } from './context.ts'
 import {
   type Candidate,
   candidatesOf,
+  type Enrollment,
   enroll,
   hasRoomForWitness,
   isWitness,
@@ -198,7 +199,7 @@ export class PrimarySide {
     const { peerLeaseMs: timeoutMs, ttlMs } = c.memory.settings
     if (timeoutMs === null) return 'fast_failover is off'
     const others = this.#others()
-    const { voters: enrolled, refusals } = await enroll(c, this.#candidates(), timeoutMs)
+    const { voters: enrolled, refusals } = await this.#enroll(this.#candidates(), timeoutMs)
     const voters = votersAmong(enrolled)
     this.#noteHeard(voters)
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
@@ -227,6 +228,10 @@ export class PrimarySide {
     if (failure === null) return epoch
     this.#forgetEpoch()
     return `the lease guard does not start: ${failure}`
+  }
+
+  #enroll(candidates: readonly Candidate[], timeoutMs: number): Promise<Enrollment> {
+    return enroll({ ...this.#c, evidence: this.#evidence }, candidates, timeoutMs)
   }
 
   async #timeGuard(): Promise<void> {
@@ -262,7 +267,7 @@ export class PrimarySide {
       .filter(({ name }) => !epoch.voters.some((voter) => voter.name === name))
       .filter((one) => !isWitness(one) || hasRoomForWitness(epoch.voters))
     if (missing.length === 0) return
-    const [joined] = (await enroll(this.#c, missing, epoch.timeoutMs)).voters
+    const [joined] = (await this.#enroll(missing, epoch.timeoutMs)).voters
     if (joined && this.#epoch === epoch) this.#endsBecause ??= `${joined.name} is being added to the voters`
   }
 

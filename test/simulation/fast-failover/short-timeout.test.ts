@@ -52,6 +52,25 @@ for (const mode of [true, 'quorum'])
       },
     }))
 
+test('the probe of a host that answers nothing does not delay the revocation', () =>
+  assertClean({
+    async play(stage) {
+      const { leader: old, world, standbys } = stage
+      const { fastFailover } = standbys[0]?.agent ?? assert.fail()
+      const receive = fastFailover.receive.bind(fastFailover)
+      let heartbeats = 0
+      fastFailover.receive = (request) => {
+        if (request.kind === 'heartbeat') heartbeats += 1
+        return receive(request)
+      }
+      await world.until(() => heartbeats > 0, 1000, 1)
+      const heal = isolate(world, old.name)
+      stage.expect(await world.until(() => stage.holder !== old.name, 560, 1), 'the key is revoked')
+      heal()
+      await stage.settled()
+    },
+  }))
+
 test('an isolated primary is suspended before its successor takes writes', () =>
   assertClean({
     async play(stage) {
@@ -141,7 +160,9 @@ test('a long round trip is named with the timeout that holds it', () =>
       const { leader, world } = stage
       for (const name of replicaNames(stage)) world.network.degrade(name, leader.name, { delayMs: 150, loss: 0 })
       restartAgent(stage, leader)
-      await says(stage, /the 83 ms that fast_failover_timeout 0.5 allows; it takes \d+ ms, and that needs/)
+      // The delay varies, so the advice takes several attempts.
+      await stage.run(60_000)
+      await says(stage, /the 83 ms that fast_failover_timeout 0.5 allows; it takes up to \d+ ms, and that needs/)
       configure(stage, { fast_failover_timeout: advised(stage) })
       await arms(stage, 30_000)
     },
