@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
+import { aborted } from '../../../src/ports/clock.ts'
 import { crashHost } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'
 import type { Stage } from '../scenario.ts'
@@ -56,6 +57,11 @@ test('the probe of a host that answers nothing does not delay the revocation', (
   assertClean({
     async play(stage) {
       const { leader: old, world, standbys } = stage
+      // The simulated probe gives up at once, whereas a real one waits for its limit.
+      for (const { agent } of standbys) {
+        const { recovery } = agent?.ha ?? assert.fail()
+        recovery.roleOf = (_server, signal) => aborted(signal).then(() => 'unknown')
+      }
       const { fastFailover } = standbys[0]?.agent ?? assert.fail()
       const receive = fastFailover.receive.bind(fastFailover)
       let heartbeats = 0
@@ -64,8 +70,10 @@ test('the probe of a host that answers nothing does not delay the revocation', (
         return receive(request)
       }
       await world.until(() => heartbeats > 0, 1000, 1)
+      // Until the other voter has that heartbeat too.
+      await stage.run(20)
       const heal = isolate(world, old.name)
-      stage.expect(await world.until(() => stage.holder !== old.name, 560, 1), 'the key is revoked')
+      stage.expect(await world.until(() => stage.holder !== old.name, 540, 1), 'the key is revoked')
       heal()
       await stage.settled()
     },
