@@ -274,7 +274,7 @@ test('settings for the primary alone do not wait for the end of the promotion', 
 
 test('a standby that turns to a new leader pauses only while that is not promoted', async () => {
   for (const [role, pauseMs] of [
-    ['replica', 250],
+    ['replica', 400],
     ['primary', 0],
   ] as const) {
     const s = new Scene().leader('b').member('b', { role })

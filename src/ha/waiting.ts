@@ -7,6 +7,8 @@ import { type Cycle, type Ha, inStore } from './world.ts'
 
 /** From taking the lock to the first write, on most hosts. */
 const PROMOTION_MS = 250
+/** A synchronous standby then streams the last WAL segment again, from its start, before it confirms a commit. */
+const FIRST_COMMIT_MS = 400
 
 /** A wait inside of a cycle takes at most half of `loop_wait`: the next cycle is not to be late for it. */
 export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
@@ -61,7 +63,7 @@ export async function standByForPromotion(
   c: Pick<Cycle, 'view' | 'settings' | 'clock' | 'memory' | 'signal'>,
 ): Promise<void> {
   const isPromoting = !c.settings.standbyCluster && leaderMember(c.view)?.data.role === 'replica'
-  if (isPromoting) await c.clock.sleep(insideCycleMs(c, PROMOTION_MS), c.signal)
+  if (isPromoting) await c.clock.sleep(insideCycleMs(c, FIRST_COMMIT_MS), c.signal)
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */
