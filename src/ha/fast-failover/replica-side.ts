@@ -151,7 +151,8 @@ export class ReplicaSide {
 
   /** @param mayTakeWrites by a probe of a moment ago, when the primary's lease may not have ended yet */
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat, mayTakeWrites: Promise<boolean> | true): Promise<void> {
-    if ((await mayTakeWrites) && (await this.#takesWrites(vote.leader))) return
+    if ((await mayTakeWrites) && (await this.#takesWrites(vote.leader)))
+      return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
     this.#keepTrying(vote)
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
@@ -163,13 +164,12 @@ export class ReplicaSide {
 
   /** The protocol does not rely on this. It catches a primary whose guard was killed together with its agent. */
   async #takesWrites(leader: string): Promise<boolean> {
-    const { memory, clock, signal, recovery, log } = this.#c
+    const { memory, clock, signal, recovery } = this.#c
     const member = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)
     if (!member) return false
     const role = await withBudget(clock, PROBE_MS, signal, (budget) =>
       recovery.roleOf({ kind: 'member', member }, budget.signal),
     )
-    if (role === 'primary') log.info(`Fast failover: no heartbeat from ${leader}, but its PostgreSQL answers`)
     return role === 'primary'
   }
 
