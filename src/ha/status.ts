@@ -59,7 +59,7 @@ export function currentSlotRecords(
 /** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */
 function lastLeader(c: StatusScope, seen: Observation): Pick<Status, 'leader'> {
   const isPrimary = !seen.inRecovery || c.postgres.role === 'promoted'
-  const leader = isPrimary ? { ...asLastLeader(c), ...backlog(c, seen) } : c.view.status.leader
+  const leader = isPrimary ? { ...asLastLeader(c, seen.inRecovery), ...backlog(c, seen) } : c.view.status.leader
   return leader && !c.settings.standbyCluster ? { leader } : {}
 }
 
@@ -69,16 +69,16 @@ function backlog({ view }: StatusScope, seen: Observation): Pick<LastLeader, 'un
   return { unarchived: oldestUnarchived(seen.archiver, now, view.status.leader?.unarchived) }
 }
 
-export function asLastLeader({
-  name,
-  identity,
-  memory,
-  dcs,
-}: Pick<Ha, 'name' | 'identity' | 'memory' | 'dcs'>): LastLeader {
+/** @param isStandby its promotion may still fail, and the next winner has to know that the primary before may be suspended */
+export function asLastLeader(
+  { name, identity, memory, dcs, view }: Pick<Cycle, 'name' | 'identity' | 'memory' | 'dcs' | 'view'>,
+  isStandby: boolean,
+): LastLeader {
   const { connUrl, apiUrl, version: agentVersion } = identity()
   const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
   const renewal = dcs.losesSessions ? { renewal: Math.max(0, Math.round(memory.lease.until)) } : {}
-  const peerLease = memory.settings.peerLeaseMs === null ? {} : { hasPeerLease: true }
+  const mayBeBound = memory.settings.peerLeaseMs !== null || (isStandby && view.status.leader?.hasPeerLease)
+  const peerLease = mayBeBound ? { hasPeerLease: true } : {}
   return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...peerLease, ...renewal }
 }
 

@@ -336,3 +336,16 @@ test('a new copy of a member that the sync key names counts only once it has str
   await s.leader('b').cycle()
   assert.equal(s.server.doubt, null)
 })
+
+test('the record of a peer lease lasts until the successor is a primary, although fast failover is off', async () => {
+  const s = new Scene().leader(null)
+  s.keys.set('status', printJson({ optime: 1000, last_leader: { ...LAST_LEADER, name: 'a', peer_lease: true } }))
+  const written: (boolean | undefined)[] = []
+  s.ha.dcs.writeStatus = async ({ leader }) => (written.push(leader?.hasPeerLease), { kind: 'done', value: undefined })
+  Object.assign(s.ha.lifecycle, { promote: async () => ((s.server.role = 'promoted'), 'promoted') })
+  await s.cycle()
+  s.server.lsn += 1
+  await s.cycle()
+  await s.primary().cycle()
+  assert.deepEqual(written, [true, true, undefined])
+})

@@ -162,8 +162,7 @@ export async function reserveTimeline(
     ...withSlotRecords(currentSlotRecords(c, null)),
     lastLsn: await lastLsnAfterElection(c),
     timeline: next,
-    // The primary before may stay suspended, and the next winner has to know if this promotion fails.
-    leader: { ...asLastLeader(c), ...(view.status.leader?.hasPeerLease && { hasPeerLease: true }) },
+    leader: asLastLeader(c, true),
   }
   const hasAllWal = await isPastShutdown(c)
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
