@@ -199,7 +199,8 @@ function formerLeader(before: readonly JournalEvent[], previous: Taking | null):
 
 function isCause(event: JournalEvent, former: string | null): boolean {
   if (isStep(event, 'did', 'win initialize')) return true
-  if (isStep(event, 'did', 'revoke leader key')) return event.detail.leader === former
+  if (isStep(event, 'did', 'revoke leader key') || isStep(event, 'saw', 'leader key revoked'))
+    return event.detail.leader === former
   if (loserOf(event) !== null) return loserOf(event) === former
   if (event.member !== former) return false
   if (isStep(event, 'saw', 'PostgreSQL is not running')) return event.detail.holdsLock === true

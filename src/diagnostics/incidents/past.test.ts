@@ -707,3 +707,15 @@ test('a promotion that had to wait for a cycle is not the rule of a failover', (
   ]
   assert.match(headline({ member: 'n2', records }), /Rule: promote-with-lock at n2/)
 })
+
+test('a fast failover is known as one without the journal of the voter that revoked the key', () => {
+  const notice = cycle(
+    59_995,
+    'following-leader',
+    'no action',
+    step(59_990, 'saw', 'leader key revoked', { leader: 'n1' }),
+  )
+  const text = storyText(told(N2, { member: 'n3', records: [notice] }).at(-1) as Story)
+  assert.match(text, /Why: Fast failover: n3 was told that the voters had revoked the leader key of n1\./)
+  assert.doesNotMatch(text, /waiting for the lease/)
+})

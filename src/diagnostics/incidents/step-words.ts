@@ -33,6 +33,7 @@ const WORDS: StepWords = {
     'commits wait for a standby': ({ doWait }) =>
       `its commits ${doWait === true ? 'wait' : 'may not wait'} for a standby`,
     'promotion finished': () => 'finished its promotion',
+    'leader key revoked': ({ leader }) => `was told that the voters had revoked the leader key of ${textOf(leader)}`,
     'peer lease expired': ({ because: reason, lost }) =>
       `the lease guard had suspended PostgreSQL (${plain(reason)}), and ${lost === true ? 'killed it because the leader key was lost' : 'resumed it because the leader key was not revoked'}`,
     'store unreachable': ({ reason }) => `got no answer from the DCS${because(reason)}`,

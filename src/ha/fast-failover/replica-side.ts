@@ -2,7 +2,7 @@ import type { Heartbeat, PeerLeaseAnswer, Voter, VoterRequest } from '../../clus
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
-import { did } from '../world.ts'
+import { did, saw } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { isWitness } from './enrollment.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
@@ -52,7 +52,10 @@ export class ReplicaSide {
     if (isArmedNow) this.#watch(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
     if (request.kind === 'consent') this.#consentedAt = clock.now()
     if (request.kind === 'release') this.#releaseAsked = vote.ticket
-    if (request.kind === 'revoked') this.#noteRevoked(vote)
+    if (request.kind === 'revoked') {
+      saw(this.#c, 'leader key revoked', { leader: vote.leader })
+      this.#noteRevoked(vote)
+    }
     return { kind: 'granted', ticket: vote.ticket }
   }
 
