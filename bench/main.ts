@@ -44,7 +44,7 @@ Each run is added to failover.jsonl, from which failover.md and failover.svg are
   --loopback          no network namespaces, and so no root; a silent host is suspended instead
   --patroni VERSION   default: the latest on PyPI
   --ttl, --loop-wait, --retry-timeout   seconds (default 30, 10, 10)
-  --rest-seconds N    how long the agents are watched at rest (default 60)
+  --rest-seconds N    how long the agents are watched at rest (default 120)
   --results DIR       default: bench/results; 'none' keeps nothing
   --logs              print what the members logged during each run, merged by time
   --page-only         measure nothing, and write the page again
@@ -64,7 +64,7 @@ const OPTIONS = {
   ttl: { type: 'string', default: String(DEFAULT_TIMING.ttl) },
   'loop-wait': { type: 'string', default: String(DEFAULT_TIMING.loopWait) },
   'retry-timeout': { type: 'string', default: String(DEFAULT_TIMING.retryTimeout) },
-  'rest-seconds': { type: 'string', default: '60' },
+  'rest-seconds': { type: 'string', default: '120' },
   results: { type: 'string', default: 'bench/results' },
   logs: { type: 'boolean', default: false },
   'page-only': { type: 'boolean', default: false },

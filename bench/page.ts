@@ -38,7 +38,7 @@ const TERMS: Readonly<Record<string, string>> = {
     "fsfreeze on the primary's data directory, an ext4 image in memory, until writes go on or for 60 s. Patroni ignores `primary_stall_timeout`.",
   'streams again':
     "from the start of the lost primary's agent, about a second after the failover and with the load stopped, until `pg_stat_replication` shows it as streaming.",
-  rest: "all agents' clusters in the same minute, soon after their start. An agent's memory grows afterwards: in one run with embedded Raft, from 61 to 73 MB PSS in 90 minutes.",
+  rest: "all agents' clusters at the same time, for two minutes from 40 s after their start. An agent's memory grows afterwards: in one run with embedded Raft, from 61 to 73 MB PSS in 90 minutes.",
   router: 'one more client writes through PgBouncer in the same run.',
 }
 
