@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { divide, leastTryMs, Pauses } from './budget.ts'
+import type { Instant } from '../cluster/time.ts'
+import type { Clock } from '../ports/clock.ts'
+import { divide, isCancelled, leastTryMs, Pauses } from './budget.ts'
 
 test('1.6 the time left is divided over endpoints and tries as in the table', () => {
   const table: readonly [timeMs: number, endpoints: number, used: number, tries: number, perTryMs: number][] = [
@@ -68,4 +70,10 @@ test('1.6 pauses double from 0.1 s to 1 s, with up to 0.8 s of jitter', () => {
     [100, 200, 400, 800, 1000, 1000],
   )
   assert.equal(new Pauses({ next: () => 0.5 }).next(), 500)
+})
+
+test('a timer that fires just before its deadline is a timeout, not a cancellation', () => {
+  const budget = { deadline: 1000 as Instant, signal: AbortSignal.abort() }
+  const at = (now: number): boolean => isCancelled({ now: () => now } as Clock, budget)
+  assert.deepEqual([at(900), at(998.2), at(1001)], [true, false, false])
 })

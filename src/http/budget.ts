@@ -43,9 +43,12 @@ export function timeLeftMs(clock: Clock, budget: Budget): number {
   return budget.signal.aborted ? 0 : Math.max(0, elapsedMs(clock.now(), budget.deadline))
 }
 
+/** Timers count whole milliseconds, so the abort for a deadline can come before it. */
+const EARLY_TIMER_MS = 3
+
 /** The caller no longer wants to know. How an attempt ends then says nothing about the server. */
 export function isCancelled(clock: Clock, budget: Budget): boolean {
-  return budget.signal.aborted && clock.now() < budget.deadline
+  return budget.signal.aborted && elapsedMs(clock.now(), budget.deadline) > EARLY_TIMER_MS
 }
 
 /** The earlier of a budget's end and `ms` from now; same signal. */
