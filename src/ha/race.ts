@@ -25,7 +25,10 @@ import { type Cycle, holdsLock } from './world.ts'
 /** A member that may not take over waits so long for somebody who may, before it decides whom to follow. */
 const ANOTHER_LEADER_MS = 2000
 
-/** A standby that first followed nobody would reload twice, while the winner waits for it. */
+/**
+ * A replica that stands back for a better candidate waits so long for that candidate to take the lock. Otherwise the replica would
+ * clear `primary_conninfo` and then set it again, and the new leader would wait for both reloads before its promotion.
+ */
 const RIVAL_MS = 250
 
 const RACE_LOST = { demoting: result('demoted-race-lost'), following: result('follow-race-lost') }

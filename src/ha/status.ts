@@ -69,7 +69,7 @@ function backlog({ view }: StatusScope, seen: Observation): Pick<LastLeader, 'un
   return { unarchived: oldestUnarchived(seen.archiver, now, view.status.leader?.unarchived) }
 }
 
-/** @param isStandby its promotion may still fail, and the next winner has to know that the primary before may be suspended */
+/** @param isStandby this leader's promotion may still fail, and the next leader has to know that the old primary may be suspended */
 export function asLastLeader(
   { name, identity, memory, dcs, view }: Pick<Cycle, 'name' | 'identity' | 'memory' | 'dcs' | 'view'>,
   isStandby: boolean,

@@ -42,7 +42,7 @@ export type Seen = {
   readonly 'lease guard struck': { readonly at: number; readonly pid: number }
   /** The guard had suspended PostgreSQL. `lost`: it was then killed, because the leader key was gone; else it was resumed. */
   readonly 'peer lease expired': { readonly because: string; readonly lost: boolean }
-  /** Another voter has said so. Its own journal may be unreadable later. */
+  /** The voter that revoked the key has told this member. That voter's journal may be unreadable later. */
   readonly 'leader key revoked': { readonly leader: string }
   /** The `failover` key as it is stored: `member` is the candidate. */
   readonly 'failover request': {

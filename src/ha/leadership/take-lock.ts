@@ -53,7 +53,7 @@ export async function judgeCandidacy(
   return hasBetterRival && verdict.rule === bestCopy.name && own.server.kind === 'standby' ? 'yield' : 'stand back'
 }
 
-/** It is not raced for, but the old primary may still run. The others are asked only if that decides. */
+/** The candidate skips the race, but the old primary may still run. The candidate asks the other members only if it would have to wait. */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
   const rules = [primaryWithoutAgent, unknownToSuspendedPrimary]
   const unasked = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }

@@ -65,8 +65,8 @@ async function prepareQuorum(c: Promoting): Promise<Preparation> {
 }
 
 /**
- * Uses the time in which the voters turn to the winner: `prepareSyncForPromotion` then usually finds its names in place. Only for a
- * standby that has run with names, because these would pass for such.
+ * The new leader sets its standby names while the voters turn to it, so `prepareSyncForPromotion` usually finds them in place. A leader
+ * whose server has run without names skips this: `announce` would take the new names for ones that PostgreSQL already enforces.
  */
 export async function presetQuorumNames(c: Promoting): Promise<void> {
   const seen = isQuorumActive(c) ? await observation(c) : null
