@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, openSync, readdirSync, readSync, rmSync } from 'node:fs'
+import { mkdtempSync, openSync, readdirSync, readFileSync, readSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -34,6 +34,10 @@ function nativeParts(program: string): readonly string[] {
   return files.filter((name) => /\.node$|^node\/node$|^fence\/guard-/.test(name)).map((name) => join(program, name))
 }
 
+function assertCreditsPatroni(path: string): void {
+  assert.match(readFileSync(join(folder, path), 'utf8'), /Zalando SE, Patroni Contributors\s+Permission is hereby/)
+}
+
 /** A test of the package whose name matches. */
 function story(title: string, name: RegExp, act: (file: string) => void): void {
   const file = packages === '' ? undefined : readdirSync(packages).find((one) => name.test(one))
@@ -56,6 +60,7 @@ story(
     assert.deepEqual(new Set(nativeParts(folder).map(machineOf)), new Set([process.arch]))
     assert.ok(nativeParts(folder).length === 3)
     assert.deepEqual(readdirSync(join(folder, 'docs/spec')), ['README.md'])
+    assertCreditsPatroni('NOTICE')
   },
 )
 
@@ -63,6 +68,7 @@ story('the .rpm holds programs for the processor that it is named after', /\.rpm
   const [, name = ''] = /\.(\w+)\.rpm$/.exec(file) ?? []
   assert.equal(run('rpm', '-qp', '--qf', '%{NAME} %{ARCH}', file), `matriarch ${name}`)
   run('sh', '-c', 'mkdir rpm && rpm2cpio "$1" | (cd rpm && cpio -idm --quiet)', 'sh', file)
+  assertCreditsPatroni('rpm/usr/lib/matriarch/NOTICE')
   const parts = nativeParts(join(folder, 'rpm/usr/lib/matriarch'))
   assert.ok(parts.length === 3)
   assert.deepEqual(new Set(parts.map(machineOf)), new Set([name === 'aarch64' ? 'arm64' : 'x64']))
@@ -74,6 +80,8 @@ story(
   (file) => {
     run('dpkg-deb', '-x', file, 'small')
     assert.match(run('dpkg-deb', '-f', file, 'Depends'), /^nodejs \(>= \d/)
+    assertCreditsPatroni('small/usr/lib/matriarch/NOTICE')
+    assertCreditsPatroni('small/usr/share/doc/matriarch/copyright')
     const program = join(folder, 'small/usr/lib/matriarch')
     assert.deepEqual(nativeParts(program).map(machineOf).sort(), ['arm64', 'arm64', 'x64', 'x64'])
     const version = execFileSync(join(program, 'bin/matriarch'), ['--version'], {

@@ -25,7 +25,7 @@ export function layProgram(folder, architectures, withNode) {
   cpSync('bin', join(folder, 'bin'), { recursive: true })
   for (const name of PROGRAMS) cpSync(join('dist', name), join(folder, 'dist', name))
   cpSync('dist/THIRD-PARTY-NOTICES', join(folder, 'THIRD-PARTY-NOTICES'))
-  cpSync('LICENSE', join(folder, 'LICENSE'))
+  for (const name of ['LICENSE', 'NOTICE']) cpSync(name, join(folder, name))
   for (const name of ['Makefile', 'matriarch_commit_wait.c'])
     cpSync(join('extension', name), join(folder, 'extension', name))
   for (const name of KOFFI) cpSync(join('node_modules/koffi', name), join(folder, 'node_modules/koffi', name))

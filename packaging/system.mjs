@@ -69,6 +69,6 @@ const forZsh = (script) =>
   `#compdef matriarchctl\nautoload -U +X bashcompinit && bashcompinit\n${script}_bash_complete -F _matriarchctl\n`
 
 function copyright() {
-  const own = readFileSync('LICENSE', 'utf8')
+  const own = ['LICENSE', 'NOTICE'].map((name) => readFileSync(name, 'utf8')).join('\n')
   return `${own}\nThe software of others in this package, and its licences:\n/usr/lib/matriarch/THIRD-PARTY-NOTICES, /usr/lib/matriarch/node/LICENSE\n`
 }
