@@ -8,10 +8,7 @@ import {
   type AuthenticationPolicy,
   type ServerMessage,
 } from './authentication.ts'
-import { speedUpScram } from './scram-hashes.ts'
 import { checkServerName } from './server-name.ts'
-
-speedUpScram()
 
 export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {
   /** Required: the driver would otherwise read PGSSLMODE, with other meanings than libpq's. */

@@ -45,7 +45,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...BORDER, 'kubernetes', 'dcs/tree', 'dcs/zookeeper/wire', 'raft', ...RAFT],
     packages: ['node:'],
   },
-  'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg', 'pg/lib/crypto/utils.js', 'pg/lib/crypto/sasl.js'] },
+  'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg'] },
   'src/postgres': { rooms: [...BORDER, 'pg-client', 'pg-tools'], packages: ['node:', 'pg'] },
   'src/backup/core': { rooms: PURE, packages: [] },
   'src/backup': { rooms: [...PURE, 'files', 'pg-tools', 'backup/core'], packages: ['node:'] },
