@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mock, test } from 'node:test'
+import { test } from 'node:test'
 import { type HistoryRecord, printHistory } from '../cluster/keys/history.ts'
 import { longAction } from '../cluster/reports/long-action.ts'
 import { type JsonObject, printJson } from '../cluster/text/json.ts'
@@ -225,31 +225,6 @@ test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are
   assert.match(s.keys.get('members/a') ?? '', /"checkpoint_after_promote":false/)
   await s.cycle()
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
-})
-
-test('with warm_standbys the checkpoint waits 15 s, unless commits may wait for a rewind', async () => {
-  const delay = async (status: JsonObject, config: JsonObject, gone = 'none'): Promise<number | undefined> => {
-    const s = new Scene().leader(null)
-    s.keys.set('status', printJson(status))
-    assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-    forgetDivergence(s.config(config).primary().ha.memory)
-    s.keys.delete(`members/${gone}`)
-    s.server.timeline = 2
-    Object.assign(s.ha.dataDirectory, { controlData: async () => ({ checkpointTimeline: 1 }) })
-    const sleep = mock.method(s.ha.clock, 'sleep')
-    await s.cycle()
-    assert.ok(s.did('checkpoint'))
-    return sleep.mock.calls[0]?.arguments[0]
-  }
-  const shutDownAt = (at: number) => ({ optime: at, shutdown_lsn: at })
-  const warm = { warm_standbys: true }
-  const strict = { ...warm, synchronous_mode: true, synchronous_mode_strict: true }
-  assert.equal(await delay(shutDownAt(999), warm, 'c'), 15_000)
-  assert.equal(await delay(shutDownAt(999), strict), 15_000)
-  assert.equal(await delay(shutDownAt(999), strict, 'c'), 300)
-  assert.equal(await delay(shutDownAt(1000), warm), 300)
-  assert.equal(await delay({ optime: 999 }, warm), 300)
-  assert.equal(await delay(shutDownAt(999), {}), 300)
 })
 
 test('a slow promotion holds its cycle up for 250 ms, after the member key is written', async () => {

@@ -1,22 +1,16 @@
-import { minimumSync } from '../../cluster/settings/settings.ts'
 import { isPrimary, observation } from '../local-server.ts'
 import { noteCheckpoint } from '../recovery/divergence.ts'
 import type { Cycle } from '../world.ts'
 
 /** The checkpoint saturates the disk, and the first commits would wait behind it. */
 const CHECKPOINT_DELAY_MS = 300
-/** After a switchover to a warm standby, the clients first reconnect and work off their backlog. */
-const WARM_DELAY_MS = 15_000
 
 /**
  * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
  * from this server before. So one is made in the background (spec ha.md 7.2 row 2).
  */
 export async function checkpointAfterPromotion(
-  c: Pick<
-    Cycle,
-    'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'
-  >,
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,
 ): Promise<void> {
   const { memory, sql, dataDirectory, clock } = c
   const { state, checkpoint } = memory.divergence
@@ -28,18 +22,10 @@ export async function checkpointAfterPromotion(
   noteCheckpoint(memory, 'running')
   const forever = new AbortController().signal
   const isWanted = (): boolean => memory.divergence.checkpoint === 'running'
-  void clock.sleep(delayMs(c), forever).then(async () => {
+  void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
     const outcome = isWanted() ? await sql.checkpoint(forever) : null
     if (outcome === null || !isWanted()) return
     noteCheckpoint(memory, outcome)
     if (outcome === 'done') c.wake()
   })
-}
-
-/** With archiving, the former primary may need a rewind in spite of `hasAllWal`. No commit must wait for that. */
-function delayMs({ view, settings, memory }: Pick<Cycle, 'view' | 'settings' | 'memory'>): number {
-  const isFormerPrimarySpare = view.members.length - 2 >= minimumSync(settings)
-  return settings.warmsStandbys && memory.promotion.hasAllWal && isFormerPrimarySpare
-    ? WARM_DELAY_MS
-    : CHECKPOINT_DELAY_MS
 }

@@ -21,7 +21,6 @@ export const NO_PROMOTION: Promotion = {
   failed: false,
   reserved: null,
   begun: false,
-  hasAllWal: false,
   replay: null,
   handedOverAt: null,
 }
@@ -164,19 +163,11 @@ export async function reserveTimeline(
     timeline: next,
     leader: asLastLeader(c, true),
   }
-  const hasAllWal = await isPastShutdown(c)
   const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
   did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return null
-  change(memory, { reserved: next, begun: false, hasAllWal })
+  change(memory, { reserved: next, begun: false })
   return next
-}
-
-async function isPastShutdown(c: ServerScope & Pick<Cycle, 'view'>): Promise<boolean> {
-  const { shutdownLsn } = c.view.status
-  if (shutdownLsn === undefined) return false
-  const seen = await observation(c)
-  return seen !== null && walPosition(seen) > shutdownLsn
 }
 
 /** In a switchover the former primary archives its WAL itself. A record of another timeline is left over from an earlier leader. */

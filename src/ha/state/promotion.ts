@@ -12,8 +12,6 @@ export interface Promotion {
   readonly reserved: Timeline | null
   /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
   readonly begun: boolean
-  /** When it reserved that number, this member was past the position that the former primary published at its shutdown. */
-  readonly hasAllWal: boolean
   /** Of a promotion that outlasts the wait for it. */
   readonly replay: PromotionReplay | null
   /** When this member last gave up a stuck promotion. */
