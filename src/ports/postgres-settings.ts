@@ -18,8 +18,6 @@ export interface ServerConfiguration {
   forgetSyncOverride(): void
   /** Replaces synchronous_standby_names and reloads; `null` removes it (the user's own value, if any, comes back). */
   setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void>
-  /** Takes back the names that a replica was given for a promotion that did not follow. */
-  dropPromotionNames(signal: AbortSignal): Promise<void>
 }
 
 export type PendingRestart = Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>

@@ -10,7 +10,7 @@ import { type CycleResult, result } from '../messages.ts'
 import { unlessDiskHangs } from '../progress/disk-wait.ts'
 import { notePrimaryRecord } from '../retention/archive-need.ts'
 import { notePromoting } from '../sync/readiness.ts'
-import { prepareSyncForPromotion, presetQuorumNames, syncStep } from '../sync/step.ts'
+import { prepareSyncForPromotion, syncStep } from '../sync/step.ts'
 import type { Cycle } from '../world.ts'
 import { maintainHistory } from './history.ts'
 import { beginPrePromote, beginPromotion, forgetPrePromote, reserveTimeline } from './promotion.ts'
@@ -77,7 +77,6 @@ export async function enforcePrimary(c: Cycle, reasons: PrimaryReasons): Promise
     await releaseLock(c, c.signal)
     return result('lock-released-found', objection)
   }
-  if (memory.lease.taken) await presetQuorumNames(c)
   const promises = await collectPromises(c)
   if (promises.kind !== 'promote') {
     await staysStandby()

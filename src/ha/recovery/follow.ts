@@ -32,7 +32,6 @@ export async function follow(c: Cycle, reasons: FollowReasons): Promise<CycleRes
   if (reasons.refresh) await reloadView(c)
   const upstream = chooseUpstream(c)
   if (await isPrimaryOrPromoting(c)) return settings.paused ? keepPrimaryInPause(c) : demotePrimary(c, reasons.demoting)
-  await c.configuration.dropPromotionNames(c.signal)
   if (settings.paused && (!isLocked(c.view) || !(await repairIsPending(c, c.signal)))) {
     if (postgres.role !== 'standby_leader') postgres.becomes('replica')
     if (!upstream) return result('no-action', c.name)

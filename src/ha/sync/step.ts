@@ -59,31 +59,14 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
  * without any key everybody may take over, whatever was acknowledged.
  */
 async function prepareQuorum(c: Promoting): Promise<Preparation> {
-  const { others, quorum, count } = firstQuorum(c)
-  if (knownSync(c).leader !== c.name && (await writeSync(c, c.name, others, quorum)) !== 'done') return 'refused'
-  return announce(c, 'quorum', others, count)
-}
-
-/**
- * The new leader sets its standby names while the voters turn to it, so `prepareSyncForPromotion` usually finds them in place. A leader
- * whose server has run without names skips this: `announce` would take the new names for ones that PostgreSQL already enforces.
- */
-export async function presetQuorumNames(c: Promoting): Promise<void> {
-  const seen = isQuorumActive(c) ? await observation(c) : null
-  // Without a received position, each search for a torn record reads pg_wal.
-  if (!seen?.receivedLsn || !isEnforcing(c, seen)) return
-  const { others, count } = firstQuorum(c)
-  if (count > 0) await announce(c, 'quorum', others, count)
-}
-
-function firstQuorum(c: Promoting): { readonly others: NameSet; readonly quorum: number; readonly count: number } {
   const sync = knownSync(c)
   const everybody = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   const quorum = isQuorumActive(c) ? sync.quorum : 0
   const others = everybody.without([c.name])
+  if (sync.leader !== c.name && (await writeSync(c, c.name, others, quorum)) !== 'done') return 'refused'
   const outsider = others.size === everybody.size ? 1 : 0
   const count = Math.max(everybody.size - quorum - 1 + outsider, minimumSync(c.settings))
-  return { others, quorum, count: Math.min(count, Math.max(others.size, minimumSync(c.settings))) }
+  return announce(c, 'quorum', others, Math.min(count, Math.max(others.size, minimumSync(c.settings))))
 }
 
 async function preparePriority(c: Promoting): Promise<Preparation> {

@@ -632,7 +632,6 @@ export class Scene {
         differsAsPrimary: false,
         forgetSyncOverride: () => {},
         recoveryDifference: async () => server.difference,
-        dropPromotionNames: async () => {},
         setSynchronousStandbyNames: async (text) => act(`names ${text ?? 'none'}`, undefined),
       },
     }

@@ -281,24 +281,6 @@ test('the placeholder of a standby that reads its settings elsewhere leaves post
   }
 })
 
-test('a replica that was not promoted after all gets its placeholder back, and a primary keeps its names', async () => {
-  const dynamic = { synchronous_mode: 'quorum' }
-  const first = await herd.primary('node-1', { dynamic })
-  const second = await herd.replicaOf(first, 'node-2', { dynamic })
-  const shows = (member: TestMember, names: string): Promise<unknown> =>
-    until(async () => (await member.ask('SHOW synchronous_standby_names')) === names, `the names are '${names}'`)
-  for (const [member, after] of [
-    [second, STRICT_PLACEHOLDER],
-    [first, 'ANY 1 (b,c)'],
-  ] as const) {
-    await member.configuration.setSynchronousStandbyNames('ANY 1 (b,c)', never)
-    await shows(member, 'ANY 1 (b,c)')
-    await member.configuration.dropPromotionNames(never)
-    assert.ok((await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8')).includes(after))
-    await shows(member, after)
-  }
-})
-
 test('in synchronous mode a primary survives the crash of a process although its pg_hba.conf cannot be loaded', async () => {
   const first = await herd.primary('node-1', { dynamic: { synchronous_mode: true }, postgresql: { pgHba: null } })
   const started = await first.ask('SELECT pg_postmaster_start_time()::text')

@@ -1,6 +1,5 @@
 import { realpath } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -23,7 +22,6 @@ import { hasStandbySignal } from './recovery-files.ts'
 import { isRecoverySetting } from './recovery-names.ts'
 import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
-import type { ManagedSyncNames } from './server-parameters.ts'
 import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } from './setting-changes.ts'
 import { STANDBY_SLOTS } from './standby-slots.ts'
 
@@ -96,7 +94,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   /** The user's own value only counts without synchronous mode (spec 8.4). */
-  async setSynchronousStandbyNames(text: ManagedSyncNames, signal: AbortSignal): Promise<void> {
+  async setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void> {
     const files = this.#files
     if (files.syncNames === text) return
     files.syncNames = text
@@ -110,12 +108,6 @@ export class Configuration implements ServerConfiguration {
     files.effective = { ...before, parameters: withParameters(before.parameters, changes) }
     await this.#writeAndReload(signal)
     this.#parts.sql.forgetObservation()
-  }
-
-  async dropPromotionNames(signal: AbortSignal): Promise<void> {
-    const { syncNames } = this.#files
-    if (this.#parts.server.role === 'replica' && typeof syncNames === 'string' && syncNames !== STRICT_PLACEHOLDER)
-      await this.setSynchronousStandbyNames(undefined, signal)
   }
 
   /** What logical slots need, whatever is configured: replicas must keep their catalogue rows on the primary (spec 7.8). */

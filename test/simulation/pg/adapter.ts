@@ -117,10 +117,6 @@ function simConfiguration(local: Local): ServerConfiguration {
     syncOverride: null,
     differsAsPrimary: false,
     forgetSyncOverride() {},
-    async dropPromotionNames(signal) {
-      if (server.files?.standbySignal && server.files.synchronousStandbyNames !== '')
-        await this.setSynchronousStandbyNames(null, signal)
-    },
     async setSynchronousStandbyNames(text, signal) {
       const { files } = server
       await pause(local, 1, signal)
