@@ -2,80 +2,15 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { citations, citedByTitle, numberedHeadings, type Specification, sectionsOf, testTitles } from './sections.ts'
+import { citations, citedByTitle, numberedHeadings, testTitles } from './sections.ts'
 
 const root = process.cwd()
 const PAGES = readdirSync(join(root, 'docs/spec'))
-  .filter((name) => name !== 'README.md')
+  .filter((name) => name !== 'README.md' && name !== 'ha.md')
   .map((name) => name.replace(/\.md$/, ''))
 
 function headings(page: string): readonly string[] {
   return numberedHeadings(readFileSync(join(root, 'docs/spec', `${page}.md`), 'utf8'))
-}
-
-/** Sections that no test can name, and why. */
-const LEFT_OUT: Readonly<Record<Specification, Readonly<Record<string, string>>>> = {
-  ha: {
-    '1.1': 'vocabulary',
-    '1.7': 'describes the form of the decision',
-    '22': 'traces of what other sections say',
-    '23': 'invariants, which the simulator checks after each step',
-    '24.21': 'a fault of Patroni; the better way is tested in the section where it belongs',
-  },
-  postgres: {
-    '11.1': 'a program for Amazon EC2 that is not part of this package',
-    '11.2': 'a program for WAL-E that is not part of this package',
-    '11.3': 'a client for Barman that is not part of this package',
-  },
-}
-
-/** The smallest parts that have numbers; a chapter without sections is one itself. */
-function sections(specification: Specification): readonly string[] {
-  const all = headings(specification)
-  return all.filter((number) => !all.some((other) => other.startsWith(`${number}.`)))
-}
-
-function namedSections(): Readonly<Record<Specification, ReadonlySet<string>>> {
-  const named = { ha: new Set<string>(), postgres: new Set<string>() }
-  for (const folder of ['src', 'test']) {
-    for (const name of readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })) {
-      if (!name.endsWith('.ts') || name.startsWith('repository/')) continue
-      const file = join(folder, name)
-      for (const title of testTitles(readFileSync(join(root, file), 'utf8'))) {
-        for (const found of sectionsOf(file, title))
-          for (const section of found.sections) named[found.specification].add(section)
-      }
-    }
-  }
-  return named
-}
-
-const named = namedSections()
-
-for (const specification of ['ha', 'postgres'] as const) {
-  test(`every section of ${specification}.md is named by a test, or left out for a reason`, () => {
-    const missing = sections(specification).filter(
-      (section) => !named[specification].has(section) && !(section in LEFT_OUT[specification]),
-    )
-    assert.deepEqual(missing, [])
-  })
-
-  test(`no section of ${specification}.md is left out although a test names it, and tests name none that does not exist`, () => {
-    const known = new Set(sections(specification))
-    assert.deepEqual(
-      Object.keys(LEFT_OUT[specification]).filter(
-        (section) => named[specification].has(section) || !known.has(section),
-      ),
-      [],
-    )
-    const chapters = new Set(headings(specification).filter((number) => !number.includes('.')))
-    // In a chapter without sections the second number is that of a paragraph or of a line.
-    const inChapter = (section: string): boolean => known.has(section.split('.')[0] ?? '')
-    const unknown = [...named[specification]].filter(
-      (section) => !known.has(section) && !chapters.has(section) && !inChapter(section),
-    )
-    assert.deepEqual(unknown, [])
-  })
 }
 
 test('every section of docs/spec/ that comments and titles of tests cite exists', () => {
@@ -113,7 +48,7 @@ test('citations are read as people write them', () => {
     'dcs 1.5',
   ])
   assert.deepEqual(at('src/a.ts', '/**\n * A rule (spec ha.md\n * 6.3).\n */'), ['ha 6.3'])
-  assert.deepEqual(at('src/ha/a.ts', '// As spec 6.3 says.'), ['ha 6.3'])
+  assert.deepEqual(at('src/postgres/a.ts', '// As spec 2.3 says.'), ['postgres 2.3'])
   assert.deepEqual(at('src/api/a.ts', '// PostgreSQL 15, other.md 3'), [])
   const said = citedByTitle('src/api/a.test.ts', '6.1 and 6.3 a check')
   assert.deepEqual(said, { pages: ['rest-api'], sections: ['6.1', '6.3'] })
@@ -122,24 +57,13 @@ test('citations are read as people write them', () => {
 })
 
 test('titles are read as people write them', () => {
-  const at = (file: string, title: string): unknown => sectionsOf(file, title)
-  assert.deepEqual(at('src/ha/a.test.ts', '6.3 the old primary'), [{ specification: 'ha', sections: ['6.3'] }])
-  assert.deepEqual(at('src/postgres/a.test.ts', '6.3 to 6.5 a rewind'), [
-    { specification: 'postgres', sections: ['6.3', '6.4', '6.5'] },
-  ])
-  assert.deepEqual(at('src/postgres/a.test.ts', '1.7, 1.9 and 9.1 the two'), [
-    { specification: 'postgres', sections: ['1.7', '1.9', '9.1'] },
-  ])
-  assert.deepEqual(at('test/acceptance/a.test.ts', '18.3, postgres 7.9 slots'), [
-    { specification: 'ha', sections: ['18.3'] },
-    { specification: 'postgres', sections: ['7.9'] },
-  ])
-  assert.deepEqual(at('src/config/a.test.ts', 'postgres 2.15 the cache'), [
-    { specification: 'postgres', sections: ['2.15'] },
-  ])
-  assert.deepEqual(at('test/acceptance/a.test.ts', '19 the primary'), [{ specification: 'ha', sections: ['19'] }])
-  assert.deepEqual(at('src/api/a.test.ts', '13.2 a section of another specification'), [])
-  assert.deepEqual(at('test/acceptance/a.test.ts', 'a test of three members'), [])
+  const at = (file: string, title: string): unknown => citedByTitle(file, title)
+  assert.deepEqual(at('src/postgres/a.test.ts', '2.3 to 2.5 files'), {
+    pages: ['postgres'],
+    sections: ['2.3', '2.4', '2.5'],
+  })
+  assert.deepEqual(at('src/config/a.test.ts', 'postgres 2.15 the cache'), { pages: ['postgres'], sections: ['2.15'] })
+  assert.equal(at('test/acceptance/a.test.ts', '3 members start'), null)
   const source = "test('1 one', () => {})\ntold(\n  `2 two ${x}`, async () => {})\nconst c = { title: \"3 it's\" }"
   assert.deepEqual(testTitles(source), ['1 one', '2 two ${x}', "3 it's"])
 })

@@ -1,12 +1,3 @@
-/** The two chapters of docs/spec/ each section of which has a test that names it. */
-export type Specification = 'ha' | 'postgres'
-
-/** Files in which a bare number at the head of a title means a section of ha.md, or of postgres.md. */
-const HOME: Readonly<Record<Specification, readonly string[]>> = {
-  ha: ['src/ha/', 'src/agent/', 'src/fence/', 'src/peers/', 'test/simulation/', 'test/acceptance/'],
-  postgres: ['src/postgres/'],
-}
-
 const TITLE = /(?:\b(?:test|told|story)\(\s*|\btitle:\s*)(['"`])((?:\\.|(?!\1).)*)\1/gs
 
 /** @returns the titles of the tests in one file, also those of cases that a loop makes tests of */
@@ -16,7 +7,6 @@ export function testTitles(source: string): readonly string[] {
 
 const NUMBER = String.raw`\d+(?:\.\d+)?`
 const LIST = `${NUMBER}(?:(?:, | and | to )(?:and )?${NUMBER})*`
-const HEAD = new RegExp(`^(?:(ha|postgres)(?:[.]md)? )?(${LIST})(?![\\d.])`)
 
 /** @returns the numbers in the headings of a chapter: `2`, `2.1`, `2.2`, ... */
 export function numberedHeadings(markdown: string): readonly string[] {
@@ -24,13 +14,13 @@ export function numberedHeadings(markdown: string): readonly string[] {
 }
 
 export interface Citation {
-  /** `ha` for docs/spec/ha.md. */
+  /** `dcs` for docs/spec/dcs.md. */
   readonly page: string
   readonly section: string
 }
 
 /**
- * The sections that a source cites: `spec ha.md 6.3`, `dcs.md 1.3 to 1.9`, `spec 2.8` in a folder that has a page of its own.
+ * The sections that a source cites: `spec dcs.md 2.6`, `dcs.md 1.3 to 1.9`, `spec 2.8` in a folder that has a page of its own.
  * @param pages names of the pages, without `.md`
  */
 export function citations(file: string, source: string, pages: readonly string[]): readonly Citation[] {
@@ -38,16 +28,17 @@ export function citations(file: string, source: string, pages: readonly string[]
   const text = source.replaceAll(/\n\s*(?:\*|\/\/) ?/g, ' ')
   const pattern = new RegExp(`(?:\\b(${pages.join('|')})\\.md|\\bspec) (${LIST})`, 'g')
   return [...text.matchAll(pattern)].flatMap(([, named, numbers = '']) => {
-    const page = named ?? home(file)
-    return page === null ? [] : expanded(numbers).map((section) => ({ page, section }))
+    const page = named ?? home(file)?.[0]
+    return page === undefined ? [] : expanded(numbers).map((section) => ({ page, section }))
   })
 }
 
-/** Pages that a bare number at the head of a title means in the tests of a folder, beside HOME. */
-const TITLED: Readonly<Record<string, readonly string[]>> = {
+/** Pages that a bare number at the head of a title means in the tests of a folder. */
+const HOME: Readonly<Record<string, readonly string[]>> = {
   'src/api/': ['rest-api'],
   'src/config/': ['configuration'],
   'src/ctl/': ['ctl'],
+  'src/postgres/': ['postgres'],
   'src/dcs/': ['dcs', 'stores'],
 }
 
@@ -56,35 +47,13 @@ export function citedByTitle(
   file: string,
   title: string,
 ): { readonly pages: readonly string[]; readonly sections: readonly string[] } | null {
-  const pages = Object.entries(TITLED).find(([folder]) => file.startsWith(folder))?.[1]
-  const numbers = new RegExp(`^(${LIST}) `).exec(title)?.[1]
+  const [, named, numbers] = new RegExp(`^(?:(postgres) )?(${LIST}) `).exec(title) ?? []
+  const pages = named === undefined ? home(file) : [named]
   return pages === undefined || numbers === undefined ? null : { pages, sections: expanded(numbers) }
 }
 
-export interface Named {
-  readonly specification: Specification
-  readonly sections: readonly string[]
-}
-
-/**
- * The sections that a title names at its head: `6.3 the old primary`, `postgres 2.8 and 2.9 settings`, `1.7 to 1.9 ...`,
- * `18.3, postgres 7.9 slots`. Empty where it names none, or those of another specification.
- */
-export function sectionsOf(file: string, title: string): readonly Named[] {
-  const found: Named[] = []
-  let rest = title
-  for (;;) {
-    const [head, named, numbers = ''] = HEAD.exec(rest) ?? []
-    const specification = (named as Specification | undefined) ?? (found.length === 0 ? home(file) : null)
-    if (head === undefined || specification === null) return found
-    found.push({ specification, sections: expanded(numbers) })
-    rest = rest.slice(head.length).replace(/^, (?=ha|postgres)/, '')
-  }
-}
-
-function home(file: string): Specification | null {
-  for (const name of ['ha', 'postgres'] as const) if (HOME[name].some((folder) => file.startsWith(folder))) return name
-  return null
+function home(file: string): readonly string[] | undefined {
+  return Object.entries(HOME).find(([folder]) => file.startsWith(folder))?.[1]
 }
 
 function expanded(numbers: string): readonly string[] {

@@ -255,7 +255,7 @@ test('5.6 a data directory that is moved aside keeps its WAL and tablespaces, an
   await rename(`${dataDir}.failed`, dataDir)
 })
 
-test('13.3 before data are given up for a copy it is known that one can be made', async () => {
+test('before data are given up for a copy it is known that one can be made', async () => {
   const member = await herd.member('node-8', {})
   const elsewhere = await herd.member('node-9', { postgresql: { createReplicaMethods: ['own'] } })
   const obstacle = (of: TestMember, upstream: Upstream, basebackupOnly = false): Promise<string | null> =>
