@@ -60,8 +60,7 @@ const API_GRACE_MS = 1000
 const FIRST_READ_PAUSE_MS = 5000
 
 /**
- * One running agent: reads the cluster, checks that its name is free, then runs cycles until it is told to end
- * (spec ha.md 2.1, 2.2).
+ * One running agent: reads the cluster, checks that its name is free, then runs cycles until it is told to end.
  */
 export class Agent {
   readonly #parts: AgentParts
@@ -485,7 +484,7 @@ export class Agent {
       await this.#applyConfiguration({ local: false, sighup: false })
   }
 
-  /** In the order of spec configuration.md 7.3. */
+  /** Logging comes first, so that a broken `log` section ends the reload before any other part has changed. */
   async #applyConfiguration({ local, sighup }: { readonly local: boolean; readonly sighup: boolean }): Promise<void> {
     const { settings, log, server, store, reconnectPeers, reconfigureFence } = this.#parts
     const { config } = settings

@@ -30,7 +30,7 @@ export type NameVerdict =
   | { readonly kind: 'stopped' }
 
 /**
- * Whether another agent runs under our name (spec ha.md 2.1 step 3). An answer from its REST address proves that it does. Silence
+ * Whether another agent runs under our name. An answer from its REST address proves that it does. Silence
  * proves nothing, so a key from another host has to expire first.
  */
 export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {

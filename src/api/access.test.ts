@@ -145,7 +145,7 @@ const FILTERED: readonly Filtered[] = [
   { list: [], includeMembers: true, guard: V, from: '10.0.0.2', may: false, noView: true },
   { list: [], includeMembers: true, guard: F, from: '9.9.9.9', may: true },
   { list: ['10.9.0.0/16'], includeMembers: false, guard: F, from: '10.0.0.2', may: false },
-  // 21.7: the topology in memory counts, so that a static list does not break failsafe mode.
+  // The topology in memory counts, so that a static list does not break failsafe mode.
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '10.0.0.7', may: true, noView: true },
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '9.9.9.9', may: false },
 ]

@@ -93,7 +93,7 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
     '. + . . . . . . . . + + +',
   ],
   ['running primary without lock', statusOf({ holdsLock: false }), seen(primarySeen()), '. . . . . . . . . . + . +'],
-  // read-only-sync and read-only-quorum take the primary as well where the view is missing: section 21.11.
+  // read-only-sync and read-only-quorum take the primary as well where the view is missing.
   ['no view, paused, primary', statusOf(PAUSED), seen(primarySeen()), '+ + . . + . + . + . + . +'],
   [
     'no view, paused, primary, crashed',

@@ -53,12 +53,12 @@ const CASES: readonly (readonly [string, readonly NodeRow[], readonly Node[], re
 ]
 
 for (const [title, rows, wanted, changes] of CASES)
-  test(`postgres 10.6 ${title}`, () => {
+  test(title, () => {
     const nodes = wanted.map(({ host, port, role }): Node => ({ host, port, role }))
     assert.deepEqual(nodeChanges(1, rows, nodes, { movesOnly: false }), changes)
   })
 
-test('postgres 10.6 no two rows have the same address on the way, the primary keeps its row, and it ends with what is wanted', () => {
+test('no two rows have the same address on the way, the primary keeps its row, and it ends with what is wanted', () => {
   const hosts = fc.uniqueArray(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1 })
   fc.assert(
     fc.property(hosts, hosts, fc.boolean(), (before, after, isDemoted) => {

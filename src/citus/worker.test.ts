@@ -37,7 +37,7 @@ function worker() {
 const line = (type: string): string =>
   `POST http://c1:8008/patroni citus {"type":"${type}","group":1,"leader":"w1","timeout":30,"cooldown":10}`
 
-test('ha 10.5, postgres 10.1 the leader of the coordinator is told before a primary stops, before a promotion and after it, once each', async () => {
+test('postgres 10.1 the leader of the coordinator is told before a primary stops, before a promotion and after it, once each', async () => {
   const { news, settled } = worker()
   news.announcePromotion()
   assert.deepEqual(await settled(), [line('before_promote')])

@@ -56,8 +56,8 @@ export function rawRequest(body: JsonObject): RawRequest {
 }
 
 /**
- * Whether a request makes sense by itself, whatever the cluster looks like (spec rest-api.md 13.1 rows 1 to 7,
- * ha.md 12.1 rows 1 to 8). A failover that names a leader is a switchover from here on.
+ * Whether a request makes sense by itself, whatever the cluster looks like (spec rest-api.md 13.1 rows 1 to 7).
+ * A failover that names a leader is a switchover from here on.
  */
 export function checkRequest(
   action: ManualAction,
@@ -99,8 +99,7 @@ export function checkRequest(
 export type PossibilityCheck = { readonly kind: 'ask'; readonly members: readonly Member[] } | Refusal
 
 /**
- * Whether the cluster as the store shows it has somebody for this request (spec rest-api.md 13.2 rows 1 to 5, ha.md
- * 12.1 rows 9 to 13).
+ * Whether the cluster as the store shows it has somebody for this request (spec rest-api.md 13.2 rows 1 to 5).
  * @returns the members to ask whether they can take over: one good answer is enough, none is `noGoodCandidates`
  */
 export function checkPossibility(

@@ -12,7 +12,7 @@ import { checkedDynamicParameters, parametersMapping } from './enforced-paramete
 import type { Finding } from './sections/section.ts'
 import { dynamicFindings } from './validation/dynamic-findings.ts'
 
-/** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3, step 2). */
+/** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3). */
 export interface DynamicConfiguration {
   /**
    * As given, with the timings that had to be adjusted, and with the last good value where the given one is unusable:

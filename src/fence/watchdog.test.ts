@@ -89,7 +89,7 @@ function folder(t: TestContext): string {
   return path
 }
 
-test('19 timeout is ttl less the safety margin, or half the ttl for -1; slack is what loop_wait leaves', () => {
+test('timeout is ttl less the safety margin, or half the ttl for -1; slack is what loop_wait leaves', () => {
   const cases: readonly (readonly [ttl: number, margin: number, loopWait: number, timeout: number, slack: number])[] = [
     [30, 5, 10, 25, 15],
     [30, -1, 10, 15, 5],
@@ -101,7 +101,7 @@ test('19 timeout is ttl less the safety margin, or half the ttl for -1; slack is
     assert.deepEqual(watchdogTiming({ ...SETTINGS, ttl, safetyMargin, loopWait }), { timeout, slack })
 })
 
-test('19 a watchdog is opened, told its timeout, fed at each renewal, and closed', async () => {
+test('a watchdog is opened, told its timeout, fed at each renewal, and closed', async () => {
   const { watchdog, told, log } = setUp()
   assert.equal(await watchdog.activate(), true)
   assert.equal(watchdog.isRunning, true)
@@ -113,7 +113,7 @@ test('19 a watchdog is opened, told its timeout, fed at each renewal, and closed
   assert.deepEqual(log.lines, ['INFO Watchdog /dev/watchdog activated with 25 second timeout, timing slack 15 seconds'])
 })
 
-test('19 what keeps a watchdog from being used counts only where it is required', async () => {
+test('what keeps a watchdog from being used counts only where it is required', async () => {
   const cases: readonly (readonly [Partial<WatchdogSettings>, Parameters<typeof fakeDevice>[0], RegExp])[] = [
     [{ ttl: 20, safetyMargin: 15 }, {}, /its timeout of 5 seconds .* is less than loop_wait 10/],
     [{}, { busy: true }, /EBUSY/],
@@ -136,14 +136,14 @@ test('19 what keeps a watchdog from being used counts only where it is required'
   }
 })
 
-test('19 off: no device is touched', async () => {
+test('off: no device is touched', async () => {
   const { watchdog, told } = setUp({ mode: 'off' })
   assert.equal(await watchdog.activate(), true)
   assert.equal(watchdog.isRunning, false)
   assert.deepEqual(told, [])
 })
 
-test('19 another ttl, device or driver is applied at the next sign of life; off at once', async () => {
+test('another ttl, device or driver is applied at the next sign of life; off at once', async () => {
   const { watchdog, told, change, log } = setUp()
   await watchdog.activate()
   change({ ttl: 40 })
@@ -161,7 +161,7 @@ test('19 another ttl, device or driver is applied at the next sign of life; off 
   assert.equal(watchdog.isRunning, false)
 })
 
-test('19 where the store grants less than ttl the machine ends before that is over, not before ttl is', async () => {
+test('where the store grants less than ttl the machine ends before that is over, not before ttl is', async () => {
   const { watchdog, told, log } = setUp()
   await watchdog.activate(LEASE_END, 24_000)
   assert.deepEqual(told.splice(0), ['open /dev/watchdog', 'timeout 19'])
@@ -179,21 +179,21 @@ test('19 where the store grants less than ttl the machine ends before that is ov
   assert.equal(log.lines.length, 2)
 })
 
-test('19 a sign of life never follows the farewell, whatever the order in which both are asked for', async () => {
+test('a sign of life never follows the farewell, whatever the order in which both are asked for', async () => {
   const { watchdog, told } = setUp()
   await watchdog.activate()
   await Promise.all([watchdog.keepAlive(), watchdog.disable(), watchdog.keepAlive()])
   assert.deepEqual(told.slice(-2), ['alive', 'close'])
 })
 
-test('19 when a device is left that cannot be switched off, a warning says what follows', async () => {
+test('when a device is left that cannot be switched off, a warning says what follows', async () => {
   const { watchdog, log } = setUp({}, fakeDevice({ canBeDisabled: false }))
   await watchdog.activate()
   await watchdog.disable()
   assert.equal(log.lines.filter((line) => line.startsWith('WARNING')).length, 1)
 })
 
-test('19 health: always good unless required; then slack must not be negative and the device writable', () => {
+test('health: always good unless required; then slack must not be negative and the device writable', () => {
   const healthy = (changes: Partial<WatchdogSettings>): boolean => setUp(changes).watchdog.isHealthy
   assert.equal(healthy({ device: '/nowhere' }), true)
   assert.equal(healthy({ mode: 'required' }), true)
@@ -202,7 +202,7 @@ test('19 health: always good unless required; then slack must not be negative an
   assert.equal(healthy({ mode: 'off', device: '/nowhere' }), true)
 })
 
-test('19 where there are no watchdogs, required is never healthy and automatic does without', async () => {
+test('where there are no watchdogs, required is never healthy and automatic does without', async () => {
   const log = recorded()
   const on = (mode: WatchdogSettings['mode']): Watchdog =>
     new Watchdog({ now, settings: () => ({ ...SETTINGS, mode }), driver: () => null, log, isWritable: () => true })
@@ -314,7 +314,7 @@ function fakeGuard(): { readonly guard: Fence; readonly told: string[] } {
   }
 }
 
-test('19 the lease guard is armed beside a watchdog, is replaced when it dies, and stays when the watchdog is lost', async () => {
+test('the lease guard is armed beside a watchdog, is replaced when it dies, and stays when the watchdog is lost', async () => {
   const { guard, told } = fakeGuard()
   const { watchdog, change } = setUp()
   const fence = new FenceLayers(watchdog, guard)
@@ -333,7 +333,7 @@ test('19 the lease guard is armed beside a watchdog, is replaced when it dies, a
   assert.equal(fence.isRunning, false)
 })
 
-test('19 nothing takes the place of a watchdog that is required', async () => {
+test('nothing takes the place of a watchdog that is required', async () => {
   const { guard, told } = fakeGuard()
   const { watchdog, change } = setUp({ mode: 'required' })
   const fence = new FenceLayers(watchdog, guard)

@@ -31,7 +31,7 @@ export interface WatchdogTiming {
 }
 
 /**
- * `timeout` as wanted: the machine ends before others may take the lock (spec ha.md 19).
+ * `timeout` as wanted: the machine ends before others may take the lock.
  * @param termMs what the store grants of `ttl`
  */
 export function watchdogTiming({ ttl, safetyMargin, loopWait }: WatchdogSettings, termMs = Infinity): WatchdogTiming {
@@ -52,7 +52,7 @@ interface Open {
 
 /**
  * A device that ends the whole machine when the agent does not feed it: right after each confirmed renewal of the lock,
- * and never otherwise (spec ha.md 19). Its calls are made one after the other: a sign of life that came after the
+ * and never otherwise. Its calls are made one after the other: a sign of life that came after the
  * farewell would take the farewell back.
  */
 export class Watchdog implements Fence {

@@ -17,7 +17,7 @@ export function leastTryMs(retryTimeoutMs: number): number {
 }
 
 /**
- * Divides the time left over the endpoints (spec dcs.md 1.6): up to three tries on a single endpoint, two on each of
+ * Divides the time left over the endpoints: up to three tries on a single endpoint, two on each of
  * two, one on each of more, and none shorter than `leastMs`; where time is short, endpoints at the tail are left out.
  * A twentieth of `leastMs` may be missing: preparing the request has already cost some of a budget that would fit exactly.
  * @returns `null` when there is no time for a single try
@@ -56,7 +56,7 @@ export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }
 }
 
-/** Pauses between passes over the endpoints: 0.1 s doubled up to 1 s, and up to 0.8 s of jitter (spec dcs.md 1.6). */
+/** Pauses between passes over the endpoints: 0.1 s doubled up to 1 s, and up to 0.8 s of jitter. */
 export class Pauses {
   readonly #random: Random
   #passes = 0

@@ -87,8 +87,7 @@ const LONGEST_ANSWER = 64 * 1024 * 1024
 const REPEAT_COMPLAINT_MS = 10_000
 
 /**
- * Requests to a store that speaks HTTP: the next of its servers when one fails, again after a pause, within one budget
- * (spec dcs.md 1.6).
+ * Requests to a store that speaks HTTP: the next of its servers when one fails, again after a pause, within one budget.
  */
 export class Gateway {
   /** Replaced when the configuration is read again. */

@@ -47,7 +47,7 @@ async function server(handle: http.RequestListener): Promise<string> {
 const REPLICA =
   '{"state":"running","role":"replica","timeline":3,"tags":{"nofailover":true},"xlog":{"received_location":200,"replayed_location":150,"replayed_timestamp":null,"paused":false}}'
 
-test('ha.md 6.4 a replica: the larger of what it has received and replayed', () => {
+test('a replica: the larger of what it has received and replayed', () => {
   assert.deepEqual(readPeerStatus('b', REPLICA), {
     kind: 'reachable',
     name: 'b',
@@ -60,7 +60,7 @@ test('ha.md 6.4 a replica: the larger of what it has received and replayed', () 
   })
 })
 
-test('ha.md 6.4 a primary by its location or by its role, also by the old word', () => {
+test('a primary by its location or by its role, also by the old word', () => {
   const primaries = [
     '{"role":"primary","xlog":{"location":500}}',
     '{"role":"master","xlog":{"received_location":5}}',
@@ -75,7 +75,7 @@ test('ha.md 6.4 a primary by its location or by its role, also by the old word',
   assert.ok(promoted.kind === 'reachable' && promoted.inRecovery)
 })
 
-test('ha.md 6.4 and 14.3 a member without a position may say that its server is stopped, and one with it that failsafe mode is active', () => {
+test('a member without a position may say that its server is stopped, and one with it that failsafe mode is active', () => {
   for (const state of ['stopped', 'crashed', 'creating replica'])
     assert.deepEqual(readPeerStatus('b', `{"state":"${state}"}`), { kind: 'unreachable', name: 'b', stopped: true })
   const demoted = readPeerStatus('b', '{"state":"stopping","role":"demoted"}')
@@ -93,7 +93,7 @@ test('ha.md 6.4 and 14.3 a member without a position may say that its server is 
   assert.ok(active.kind === 'reachable' && active.failsafeActive)
 })
 
-test('ha.md 6.4 without a position, or without sense, a member is not reachable', () => {
+test('without a position, or without sense, a member is not reachable', () => {
   for (const body of [
     '',
     'null',
@@ -124,7 +124,7 @@ test('what a member says wrongly counts as not said', () => {
   })
 })
 
-test('ha.md 6.4 all are asked at once; the HTTP status does not matter; who is late is unreachable', async () => {
+test('all are asked at once; the HTTP status does not matter; who is late is unreachable', async () => {
   // It answers only while both of the others are being waited for.
   let waiting = 0
   const good = await server((_request, response) => {
@@ -177,7 +177,7 @@ test('rest-api.md 14.1 the password goes with what needs it, not to every addres
   assert.ok(!log.lines.some((line) => line.includes('secret')))
 })
 
-test('ha.md 14.2 failsafe: accepted is status 200 with exactly that word; the position comes with it', async () => {
+test('failsafe: accepted is status 200 with exactly that word; the position comes with it', async () => {
   const bodies: string[] = []
   const answering = (status: number, body: string, lsnHeader?: string) =>
     server((request, response) => {
@@ -244,7 +244,7 @@ test('rest-api.md 14.2 alive is whoever answers anything at /liveness', async ()
   assert.equal(await peers.isAlive('nonsense', within(3000)), false)
 })
 
-test('ha.md 21 that a member which ended in good order does not answer is no warning', async () => {
+test('that a member which ended in good order does not answer is no warning', async () => {
   const { peers, log } = setUp()
   const apiUrl = 'http://127.0.0.1:1/patroni'
   assert.deepEqual(await peers.statuses([{ name: 'gone', apiUrl, stopped: true }], within(1000)), [
@@ -253,7 +253,7 @@ test('ha.md 21 that a member which ended in good order does not answer is no war
   assert.ok(log.has('info: Request failed to gone: GET http://127.0.0.1:1/patroni'))
 })
 
-test('ha.md 21 that an answer was not waited for, because others were enough, is no warning', async () => {
+test('that an answer was not waited for, because others were enough, is no warning', async () => {
   const hung = await server(() => {})
   const { peers, log } = setUp()
   const given = new AbortController()
@@ -263,7 +263,7 @@ test('ha.md 21 that an answer was not waited for, because others were enough, is
   assert.deepEqual(log.lines, [`info: Request failed to late: GET ${hung} (cancelled)`])
 })
 
-test('ha.md 6.4 a member whose server is about to start says how far its data go', () => {
+test('a member whose server is about to start says how far its data go', () => {
   const stopped = (more: string) => readPeerStatus('b', `{"state":"stopped","wal_on_disk":${more}}`)
   const unreachable = { kind: 'unreachable', name: 'b' } as const
   const startsFrom = { lsn: 700, timeline: 3 }

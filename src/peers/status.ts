@@ -9,7 +9,7 @@ import { walEnd } from '../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 
 /**
- * Reads another member's status document (spec ha.md 6.4). The HTTP status says nothing here: a replica answers 503 to
+ * Reads another member's status document (spec rest-api.md 14.2). The HTTP status says nothing here: a replica answers 503 to
  * some paths. Without a WAL position, which a stopped server does not have, the member counts as not reachable.
  */
 export function readPeerStatus(name: string, body: string): PeerStatus {

@@ -169,7 +169,7 @@ export interface AgentControl {
     budget: Budget,
   ): Promise<RequestAnswer>
   /**
-   * Whether somebody could take over by this request (spec ha.md 12.1, rows 10 to 14).
+   * Whether somebody could take over by this request.
    * @returns `null` when possible, else the text for the client
    */
   switchoverObstacle(
@@ -177,7 +177,7 @@ export interface AgentControl {
     request: Omit<FailoverRequest, 'version'>,
     budget: Budget,
   ): Promise<string | null>
-  /** A primary without a store asks for our consent (spec ha.md 14.3). */
+  /** A primary without a store asks for our consent. */
   receiveFailsafe(body: JsonObject): { readonly status: number; readonly body: string; readonly lsn: Lsn | null }
   /** Ends the agent as SIGTERM does. */
   terminate(): void

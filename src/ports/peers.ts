@@ -5,7 +5,7 @@ import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { ReplayPoint, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Budget } from './clock.ts'
 
-/** What another member says about itself over REST (spec ha.md 6.4). */
+/** What another member says about itself over REST. */
 export type PeerStatus =
   | {
       readonly kind: 'unreachable'

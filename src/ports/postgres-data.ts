@@ -51,7 +51,7 @@ export interface TimelineHistory {
   readonly modifiedAt: string
 }
 
-/** Positions of a cleanly stopped primary (spec postgres.md 1.12). */
+/** Positions of a cleanly stopped primary. */
 export interface ShutdownPositions {
   /** Start of the shutdown checkpoint record: what a successor must have received. */
   readonly checkpoint: Lsn

@@ -46,12 +46,12 @@ export interface Recovery {
   isArchiving(signal: AbortSignal): Promise<boolean>
   /**
    * Hands the segment with the last checkpoint of the stopped server to the archive: the server itself did not, the
-   * segment is not full (spec postgres.md 6.8). @returns whether it is there
+   * segment is not full. @returns whether it is there
    */
   archiveLatestCheckpoint(signal: AbortSignal): Promise<boolean>
 }
 
-/** Where the local server stands, for the divergence check (spec ha.md 5.3). */
+/** Where the local server stands, for the divergence check. */
 export interface LocalPosition {
   readonly timeline: Timeline
   readonly lsn: Lsn

@@ -23,7 +23,7 @@ export interface ServerSql {
   unblockReplay(signal: AbortSignal): Promise<readonly number[]>
   /** `null`: the server does not answer. Absent where nobody asks for a status, as in the simulator. */
   commitSettings?(signal: AbortSignal): Promise<CommitSettings | null>
-  /** Writes a little WAL without waiting for standbys, so that all of them report progress (spec postgres.md 8.2). */
+  /** Writes a little WAL without waiting for standbys, so that all of them report progress. */
   nudgeWal(signal: AbortSignal): Promise<void>
 }
 
@@ -57,7 +57,7 @@ export type ObservationOutcome =
       readonly silent?: boolean
     }
 
-/** What one look into a running server shows (spec postgres.md 3.2). */
+/** What one look into a running server shows. */
 export interface Observation {
   readonly at: Instant
   readonly inRecovery: boolean

@@ -56,7 +56,7 @@ export interface ServerLifecycle {
   startAsPrimary(request: LaunchRequest, signal: AbortSignal): Promise<StartOutcome>
   /**
    * Makes it follow `upstream` (or nobody): writes recovery configuration, then starts it, restarts it, or with
-   * `reload` only reloads it. Fires the callbacks of spec ha.md 7.4.
+   * `reload` only reloads it. Fires the callbacks of spec postgres.md 9.1.
    */
   follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome>
   stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'>

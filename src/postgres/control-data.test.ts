@@ -19,7 +19,7 @@ max_connections setting:              100
 Data page checksum version:           0
 `
 
-test('1.12 the facts of pg_controldata are read, every item is kept as printed', () => {
+test('the facts of pg_controldata are read, every item is kept as printed', () => {
   const data = parseControlData(OUTPUT)
   assert.ok(data)
   const { items, ...facts } = data
@@ -38,17 +38,17 @@ test('1.12 the facts of pg_controldata are read, every item is kept as printed',
   assert.equal(items['pg_control last modified'], 'Fri Nov 21 03:37:00 2025')
 })
 
-test('1.12 the prefix that old versions print is removed', () => {
+test('the prefix that old versions print is removed', () => {
   const data = parseControlData('Database cluster state: in production\nCurrent wal_log_hints setting: on\n')
   assert.equal(data?.walLogHints, true)
 })
 
-test('1.12 output without a cluster state is no control data', () => {
+test('output without a cluster state is no control data', () => {
   for (const text of ['', 'pg_controldata: fatal: could not open file\n', 'Database system identifier: 1\n'])
     assert.equal(parseControlData(text), null)
 })
 
-test('1.12 checksums are on where their version is not 0', () => {
+test('checksums are on where their version is not 0', () => {
   const state = 'Database cluster state: in production\n'
   assert.equal(parseControlData(`${state}Data page checksum version: 1\n`)?.dataChecksums, true)
   assert.equal(parseControlData(state)?.dataChecksums, false)

@@ -19,7 +19,7 @@ export async function readControlData(
   return result.code === 0 ? parseControlData(result.stdout) : null
 }
 
-/** Reads the output of pg_controldata in the C locale (spec postgres.md 1.12). */
+/** Reads the output of pg_controldata in the C locale. */
 export function parseControlData(text: string): ControlData | null {
   const items: Record<string, string> = {}
   for (const line of text.split('\n')) {

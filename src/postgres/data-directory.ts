@@ -122,7 +122,7 @@ export function walDirectory(dataDir: string): string {
   return join(dataDir, version !== 0 && version < 100000 ? 'pg_xlog' : 'pg_wal')
 }
 
-/** The time of the file is the moment of the promotion (spec postgres.md 1.9). */
+/** The time of the file is the moment of the promotion. */
 export async function readTimelineHistory(dataDir: string, timeline: Timeline): Promise<TimelineHistory | null> {
   const path = join(walDirectory(dataDir), `${timelineHex(timeline)}.history`)
   try {

@@ -117,7 +117,7 @@ test('1.5 no password and no variable of the agent is in the arguments or the en
   assert.doesNotMatch(a.log.lines.join('\n'), /super secret|rep'l/)
 })
 
-test('5 and 1.10 a second member is copied and follows; on_start tells it', async () => {
+test('5 a second member is copied and follows; on_start tells it', async () => {
   const { server, copies, postgres, lifecycle, dataDirectory, configuration, sql } = b
   await server.adopt(never)
   assert.equal(await copies.make({ source: a.upstream }, never), true)
@@ -133,7 +133,7 @@ test('5 and 1.10 a second member is copied and follows; on_start tells it', asyn
   assert.equal(await sql.identifyTimeline(never), 1)
 })
 
-test('1.7, 1.9 and 9.1 the two change their roles; each step calls its callback in order', async () => {
+test('1.7 and 9.1 the two change their roles; each step calls its callback in order', async () => {
   await until(async () => (await look(a)).walSenders.some(({ state }) => state === 'streaming'), 'node-b streams')
   // As PostgreSQL prints an address; its text has the length of the network behind it.
   assert.equal((await look(a)).walSenders[0]?.clientAddr, '127.0.0.1')
@@ -170,7 +170,7 @@ test('1.7, 1.9 and 9.1 the two change their roles; each step calls its callback 
   await until(async () => (await b.calls()).includes('on_role_change primary demo'), 'the promotion is told')
 })
 
-test('2.10 another upstream is followed by a reload from 13 on, without a callback for it but on_reload', async () => {
+test('another upstream is followed by a reload from 13 on, without a callback for it but on_reload', async () => {
   const { configuration, lifecycle, sql } = a
   assert.equal(await configuration.recoveryDifference(null, never), 'reload')
   const before = (await a.calls()).length
@@ -186,7 +186,7 @@ test('2.10 another upstream is followed by a reload from 13 on, without a callba
   assert.equal((await a.calls()).at(-1), 'on_reload replica demo')
 })
 
-test('1.11 a killed primary is told at once and starts in place on its timeline', async (t) => {
+test('a killed primary is told at once and starts in place on its timeline', async (t) => {
   const { postgres, lifecycle } = b
   let told = 0
   const forget = postgres.onEnded(() => (told += 1))
@@ -205,7 +205,7 @@ test('1.11 a killed primary is told at once and starts in place on its timeline'
   forget()
 })
 
-test('2.13 a changed configuration is in force after it was given', async () => {
+test('a changed configuration is in force after it was given', async () => {
   const port = Number(b.server.ports.sql.clientAddress.split(':')[1])
   const changed = configOf('node-b', b.root, port, await postgresBinDir(), { parameters: { work_mem: '7MB' } })
   b.change(changed)

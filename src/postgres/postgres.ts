@@ -29,7 +29,7 @@ import { WalKeeper } from './wal-space/keeper.ts'
 export interface LocalPostgres {
   /** Each implemented by the part that does the work. */
   readonly ports: ReturnType<typeof createPorts>
-  /** Looks for a server that runs already, before the first cycle (spec postgres.md 1.4). */
+  /** Looks for a server that runs already, before the first cycle. */
   adopt(signal: AbortSignal): Promise<void>
   /** Of a coordinator, with its own connection to the database in which Citus is. */
   nodeTable(database: string): NodeTable

@@ -36,7 +36,7 @@ before(async () => {
 
 after(() => formation?.cluster.destroy())
 
-told('10.5 a worker is switched over and restarted: clients of the coordinator wait, and see no error', async (t) => {
+told('a worker is switched over and restarted: clients of the coordinator wait, and see no error', async (t) => {
   const waits: string[] = []
   const { errors, committed } = await withClients(formation, async (clients) => {
     for (let round = 0; round < ROUNDS; round += 1) {
@@ -56,7 +56,7 @@ told('10.5 a worker is switched over and restarted: clients of the coordinator w
   assert.deepEqual(errors, [])
 })
 
-told('10.5 the host of a worker is lost: the coordinator finds the new primary, and clients go on', async (t) => {
+told('the host of a worker is lost: the coordinator finds the new primary, and clients go on', async (t) => {
   const lost = await formation.healthy(2, LIMIT_MS)
   const { errors } = await withClients(formation, async (clients) => {
     clients.newRound()
@@ -105,13 +105,13 @@ told('a worker is switched over while the coordinator is away, which finds it wh
   assert.deepEqual((await withClients(formation, async () => {})).errors, [])
 })
 
-told('10.5 the coordinator is switched over: the new one knows all workers', async () => {
+told('the coordinator is switched over: the new one knows all workers', async () => {
   await switchOver(formation, 0)
   await formation.knows([0, 1, 2], LIMIT_MS)
   assert.deepEqual((await withClients(formation, async () => {})).errors, [])
 })
 
-told('10.5 one more replica of a worker is known to the coordinator, and the tool shows all groups', async () => {
+told('one more replica of a worker is known to the coordinator, and the tool shows all groups', async () => {
   await (await formation.add('w4', 2)).start()
   await formation.knows([2], LIMIT_MS)
   const table = await order(formation, 'list', 'shop')

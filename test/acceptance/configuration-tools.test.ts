@@ -81,7 +81,7 @@ const read = (path: string): JsonObject => {
 const at = (document: JsonObject, path: string): unknown =>
   path.split('.').reduce<unknown>((inner, key) => (inner as JsonObject | undefined)?.[key], document)
 
-told('10.3 a configuration is made from a running server', async () => {
+told('a configuration is made from a running server', async () => {
   const generated = await agentCommand(cluster, ['--generate-config', '--dsn', dsn(), file], {
     env: {
       PATRONI_SCOPE: cluster.scope,
@@ -111,7 +111,7 @@ told('10.3 a configuration is made from a running server', async () => {
   assert.ok((at(document, 'postgresql.pg_hba') as string[]).some((line) => line.startsWith('host ')))
 })
 
-told('10.3 what can not be found out is told in one line', async () => {
+told('what can not be found out is told in one line', async () => {
   const failures: readonly (readonly [args: readonly string[], line: RegExp])[] = [
     [['--dsn', 'no dsn at all'], /^Failed to parse DSN string\n$/],
     [
@@ -140,7 +140,7 @@ told('10.3 what can not be found out is told in one line', async () => {
   }
 })
 
-told('9, 10.3 the operator names the store and the addresses, and the result is valid', async () => {
+told('the operator names the store and the addresses, and the result is valid', async () => {
   const document = read(file)
   const completed: ConfigDocument = {
     ...document,
@@ -164,7 +164,7 @@ told('9, 10.3 the operator names the store and the addresses, and the result is 
     })
 })
 
-told('10.3 a member started with it adopts the server as it runs', async () => {
+told('a member started with it adopts the server as it runs', async () => {
   const postmaster = member.postmasterPid()
   const generated = read(file) as ConfigDocument
   for (const key of Object.keys(member.config)) delete member.config[key]

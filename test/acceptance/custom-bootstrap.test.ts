@@ -80,7 +80,7 @@ told('postgres 4.4 post_bootstrap gets one connection string without password, a
   assert.deepEqual(await first.sql('SELECT "by" FROM made_by_script'), [{ by: 'postgres' }])
 })
 
-told('4.2 a custom method with recovery_conf makes a new cluster from a backup up to a point in time', async () => {
+told('a custom method with recovery_conf makes a new cluster from a backup up to a point in time', async () => {
   const first = origin.member('n1')
   await first.sql('CREATE TABLE kept AS SELECT 1 AS id')
   await first.sql("SELECT pg_create_restore_point('here')")
@@ -118,45 +118,39 @@ told('4.2 a custom method with recovery_conf makes a new cluster from a backup u
   }
 })
 
-told(
-  '4.2 no_params leaves our arguments out; keep_existing_recovery_conf leaves the recovery to the script',
-  async () => {
-    const restored = await clusterFrom('kept', (cluster, member) => {
-      const own = [
-        `echo "restore_command = 'cp ${archive}/%f %p'" >> ${member.dataDir}/postgresql.auto.conf`,
-        `echo "recovery_target = 'immediate'" >> ${member.dataDir}/postgresql.auto.conf`,
-        `echo "recovery_target_action = 'promote'" >> ${member.dataDir}/postgresql.auto.conf`,
-        `touch ${member.dataDir}/recovery.signal`,
-      ]
-      const restore = script(cluster, 'restore', [restoreInto(member.dataDir), ...own].join('\n'))
-      const bootstrap = {
-        method: 'mine',
-        mine: { command: restore.path, no_params: true, keep_existing_recovery_conf: true, how: 'so' },
-      }
-      return { bootstrap, restore }
-    })
-    try {
-      assert.deepEqual(restored.restore.calls(), [['--how=so']])
-      assert.deepEqual(await tables(restored.member), ['made_by_script'], 'recovered to the end of the backup only')
-      assert.equal((await restored.member.report())?.timeline, 2)
-      await assertLeads(restored.cluster, restored.member)
-      assertNoBug(restored.cluster)
-    } finally {
-      await restored.cluster.destroy()
+told('no_params leaves our arguments out; keep_existing_recovery_conf leaves the recovery to the script', async () => {
+  const restored = await clusterFrom('kept', (cluster, member) => {
+    const own = [
+      `echo "restore_command = 'cp ${archive}/%f %p'" >> ${member.dataDir}/postgresql.auto.conf`,
+      `echo "recovery_target = 'immediate'" >> ${member.dataDir}/postgresql.auto.conf`,
+      `echo "recovery_target_action = 'promote'" >> ${member.dataDir}/postgresql.auto.conf`,
+      `touch ${member.dataDir}/recovery.signal`,
+    ]
+    const restore = script(cluster, 'restore', [restoreInto(member.dataDir), ...own].join('\n'))
+    const bootstrap = {
+      method: 'mine',
+      mine: { command: restore.path, no_params: true, keep_existing_recovery_conf: true, how: 'so' },
     }
-  },
-)
+    return { bootstrap, restore }
+  })
+  try {
+    assert.deepEqual(restored.restore.calls(), [['--how=so']])
+    assert.deepEqual(await tables(restored.member), ['made_by_script'], 'recovered to the end of the backup only')
+    assert.equal((await restored.member.report())?.timeline, 2)
+    await assertLeads(restored.cluster, restored.member)
+    assertNoBug(restored.cluster)
+  } finally {
+    await restored.cluster.destroy()
+  }
+})
 
-told(
-  '4.3 a custom method that fails leaves neither a key nor a server, and the agent ends with a failure',
-  async () => {
-    await failingBootstrap('failing', (cluster) => ({
-      bootstrap: { method: 'mine', mine: { command: script(cluster, 'restore', 'exit 7').path } },
-    }))
-  },
-)
+told('a custom method that fails leaves neither a key nor a server, and the agent ends with a failure', async () => {
+  await failingBootstrap('failing', (cluster) => ({
+    bootstrap: { method: 'mine', mine: { command: script(cluster, 'restore', 'exit 7').path } },
+  }))
+})
 
-told('4.3 a post_bootstrap that fails does so as well, and moves the data directory aside', async () => {
+told('a post_bootstrap that fails does so as well, and moves the data directory aside', async () => {
   await failingBootstrap(
     'post-failing',
     (cluster) => ({ bootstrap: { post_bootstrap: script(cluster, 'post', 'exit 3').path } }),

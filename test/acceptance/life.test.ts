@@ -49,7 +49,7 @@ beforeEach(() => cluster.revive())
 
 after(() => cluster?.destroy())
 
-told('8.3 and 18.2 three members bootstrap: one primary, two streaming replicas, and the store says so', async () => {
+told('three members bootstrap: one primary, two streaming replicas, and the store says so', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   // Where the members are the store themselves, it takes several to begin.
   if (cluster.store.membersNeeded === 1) assert.equal(leader.name, 'n1', 'the first one started')
@@ -80,7 +80,7 @@ told('8.3 and 18.2 three members bootstrap: one primary, two streaming replicas,
 })
 
 told(
-  '10.4 and 12.2 a switchover by REST moves the primary to the candidate, loses nothing, and does not wait for the lease',
+  'a switchover by REST moves the primary to the candidate, loses nothing, and does not wait for the lease',
   async () => {
     const [from, to] = await leaderAndOther()
     const before = await timeline(from)
@@ -115,7 +115,7 @@ told('a switchover by matriarchctl ends with exit code 0 and says who leads now'
   assert.deepEqual(reigns(writer.acknowledged, 0), [from.name, to.name])
 })
 
-told('12.1 a switchover is refused with a reason while nothing changes', async () => {
+told('a switchover is refused with a reason while nothing changes', async () => {
   const [leader, other] = await leaderAndOther()
   const wrong = await leader.rest('POST', '/switchover', { leader: other.name, candidate: leader.name })
   assert.deepEqual([wrong?.status, wrong?.text], [412, 'leader name does not match'])
@@ -126,7 +126,7 @@ told('12.1 a switchover is refused with a reason while nothing changes', async (
   await assertLeads(cluster, leader)
 })
 
-told('5.1 a killed postmaster is started again in place, on the same timeline', async () => {
+told('a killed postmaster is started again in place, on the same timeline', async () => {
   const [leader] = await leaderAndOther()
   const before = await timeline(leader)
   const { writer } = await whileWriting(async () => leader.killPostmaster(), backOn(leader))
@@ -137,7 +137,7 @@ told('5.1 a killed postmaster is started again in place, on the same timeline', 
   await assertLeads(cluster, leader)
 })
 
-told('5.1 with primary_start_timeout 0 a killed postmaster leads to a failover at once', async () => {
+told('with primary_start_timeout 0 a killed postmaster leads to a failover at once', async () => {
   const [leader] = await leaderAndOther()
   const before = await timeline(leader)
   assert.equal((await leader.rest('PATCH', '/config', { primary_start_timeout: 0 }))?.status, 200)
@@ -161,7 +161,7 @@ told('5.1 with primary_start_timeout 0 a killed postmaster leads to a failover a
 })
 
 told(
-  '8.1 the host of the primary is lost: another takes over after the lease, and the old one comes back as a replica',
+  'the host of the primary is lost: another takes over after the lease, and the old one comes back as a replica',
   async () => {
     const [leader] = await leaderAndOther()
     const before = await timeline(leader)
@@ -206,7 +206,7 @@ if (testStore() === 'consul' || testStore() === 'zookeeper')
     },
   )
 
-told('5.3 an old primary with rows that nobody else has is rewound, and only those rows are gone', async () => {
+told('an old primary with rows that nobody else has is rewound, and only those rows are gone', async () => {
   const [leader] = await leaderAndOther()
   const writer = await Writer.start(cluster)
   await until('the writer writes', HEAL_MS, () => writer.acknowledged.length > 20)
@@ -234,32 +234,29 @@ told('5.3 an old primary with rows that nobody else has is rewound, and only tho
   await assertLeads(cluster, next)
 })
 
-told(
-  '1.4 an agent killed and started again under a running primary leaves PostgreSQL and its clients alone',
-  async () => {
-    const [leader] = await leaderAndOther()
-    const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
-    const { writer } = await whileWriting(async () => {
-      leader.signalAgent('SIGKILL')
-      await leader.agentEnd()
-      await leader.start()
-      await until(
-        'its REST server answers as primary',
-        HEAL_MS,
-        async () => (await leader.rest('GET', '/primary'))?.status === 200,
-      )
-    })
-    assert.equal(await cluster.healthy(HEAL_MS), leader)
-    assert.deepEqual({ postmaster: leader.postmasterPid(), timeline: await timeline(leader) }, before)
-    assert.deepEqual(writer.interruptions, [])
-    assertNothingLost(await writer.account())
-    assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
-    await assertLeads(cluster, leader)
-  },
-)
+told('an agent killed and started again under a running primary leaves PostgreSQL and its clients alone', async () => {
+  const [leader] = await leaderAndOther()
+  const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
+  const { writer } = await whileWriting(async () => {
+    leader.signalAgent('SIGKILL')
+    await leader.agentEnd()
+    await leader.start()
+    await until(
+      'its REST server answers as primary',
+      HEAL_MS,
+      async () => (await leader.rest('GET', '/primary'))?.status === 200,
+    )
+  })
+  assert.equal(await cluster.healthy(HEAL_MS), leader)
+  assert.deepEqual({ postmaster: leader.postmasterPid(), timeline: await timeline(leader) }, before)
+  assert.deepEqual(writer.interruptions, [])
+  assertNothingLost(await writer.account())
+  assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
+  await assertLeads(cluster, leader)
+})
 
 told(
-  '14.1 without the store the primary stops taking writes before its lease ends; when the store is back, so is a primary',
+  'without the store the primary stops taking writes before its lease ends; when the store is back, so is a primary',
   async () => {
     const writer = await Writer.start(cluster)
     await writesGoOn(writer, HEAL_MS)
@@ -286,7 +283,7 @@ told(
   },
 )
 
-told('4.2 a member added while the cluster is written to is copied, streams, and has every row', async () => {
+told('a member added while the cluster is written to is copied, streams, and has every row', async () => {
   const [leader] = await leaderAndOther()
   const added = await cluster.addMember('n4')
   const { writer } = await whileWriting(async () => {
@@ -306,27 +303,24 @@ told('4.2 a member added while the cluster is written to is copied, streams, and
   await assertLeads(cluster, leader)
 })
 
-told(
-  '2.4 and 20 an agent that is told to end stops its PostgreSQL, and the leader gives its lock away at once',
-  async () => {
-    const [leader] = await leaderAndOther()
-    const { writer } = await whileWriting(
-      async () => {
-        assert.deepEqual(await leader.stop(30_000), { code: 0, signal: null })
-        const { holder } = await until('the store answers', HEAL_MS, async () => ({
-          holder: await cluster.store.get(cluster.key('leader')),
-        }))
-        assert.notEqual(holder, leader.name, 'the lock is left to expire')
-      },
-      backElsewhere(leader.name, HEAL_MS),
-    )
-    assert.equal(leader.postmasterPid(), null)
-    const next = await cluster.healthy(HEAL_MS)
-    assertNothingLost(await writer.account())
-    await leader.start()
-    assert.equal(await cluster.healthy(HEAL_MS), next)
-  },
-)
+told('an agent that is told to end stops its PostgreSQL, and the leader gives its lock away at once', async () => {
+  const [leader] = await leaderAndOther()
+  const { writer } = await whileWriting(
+    async () => {
+      assert.deepEqual(await leader.stop(30_000), { code: 0, signal: null })
+      const { holder } = await until('the store answers', HEAL_MS, async () => ({
+        holder: await cluster.store.get(cluster.key('leader')),
+      }))
+      assert.notEqual(holder, leader.name, 'the lock is left to expire')
+    },
+    backElsewhere(leader.name, HEAL_MS),
+  )
+  assert.equal(leader.postmasterPid(), null)
+  const next = await cluster.healthy(HEAL_MS)
+  assertNothingLost(await writer.account())
+  await leader.start()
+  assert.equal(await cluster.healthy(HEAL_MS), next)
+})
 
 told('nothing that happened here was a bug of the agent', async () => {
   assertNoBug(cluster)

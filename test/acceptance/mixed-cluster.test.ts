@@ -104,7 +104,7 @@ function others(leader: Member): readonly Member[] {
   return cluster.members.filter((member) => member !== leader)
 }
 
-told('18.2 and 18.3 a member of Patroni 4.1 is listed, has its slot, and counts for failsafe mode', async () => {
+told('a member of Patroni 4.1 is listed, has its slot, and counts for failsafe mode', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   await until('its slot is there', LIMIT_MS, async () => {
     const rows = await leader.sql("SELECT 1 FROM pg_replication_slots WHERE slot_name = 'pg3'")
@@ -122,27 +122,24 @@ told('18.2 and 18.3 a member of Patroni 4.1 is listed, has its slot, and counts 
   })
 })
 
-told(
-  '14.3 a primary of Patroni 4.1 that lost its store gets the consent of a replica, and none of a primary',
-  async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    const body = {
-      name: 'pg3',
-      conn_url: 'postgres://127.0.0.1:1/postgres',
-      api_url: patroni.apiUrl,
-      slots: { n1: patroni.position, pg3: patroni.position },
-      of_later: true,
-    }
-    const [replica] = others(leader)
-    const accepted = await replica?.rest('POST', '/failsafe', body)
-    assert.deepEqual([accepted?.status, accepted?.text], [200, 'Accepted'])
-    const refused = await leader.rest('POST', '/failsafe', body)
-    assert.deepEqual([refused?.status, refused?.text], [500, 'Running as a leader'])
-  },
-)
+told('a primary of Patroni 4.1 that lost its store gets the consent of a replica, and none of a primary', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const body = {
+    name: 'pg3',
+    conn_url: 'postgres://127.0.0.1:1/postgres',
+    api_url: patroni.apiUrl,
+    slots: { n1: patroni.position, pg3: patroni.position },
+    of_later: true,
+  }
+  const [replica] = others(leader)
+  const accepted = await replica?.rest('POST', '/failsafe', body)
+  assert.deepEqual([accepted?.status, accepted?.text], [200, 'Accepted'])
+  const refused = await leader.rest('POST', '/failsafe', body)
+  assert.deepEqual([refused?.status, refused?.text], [500, 'Running as a leader'])
+})
 
 told(
-  '14.2 without the store the primary asks a member of Patroni 4.1, and goes on as long as that one consents',
+  'without the store the primary asks a member of Patroni 4.1, and goes on as long as that one consents',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const writer = await Writer.start(cluster)
@@ -170,27 +167,24 @@ told(
   },
 )
 
-told(
-  '6.3 and 6.4 a member of Patroni 4.1 that has more WAL is not passed over; one that is level lets us win',
-  async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    const [replica] = others(leader)
-    assert.ok(replica)
-    patroni.timeline = await timeline(leader)
-    await publish(1_000_000)
-    const from = replica.logSize()
-    await leader.killHost()
-    await until('it has lost a race', LIMIT_MS, () =>
-      replica.logSince(from).includes('Wal position of pg3 is ahead of my wal position'),
-    )
-    await sleep(3 * TIMING.loopWait * 1000)
-    assert.equal(await cluster.leader(), null)
-    assert.ok(replica.logSince(from).includes(`Got response from pg3 ${patroni.apiUrl}: {"state": "running"`))
-    patroni.position -= 1_000_000
-    const next = await cluster.writable(LIMIT_MS)
-    assert.equal(next, replica)
-    await leader.start()
-    await cluster.healthy(LIMIT_MS)
-    assertNoBug(cluster)
-  },
-)
+told('a member of Patroni 4.1 that has more WAL is not passed over; one that is level lets us win', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const [replica] = others(leader)
+  assert.ok(replica)
+  patroni.timeline = await timeline(leader)
+  await publish(1_000_000)
+  const from = replica.logSize()
+  await leader.killHost()
+  await until('it has lost a race', LIMIT_MS, () =>
+    replica.logSince(from).includes('Wal position of pg3 is ahead of my wal position'),
+  )
+  await sleep(3 * TIMING.loopWait * 1000)
+  assert.equal(await cluster.leader(), null)
+  assert.ok(replica.logSince(from).includes(`Got response from pg3 ${patroni.apiUrl}: {"state": "running"`))
+  patroni.position -= 1_000_000
+  const next = await cluster.writable(LIMIT_MS)
+  assert.equal(next, replica)
+  await leader.start()
+  await cluster.healthy(LIMIT_MS)
+  assertNoBug(cluster)
+})

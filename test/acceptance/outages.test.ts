@@ -48,7 +48,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
-  '20 failsafe: members that were just started take over from a leader that ends, without waiting for ttl',
+  'failsafe: members that were just started take over from a leader that ends, without waiting for ttl',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const others = cluster.members.filter((member) => member !== leader)
@@ -66,7 +66,7 @@ told(
 )
 
 told(
-  '14 failsafe: the store is away longer than the lease and the primary goes on, since every member consents',
+  'failsafe: the store is away longer than the lease and the primary goes on, since every member consents',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
@@ -97,31 +97,28 @@ told(
   },
 )
 
-told(
-  '14.2 failsafe: one member that does not consent ends the primary, and the cluster heals with the store',
-  async () => {
-    const leader = await cluster.healthy(HEAL_MS)
-    const other = cluster.members.find((member) => member !== leader)
-    assert.ok(other)
-    const from = leader.logSize()
-    await cluster.store.stop()
-    await other.killHost()
-    await until('the primary gives up', STEP_MS, () =>
-      leader.logSince(from).includes('demoted self because DCS is not accessible and I was a leader'),
+told('failsafe: one member that does not consent ends the primary, and the cluster heals with the store', async () => {
+  const leader = await cluster.healthy(HEAL_MS)
+  const other = cluster.members.find((member) => member !== leader)
+  assert.ok(other)
+  const from = leader.logSize()
+  await cluster.store.stop()
+  await other.killHost()
+  await until('the primary gives up', STEP_MS, () =>
+    leader.logSince(from).includes('demoted self because DCS is not accessible and I was a leader'),
+  )
+  await until('nobody says that it is the primary', STEP_MS, async () => {
+    const answers = await Promise.all(
+      cluster.members.map(async (member) => (member.isRunning ? await member.rest('GET', '/primary') : null)),
     )
-    await until('nobody says that it is the primary', STEP_MS, async () => {
-      const answers = await Promise.all(
-        cluster.members.map(async (member) => (member.isRunning ? await member.rest('GET', '/primary') : null)),
-      )
-      return answers.every((answer) => answer?.status !== 200)
-    })
-    await cluster.store.start()
-    await other.start()
-    await assertLeads(cluster, await cluster.healthy(HEAL_MS))
-  },
-)
+    return answers.every((answer) => answer?.status !== 200)
+  })
+  await cluster.store.start()
+  await other.start()
+  await assertLeads(cluster, await cluster.healthy(HEAL_MS))
+})
 
-told('14.1 without failsafe a primary ends before the store could give its lock away', async () => {
+told('without failsafe a primary ends before the store could give its lock away', async () => {
   await configure({ failsafe_mode: false })
   const leader = await cluster.healthy(HEAL_MS)
   const writer = await Writer.start(cluster)
@@ -138,7 +135,7 @@ told('14.1 without failsafe a primary ends before the store could give its lock 
   await assertLeads(cluster, await cluster.healthy(HEAL_MS))
 })
 
-told('11 pause: nothing is started, nobody is promoted, and a resume puts everything right', async () => {
+told('pause: nothing is started, nobody is promoted, and a resume puts everything right', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const paused = await ctl(cluster, ['pause', cluster.scope, '--wait'])
   assert.equal(paused.code, 0, paused.stderr)
@@ -157,7 +154,7 @@ told('11 pause: nothing is started, nobody is promoted, and a resume puts everyt
   assert.equal(await timeline(next), before + 1)
 })
 
-told('11 pause: a running primary keeps its lock and its clients through the end and start of its agent', async () => {
+told('pause: a running primary keeps its lock and its clients through the end and start of its agent', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   await maintenance('pause')
   const before = leader.postmasterPid()
@@ -173,7 +170,7 @@ told('11 pause: a running primary keeps its lock and its clients through the end
   await assertLeads(cluster, leader)
 })
 
-told('11 a primary whose agent ended in pause stays the only one when the cluster is resumed without it', async () => {
+told('a primary whose agent ended in pause stays the only one when the cluster is resumed without it', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   await maintenance('pause')
   const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
@@ -206,7 +203,7 @@ told('11 a primary whose agent ended in pause stays the only one when the cluste
   await assertLeads(cluster, leader)
 })
 
-told('12 a switchover planned for a moment happens, and no sooner', async () => {
+told('a switchover planned for a moment happens, and no sooner', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const other = cluster.members.find((member) => member !== leader)
   assert.ok(other)
@@ -228,7 +225,7 @@ told('12 a switchover planned for a moment happens, and no sooner', async () => 
   assertNothingLost(await writer.account())
 })
 
-told('12 a planned switchover that is cancelled does not happen', async () => {
+told('a planned switchover that is cancelled does not happen', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const scheduled_at = new Date(Date.now() + 5000).toISOString()
   assert.equal((await leader.rest('POST', '/switchover', { leader: leader.name, scheduled_at }))?.status, 202)
@@ -238,7 +235,7 @@ told('12 a planned switchover that is cancelled does not happen', async () => {
   assert.equal(await cluster.healthy(HEAL_MS), leader)
 })
 
-told('13.2 a planned restart happens once, and the member key tells of it until then', async () => {
+told('a planned restart happens once, and the member key tells of it until then', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const replica = cluster.members.find((member) => member !== leader)
   assert.ok(replica)
@@ -259,7 +256,7 @@ told('13.2 a planned restart happens once, and the member key tells of it until 
   await cluster.healthy(HEAL_MS)
 })
 
-told('13.3 a replica is made anew from the leader on request', async () => {
+told('a replica is made anew from the leader on request', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const replica = cluster.members.find((member) => member !== leader)
   assert.ok(replica)
@@ -274,7 +271,7 @@ told('13.3 a replica is made anew from the leader on request', async () => {
   await assertLeads(cluster, await cluster.healthy(HEAL_MS))
 })
 
-told('13.1 a parameter that needs a restart is told as pending, and a restart applies it', async () => {
+told('a parameter that needs a restart is told as pending, and a restart applies it', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   await configure({ postgresql: { parameters: { max_connections: 120 } } })
   for (const member of cluster.members) {

@@ -39,7 +39,7 @@ function count(text: string, part: string): number {
   return text.split(part).length - 1
 }
 
-told('5.1 a standby that ends as soon as it is started is started less and less often, and at last runs', async () => {
+told('a standby that ends as soon as it is started is started less and less often, and at last runs', async () => {
   const replica = cluster.member('n2')
   const parameters = (replica.config['postgresql'] as { parameters: ConfigDocument }).parameters
   // Installed now and gone at the next start: one that is missing from the beginning would be left out.
@@ -64,7 +64,7 @@ told('5.1 a standby that ends as soon as it is started is started less and less 
   await cluster.healthy(LIMIT_MS)
 })
 
-told('4.2 a copy that fails at once is tried less and less often, and at last made', async () => {
+told('a copy that fails at once is tried less and less often, and at last made', async () => {
   const added = await cluster.addMember('n3')
   interceptProgram(cluster, added, 'pg_basebackup', [`[ -e ${cluster.folder}/works ] || exit 1`])
   await added.start()

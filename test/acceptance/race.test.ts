@@ -48,7 +48,7 @@ beforeEach(async () => {
 
 after(() => cluster?.destroy())
 
-told('6.2 a member tagged nofailover never takes over, and says so', async () => {
+told('a member tagged nofailover never takes over, and says so', async () => {
   const [leader, plain, tagged] = await members()
   await tag(tagged, { nofailover: true })
   const from = tagged.logSize()
@@ -67,7 +67,7 @@ told('6.2 a member tagged nofailover never takes over, and says so', async () =>
   await cluster.healthy(LIMIT_MS)
 })
 
-told('6.3 of members with the same position the one with the higher failover_priority takes over', async () => {
+told('of members with the same position the one with the higher failover_priority takes over', async () => {
   const [leader, low, high] = await members()
   await tag(low, { failover_priority: 1 })
   await tag(high, { failover_priority: 2 })
@@ -84,7 +84,7 @@ told('6.3 of members with the same position the one with the higher failover_pri
   await untag()
 })
 
-told('6.3 a contradiction between nofailover and failover_priority is warned of, and the first one wins', async () => {
+told('a contradiction between nofailover and failover_priority is warned of, and the first one wins', async () => {
   const [, , other] = await members()
   const from = other.logSize()
   await tag(other, { nofailover: false, failover_priority: 0 })
@@ -98,34 +98,31 @@ told('6.3 a contradiction between nofailover and failover_priority is warned of,
   await untag()
 })
 
-told(
-  '6.3 a member that lags by more than maximum_lag_on_failover does not take over before it has caught up',
-  async () => {
-    const [leader, lagging, other] = await members()
-    await tag(other, { nofailover: true })
-    const from = lagging.logSize()
-    const receivers = children(lagging, 'walreceiver')
-    assert.equal(receivers.length, 1)
-    signalAll(receivers, 'SIGSTOP')
-    await leader.sql('CREATE TABLE big AS SELECT repeat(md5(i::text), 20) AS text FROM generate_series(1, 6000) AS i')
-    await sleep(2 * TIMING.loopWait * 1000 + 500)
-    await leader.killHost()
-    await until('it says why not', LIMIT_MS, () =>
-      lagging.logSince(from).includes('My wal position exceeds maximum replication lag'),
-    )
-    await sleep(2000)
-    assert.equal((await lagging.rest('GET', '/primary'))?.status, 503)
-    // It catches up from the member that may not lead.
-    signalAll(receivers, 'SIGCONT')
-    assert.equal(await cluster.writable(LIMIT_MS), lagging)
-    assert.deepEqual(await lagging.sql('SELECT count(*)::int AS rows FROM big'), [{ rows: 6000 }])
-    await leader.start()
-    assert.equal(await cluster.healthy(LIMIT_MS), lagging)
-    await untag()
-  },
-)
+told('a member that lags by more than maximum_lag_on_failover does not take over before it has caught up', async () => {
+  const [leader, lagging, other] = await members()
+  await tag(other, { nofailover: true })
+  const from = lagging.logSize()
+  const receivers = children(lagging, 'walreceiver')
+  assert.equal(receivers.length, 1)
+  signalAll(receivers, 'SIGSTOP')
+  await leader.sql('CREATE TABLE big AS SELECT repeat(md5(i::text), 20) AS text FROM generate_series(1, 6000) AS i')
+  await sleep(2 * TIMING.loopWait * 1000 + 500)
+  await leader.killHost()
+  await until('it says why not', LIMIT_MS, () =>
+    lagging.logSince(from).includes('My wal position exceeds maximum replication lag'),
+  )
+  await sleep(2000)
+  assert.equal((await lagging.rest('GET', '/primary'))?.status, 503)
+  // It catches up from the member that may not lead.
+  signalAll(receivers, 'SIGCONT')
+  assert.equal(await cluster.writable(LIMIT_MS), lagging)
+  assert.deepEqual(await lagging.sql('SELECT count(*)::int AS rows FROM big'), [{ rows: 6000 }])
+  await leader.start()
+  assert.equal(await cluster.healthy(LIMIT_MS), lagging)
+  await untag()
+})
 
-told('6.1 primary_race_backoff: while WAL has just come in, a member waits before it races', async () => {
+told('primary_race_backoff: while WAL has just come in, a member waits before it races', async () => {
   const [leader] = await members()
   await configure({ primary_race_backoff: 4 })
   await leader.sql('CREATE TABLE backoff AS SELECT 1 AS id')
@@ -142,7 +139,7 @@ told('6.1 primary_race_backoff: while WAL has just come in, a member waits befor
   await configure({ primary_race_backoff: null })
 })
 
-told('6.3 check_timeline: members on the timeline of the cluster take over as without it', async () => {
+told('check_timeline: members on the timeline of the cluster take over as without it', async () => {
   const [leader, other] = await members()
   await configure({ check_timeline: true })
   assert.equal((await leader.rest('GET', '/config'))?.status, 200)
@@ -156,7 +153,7 @@ told('6.3 check_timeline: members on the timeline of the cluster take over as wi
   await configure({ check_timeline: null })
 })
 
-told('9 a pre_promote that fails releases the lock: another member takes over and this one sits out', async () => {
+told('a pre_promote that fails releases the lock: another member takes over and this one sits out', async () => {
   const [leader, failing, other] = await members()
   const bad = script(cluster, 'pre-promote', 'exit 1')
   change(failing, { pre_promote: bad.path })
@@ -178,7 +175,7 @@ told('9 a pre_promote that fails releases the lock: another member takes over an
   assert.equal(await cluster.healthy(LIMIT_MS), other)
 })
 
-told('3.4 a primary that starts too slowly keeps its lock until primary_start_timeout, then gives it up', async () => {
+told('a primary that starts too slowly keeps its lock until primary_start_timeout, then gives it up', async () => {
   const [leader] = await members()
   await configure({ primary_start_timeout: 6 })
   const from = leader.logSize()

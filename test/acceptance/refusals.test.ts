@@ -59,7 +59,7 @@ afterEach(async () => {
 
 after(() => cluster?.destroy())
 
-told('2.1 a second member with a name that is in use ends with exit code 1 and touches nothing', async () => {
+told('a second member with a name that is in use ends with exit code 1 and touches nothing', async () => {
   const twin = await cluster.addMember('n1', 'twin')
   await twin.start()
   assert.deepEqual(await ended(twin), { code: 1, signal: null })
@@ -69,27 +69,24 @@ told('2.1 a second member with a name that is in use ends with exit code 1 and t
   await dismiss(twin)
 })
 
-told(
-  '13.4 a wrong replication password keeps a new member out, is not shown anywhere, and can be put right',
-  async () => {
-    const member = await cluster.addMember('wrongpass')
-    const { replication } = postgresql(member).authentication
-    const right = replication.password
-    replication.password = 'no-such-secret'
-    await member.start()
-    await until('the copy has failed', LIMIT_MS, () => /failed to bootstrap from leader 'n1'/.test(member.logSince()))
-    assert.ok(!member.logSince().includes('no-such-secret'))
-    assert.ok(!existsSync(join(member.dataDir, 'global', 'pg_control')), 'no half-made data directory is left')
-    assert.ok(member.isRunning, 'the agent goes on trying')
-    replication.password = right
-    member.writeConfig()
-    member.signalAgent('SIGHUP')
-    await cluster.healthy(LIMIT_MS)
-    await dismiss(member)
-  },
-)
+told('a wrong replication password keeps a new member out, is not shown anywhere, and can be put right', async () => {
+  const member = await cluster.addMember('wrongpass')
+  const { replication } = postgresql(member).authentication
+  const right = replication.password
+  replication.password = 'no-such-secret'
+  await member.start()
+  await until('the copy has failed', LIMIT_MS, () => /failed to bootstrap from leader 'n1'/.test(member.logSince()))
+  assert.ok(!member.logSince().includes('no-such-secret'))
+  assert.ok(!existsSync(join(member.dataDir, 'global', 'pg_control')), 'no half-made data directory is left')
+  assert.ok(member.isRunning, 'the agent goes on trying')
+  replication.password = right
+  member.writeConfig()
+  member.signalAgent('SIGHUP')
+  await cluster.healthy(LIMIT_MS)
+  await dismiss(member)
+})
 
-told('3.7 a data directory that cannot be read is left alone until it can', async () => {
+told('a data directory that cannot be read is left alone until it can', async () => {
   const member = await joined('unreadable')
   await member.killHost()
   const before = contents(member.dataDir)
@@ -127,7 +124,7 @@ told('the port of the REST server is taken: the agent ends with one clear line',
   await dismiss(member)
 })
 
-told('3.8 a data directory of another cluster is refused with exit code 1 and stays as it was', async () => {
+told('a data directory of another cluster is refused with exit code 1 and stays as it was', async () => {
   const member = await cluster.addMember('stranger')
   member.writeConfig()
   initdb(member)

@@ -60,7 +60,7 @@ beforeEach(() => cluster.revive())
 
 after(() => cluster?.destroy())
 
-told('5.2 what a rewind will throw away is said, with its place and its size, before it is gone', async () => {
+told('what a rewind will throw away is said, with its place and its size, before it is gone', async () => {
   const { old, next, from } = await diverged()
   await old.start()
   assert.equal(await cluster.healthy(LIMIT_MS), next)
@@ -75,7 +75,7 @@ told('5.2 what a rewind will throw away is said, with its place and its size, be
 })
 
 told(
-  '5.2 an agent killed in the middle of pg_rewind: the half-made server never starts, the next agent repairs it',
+  'an agent killed in the middle of pg_rewind: the half-made server never starts, the next agent repairs it',
   async () => {
     const { old, next, from } = await diverged()
     give(old, 'hang')
@@ -101,7 +101,7 @@ told(
   },
 )
 
-told('5.2 an agent and its pg_rewind killed together, as by a power loss: the same', async () => {
+told('an agent and its pg_rewind killed together, as by a power loss: the same', async () => {
   const { old, next } = await diverged()
   give(old, 'hang')
   await old.start()
@@ -121,7 +121,7 @@ told('5.2 an agent and its pg_rewind killed together, as by a power loss: the sa
 })
 
 told(
-  '5.2 an agent killed in the middle of pg_basebackup: the half-made copy never starts, the next agent makes another',
+  'an agent killed in the middle of pg_basebackup: the half-made copy never starts, the next agent makes another',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const replica = other(leader)
@@ -202,7 +202,7 @@ told(
   },
 )
 
-told('5.3, postgres 6.2 remove_data_directory_on_rewind_failure: a failed rewind makes room for a copy', async () => {
+told('remove_data_directory_on_rewind_failure: a failed rewind makes room for a copy', async () => {
   const { old, next, from } = await diverged()
   ;(old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure'] = true
   give(old, 'fail')
@@ -217,7 +217,7 @@ told('5.3, postgres 6.2 remove_data_directory_on_rewind_failure: a failed rewind
 })
 
 told(
-  '5.3 a store put back from a backup lets two members begin a timeline of one number: the later one is copied anew',
+  'a store put back from a backup lets two members begin a timeline of one number: the later one is copied anew',
   async () => {
     const { old, next } = await diverged()
     const number = (await next.report())?.timeline
@@ -249,7 +249,7 @@ told(
   },
 )
 
-told('5.2 remove_data_directory_on_diverged_timelines: without pg_rewind a diverged member is made anew', async () => {
+told('remove_data_directory_on_diverged_timelines: without pg_rewind a diverged member is made anew', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const change = { postgresql: { use_pg_rewind: false, remove_data_directory_on_diverged_timelines: true } }
   assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)

@@ -81,25 +81,22 @@ told(
   },
 )
 
-told(
-  '4.1, postgres 5.1 clonefrom names the members that new ones are copied from, in place of the leader',
-  async () => {
-    const source = cluster.member('n2')
-    source.config['tags'] = { clonefrom: true }
-    source.writeConfig()
-    source.signalAgent('SIGHUP')
-    await until('the tag is published', LIMIT_MS, async () => {
-      const key = await cluster.store.get(cluster.key('members/n2'))
-      return (JSON.parse(key ?? '{}') as { tags?: { clonefrom?: boolean } }).tags?.clonefrom === true
-    })
-    const member = await cluster.addMember('n3')
-    await member.start()
-    await cluster.healthy(LIMIT_MS)
-    assert.match(member.logSince(), /trying to bootstrap from replica 'n2'/)
-    assert.match(member.logSince(), /bootstrapped from replica 'n2'/)
-    await assertLeads(cluster, cluster.member('n1'))
-  },
-)
+told('postgres 5.1 clonefrom names the members that new ones are copied from, in place of the leader', async () => {
+  const source = cluster.member('n2')
+  source.config['tags'] = { clonefrom: true }
+  source.writeConfig()
+  source.signalAgent('SIGHUP')
+  await until('the tag is published', LIMIT_MS, async () => {
+    const key = await cluster.store.get(cluster.key('members/n2'))
+    return (JSON.parse(key ?? '{}') as { tags?: { clonefrom?: boolean } }).tags?.clonefrom === true
+  })
+  const member = await cluster.addMember('n3')
+  await member.start()
+  await cluster.healthy(LIMIT_MS)
+  assert.match(member.logSince(), /trying to bootstrap from replica 'n2'/)
+  assert.match(member.logSince(), /bootstrapped from replica 'n2'/)
+  await assertLeads(cluster, cluster.member('n1'))
+})
 
 told(
   'postgres 5.4 basebackup takes options as a map: WAL and tablespaces elsewhere, kept apart when remade',
@@ -138,7 +135,7 @@ told(
   },
 )
 
-told('4.1 a method with no_leader makes a replica while nobody leads, and it follows whoever leads later', async () => {
+told('a method with no_leader makes a replica while nobody leads, and it follows whoever leads later', async () => {
   const leader = cluster.member('n1')
   const backup = join(cluster.folder, 'backup')
   const seed = await cluster.addMember('n5')

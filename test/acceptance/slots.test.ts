@@ -65,7 +65,7 @@ told('postgres 7.3 every member has a slot for every other one, and those of rep
   })
 })
 
-told('postgres 7.6 permanent slots are copied to replicas and move along with their consumer', async () => {
+told('permanent slots are copied to replicas and move along with their consumer', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   await leader.sql('CREATE TABLE consumed AS SELECT 1 AS id')
   await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
@@ -82,27 +82,24 @@ told('postgres 7.6 permanent slots are copied to replicas and move along with th
   }
 })
 
-told(
-  'postgres 7.7 after a failover a consumer goes on where it was: nothing is missing, nothing comes twice',
-  async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    await leader.sql('CREATE TABLE stream(id int)')
-    await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
-    await leader.sql('INSERT INTO stream SELECT generate_series(1, 5)')
-    const seen = await consume(leader)
-    assert.deepEqual(seen, [1, 2, 3, 4, 5])
-    const position = (await slots(leader)).get('changes')?.position ?? 0
-    for (const replica of others(leader))
-      await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
-        return ((await slots(replica)).get('changes')?.position ?? 0) >= position
-      })
-    await leader.sql('INSERT INTO stream SELECT generate_series(6, 9)')
-    await leader.stop(LIMIT_MS)
-    const next = await cluster.writable(LIMIT_MS)
-    await next.sql('INSERT INTO stream SELECT 10')
-    assert.deepEqual(await consume(next), [6, 7, 8, 9, 10])
-  },
-)
+told('after a failover a consumer goes on where it was: nothing is missing, nothing comes twice', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  await leader.sql('CREATE TABLE stream(id int)')
+  await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
+  await leader.sql('INSERT INTO stream SELECT generate_series(1, 5)')
+  const seen = await consume(leader)
+  assert.deepEqual(seen, [1, 2, 3, 4, 5])
+  const position = (await slots(leader)).get('changes')?.position ?? 0
+  for (const replica of others(leader))
+    await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
+      return ((await slots(replica)).get('changes')?.position ?? 0) >= position
+    })
+  await leader.sql('INSERT INTO stream SELECT generate_series(6, 9)')
+  await leader.stop(LIMIT_MS)
+  const next = await cluster.writable(LIMIT_MS)
+  await next.sql('INSERT INTO stream SELECT 10')
+  assert.deepEqual(await consume(next), [6, 7, 8, 9, 10])
+})
 
 told('postgres 7.4 a slot that nobody wants is dropped, an ignored one is left alone', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
@@ -114,38 +111,35 @@ told('postgres 7.4 a slot that nobody wants is dropped, an ignored one is left a
   await leader.sql("SELECT pg_drop_replication_slot('theirs')")
 })
 
-told(
-  '18.3, postgres 7.9 the slot of an absent member is kept for member_slots_ttl, by a new leader too, and then dropped',
-  async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    const [absent, next] = others(leader)
-    assert.ok(absent && next)
-    const startedAt = performance.now()
-    await absent.stop(LIMIT_MS)
-    await until('its key is gone', (TIMING.ttl + 10) * 1000, async () => {
-      return (await cluster.store.get(cluster.key(`members/${absent.name}`))) === null
-    })
-    assert.ok((await slots(leader)).has(absent.name), 'kept although the member key is gone')
-    const status = JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}') as { retain_slots?: string[] }
-    assert.ok(status.retain_slots?.includes(absent.name))
-    const body = { leader: leader.name, candidate: next.name }
-    assert.equal((await leader.rest('POST', '/switchover', body, 30_000))?.status, 200)
-    assert.equal(await cluster.healthy(LIMIT_MS), next)
-    assert.ok((await slots(next)).has(absent.name), 'the new leader keeps it as well')
-    await until('it is dropped', LIMIT_MS, async () => !(await slots(next)).has(absent.name))
-    assert.ok(performance.now() - startedAt > 12_000)
-    assert.match(
-      next.logSince(),
-      new RegExp(`Replication slot '${absent.name}' for absent cluster member is expired after 12 sec.`),
-    )
-    await absent.start()
-    await cluster.healthy(LIMIT_MS)
-    await until('it is there again', LIMIT_MS, async () => (await slots(next)).has(absent.name))
-  },
-)
+told('the slot of an absent member is kept for member_slots_ttl, by a new leader too, and then dropped', async () => {
+  const leader = await cluster.healthy(LIMIT_MS)
+  const [absent, next] = others(leader)
+  assert.ok(absent && next)
+  const startedAt = performance.now()
+  await absent.stop(LIMIT_MS)
+  await until('its key is gone', (TIMING.ttl + 10) * 1000, async () => {
+    return (await cluster.store.get(cluster.key(`members/${absent.name}`))) === null
+  })
+  assert.ok((await slots(leader)).has(absent.name), 'kept although the member key is gone')
+  const status = JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}') as { retain_slots?: string[] }
+  assert.ok(status.retain_slots?.includes(absent.name))
+  const body = { leader: leader.name, candidate: next.name }
+  assert.equal((await leader.rest('POST', '/switchover', body, 30_000))?.status, 200)
+  assert.equal(await cluster.healthy(LIMIT_MS), next)
+  assert.ok((await slots(next)).has(absent.name), 'the new leader keeps it as well')
+  await until('it is dropped', LIMIT_MS, async () => !(await slots(next)).has(absent.name))
+  assert.ok(performance.now() - startedAt > 12_000)
+  assert.match(
+    next.logSince(),
+    new RegExp(`Replication slot '${absent.name}' for absent cluster member is expired after 12 sec.`),
+  )
+  await absent.start()
+  await cluster.healthy(LIMIT_MS)
+  await until('it is there again', LIMIT_MS, async () => (await slots(next)).has(absent.name))
+})
 
 told(
-  '7.4 a cascade: replicatefrom names the upstream, which keeps the slot; without it the leader is followed',
+  'a cascade: replicatefrom names the upstream, which keeps the slot; without it the leader is followed',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const [upstream, leaf] = others(leader)
@@ -176,7 +170,7 @@ told(
   },
 )
 
-told('7.4 nostream: a member that must not stream has no upstream and no slot anywhere', async () => {
+told('nostream: a member that must not stream has no upstream and no slot anywhere', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const [quiet] = others(leader)
   assert.ok(quiet)

@@ -71,7 +71,7 @@ after(async () => {
 })
 
 told(
-  '15.1 a standby cluster copies a remote primary: one member follows it by the slot, the other one cascades',
+  'a standby cluster copies a remote primary: one member follows it by the slot, the other one cascades',
   async () => {
     const leader = await standbyLeader()
     const [source] = remote.members
@@ -90,7 +90,7 @@ told(
   },
 )
 
-told('15 the host of the standby leader is lost: the other one follows the remote primary', async () => {
+told('the host of the standby leader is lost: the other one follows the remote primary', async () => {
   const leader = await standbyLeader()
   await leader.killHost()
   const next = await until('another standby leader', HEAL_MS, async () => {
@@ -106,7 +106,7 @@ told('15 the host of the standby leader is lost: the other one follows the remot
   await until('the old one copies from it', STEP_MS, () => sees(leader, 'after_loss'))
 })
 
-told('15.2 a switchover inside the standby cluster', async () => {
+told('a switchover inside the standby cluster', async () => {
   const leader = await standbyLeader()
   const other = site.members.find((member) => member !== leader)
   assert.ok(other)
@@ -115,7 +115,7 @@ told('15.2 a switchover inside the standby cluster', async () => {
   assert.equal(await standbyLeader(), other)
 })
 
-told('15.2 the standby cluster is promoted: one writable primary, the other one follows', async () => {
+told('the standby cluster is promoted: one writable primary, the other one follows', async () => {
   const leader = await standbyLeader()
   assert.equal((await leader.rest('PATCH', '/config', { standby_cluster: null }))?.status, 200)
   const primary = await site.healthy(HEAL_MS)
@@ -126,7 +126,7 @@ told('15.2 the standby cluster is promoted: one writable primary, the other one 
 })
 
 told(
-  '15.2 the cluster becomes a standby cluster again: its own history is rewound to that of the remote primary',
+  'the cluster becomes a standby cluster again: its own history is rewound to that of the remote primary',
   async () => {
     const primary = await site.healthy(HEAL_MS)
     const [source] = remote.members
@@ -143,7 +143,7 @@ told(
   },
 )
 
-told('4.1 all members lose their data: the cluster copies the remote primary anew', async () => {
+told('all members lose their data: the cluster copies the remote primary anew', async () => {
   const [source] = remote.members
   assert.ok(source)
   for (const member of site.members) {

@@ -76,24 +76,21 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told(
-  '16.2 and 16.3, postgres 8.1 and 8.3 one replica becomes the synchronous standby: PostgreSQL first, then the key, then REST',
-  async () => {
-    const leader = await cluster.healthy(HEAL_MS)
-    const key = await settled(1, 0)
-    assert.equal(key.leader, leader.name)
-    assert.equal(await names(leader), String(key.sync_standby))
-    for (const member of cluster.members.filter((one) => one !== leader)) {
-      const sync = member.name === key.sync_standby
-      await answers(member, sync ? { '/sync': 200, '/async': 503 } : { '/sync': 503, '/async': 200 })
-    }
-    const rows = await cluster.rows()
-    assert.equal(rows.find((row) => row.name === key.sync_standby)?.role, 'sync_standby')
-  },
-)
+told('one replica becomes the synchronous standby: PostgreSQL first, then the key, then REST', async () => {
+  const leader = await cluster.healthy(HEAL_MS)
+  const key = await settled(1, 0)
+  assert.equal(key.leader, leader.name)
+  assert.equal(await names(leader), String(key.sync_standby))
+  for (const member of cluster.members.filter((one) => one !== leader)) {
+    const sync = member.name === key.sync_standby
+    await answers(member, sync ? { '/sync': 200, '/async': 503 } : { '/sync': 503, '/async': 200 })
+  }
+  const rows = await cluster.rows()
+  assert.equal(rows.find((row) => row.name === key.sync_standby)?.role, 'sync_standby')
+})
 
 told(
-  '16 the host of the primary is lost: the synchronous standby takes over and no acknowledged row is missing',
+  'the host of the primary is lost: the synchronous standby takes over and no acknowledged row is missing',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const { sync_standby: standby } = await settled(1, 0)
@@ -106,29 +103,26 @@ told(
   },
 )
 
-told(
-  '16.5, postgres 8.5 the synchronous standby is lost: commits wait for the other one, and the key follows',
-  async () => {
-    const leader = await cluster.healthy(HEAL_MS)
-    const { sync_standby: standby } = await settled(1, 0)
-    const lost = cluster.member(String(standby))
-    const { writer } = await whileWriting(
-      cluster,
-      () => lost.killHost(),
-      () =>
-        until('another standby is synchronous', STEP_MS, async () => {
-          const now = (await syncKey())?.sync_standby
-          return now !== standby && now !== null
-        }),
-    )
-    await lost.start()
-    assert.equal(await cluster.healthy(HEAL_MS), leader)
-    assertNothingLost(await writer.account())
-  },
-)
+told('the synchronous standby is lost: commits wait for the other one, and the key follows', async () => {
+  const leader = await cluster.healthy(HEAL_MS)
+  const { sync_standby: standby } = await settled(1, 0)
+  const lost = cluster.member(String(standby))
+  const { writer } = await whileWriting(
+    cluster,
+    () => lost.killHost(),
+    () =>
+      until('another standby is synchronous', STEP_MS, async () => {
+        const now = (await syncKey())?.sync_standby
+        return now !== standby && now !== null
+      }),
+  )
+  await lost.start()
+  assert.equal(await cluster.healthy(HEAL_MS), leader)
+  assertNothingLost(await writer.account())
+})
 
 told(
-  '16.4 strict: without any standby commits wait, the last standbys stay electable, and writes go on when one is back',
+  'strict: without any standby commits wait, the last standbys stay electable, and writes go on when one is back',
   async () => {
     const leader = await configure({ synchronous_mode_strict: true })
     const before = await settled(1, 0)
@@ -151,10 +145,10 @@ told(
   },
 )
 
-told('17.2 quorum commit: both replicas vote, one confirms each commit', async () => {
+told('quorum commit: both replicas vote, one confirms each commit', async () => {
   const leader = await configure({ synchronous_mode: 'quorum' })
   const key = await settled(2, 1)
-  // The key goes before the names where more may vote (spec ha.md 17.4).
+  // The key goes before the names where more may vote.
   const wanted = `ANY 1 (${key.sync_standby})`
   await until('commits wait for any of the voters', STEP_MS, async () => (await names(leader)) === wanted)
   for (const member of cluster.members.filter((one) => one !== leader)) {
@@ -162,21 +156,18 @@ told('17.2 quorum commit: both replicas vote, one confirms each commit', async (
   }
 })
 
-told(
-  '17.3, postgres 8.6 quorum commit: the host of the primary is lost, and no acknowledged row is missing',
-  async () => {
-    const leader = await cluster.healthy(HEAL_MS)
-    await settled(2, 1)
-    const { writer } = await whileWriting(cluster, () => leader.killHost(), backElsewhere(leader.name, HEAL_MS))
-    await leader.start()
-    const next = await cluster.healthy(HEAL_MS)
-    assertNothingLost(await writer.account())
-    await settled(2, 1)
-    await assertLeads(cluster, next)
-  },
-)
+told('quorum commit: the host of the primary is lost, and no acknowledged row is missing', async () => {
+  const leader = await cluster.healthy(HEAL_MS)
+  await settled(2, 1)
+  const { writer } = await whileWriting(cluster, () => leader.killHost(), backElsewhere(leader.name, HEAL_MS))
+  await leader.start()
+  const next = await cluster.healthy(HEAL_MS)
+  assertNothingLost(await writer.account())
+  await settled(2, 1)
+  await assertLeads(cluster, next)
+})
 
-told('17 quorum commit: two confirmations on request, and a switchover loses nothing', async () => {
+told('quorum commit: two confirmations on request, and a switchover loses nothing', async () => {
   const leader = await configure({ synchronous_node_count: 2 })
   await settled(2, 0)
   await until('PostgreSQL waits for both', STEP_MS, async () => (await names(leader)).startsWith('ANY 2 ('))
@@ -192,7 +183,7 @@ told('17 quorum commit: two confirmations on request, and a switchover loses not
   await settled(2, 1)
 })
 
-told('16.1 switched off: the key goes, and commits wait for nobody', async () => {
+told('switched off: the key goes, and commits wait for nobody', async () => {
   const leader = await configure({ synchronous_mode: null })
   await until('there is no sync key', STEP_MS, async () => (await syncKey()) === null)
   await until('nobody is named', STEP_MS, async () => (await names(leader)) === '')

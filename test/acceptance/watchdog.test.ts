@@ -44,7 +44,7 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('19 the primary feeds its watchdog at each renewal, the replica leaves its own alone', async () => {
+told('the primary feeds its watchdog at each renewal, the replica leaves its own alone', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   await until('it was fed', LIMIT_MS, () => /^Ctimeout=15\n1{2,}$/.test(heard(leader)))
   assert.equal(heard(other(leader)), '')
@@ -53,7 +53,7 @@ told('19 the primary feeds its watchdog at each renewal, the replica leaves its 
   )
 })
 
-told('19 another ttl is another timeout, at the next renewal', async () => {
+told('another ttl is another timeout, at the next renewal', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   assert.equal((await leader.rest('PATCH', '/config', { ttl: 25 }))?.status, 200)
   await until('the timeout is longer', LIMIT_MS, () => heard(leader).includes('Ctimeout=20\n1'))
@@ -62,7 +62,7 @@ told('19 another ttl is another timeout, at the next renewal', async () => {
   )
 })
 
-told('19 pause switches the watchdog off, resume on again', async () => {
+told('pause switches the watchdog off, resume on again', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
   await until('it was switched off', LIMIT_MS, () => heard(leader).endsWith('1V'))
@@ -72,7 +72,7 @@ told('19 pause switches the watchdog off, resume on again', async () => {
   await until('it is fed again', LIMIT_MS, () => heard(leader).endsWith('VCtimeout=20\n111'))
 })
 
-told('19 in a switchover the old primary says farewell to its watchdog before the new one begins', async () => {
+told('in a switchover the old primary says farewell to its watchdog before the new one begins', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = other(leader)
   const body = { leader: leader.name, candidate: next.name }
@@ -83,7 +83,7 @@ told('19 in a switchover the old primary says farewell to its watchdog before th
   await assertLeads(cluster, next)
 })
 
-told('6.2 a member whose required watchdog is not usable says so and does not become primary', async () => {
+told('a member whose required watchdog is not usable says so and does not become primary', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const replica = other(leader)
   renameSync(device(replica), `${device(replica)}.away`)
@@ -102,7 +102,7 @@ told('6.2 a member whose required watchdog is not usable says so and does not be
   assert.equal(await cluster.healthy(LIMIT_MS), replica)
 })
 
-told('7.3 a primary whose watchdog cannot be switched on any more gives up', async () => {
+told('a primary whose watchdog cannot be switched on any more gives up', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = other(leader)
   assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
@@ -130,7 +130,7 @@ told('a frozen agent and a watchdog that does not reset the host: the lease guar
   assert.equal(await cluster.healthy(LIMIT_MS), next)
 })
 
-told('19 an agent that is killed says no farewell: the machine would be reset', async () => {
+told('an agent that is killed says no farewell: the machine would be reset', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   leader.signalAgent('SIGKILL')
   await leader.agentEnd()

@@ -27,7 +27,7 @@ export interface StoreUnderTest {
 export const LASTING_TTL_MS = 30_000
 
 /**
- * What every store adapter must do, whatever it speaks (spec dcs.md 1.3 to 1.9). Each rule uses a tree of its own.
+ * What every store adapter must do, whatever it speaks (spec dcs.md 1). Each rule uses a tree of its own.
  * @param name of the adapter, for titles
  */
 export function storeContract(name: string, make: () => Promise<StoreUnderTest>): void {

@@ -1,6 +1,6 @@
 /**
  * The replication slot of a member: PostgreSQL allows lower-case letters, digits and underscores, 63 bytes.
- * `-` and `.` become `_`; any other character becomes `u` and its decimal code point (spec ha.md 18.3).
+ * `-` and `.` become `_`; any other character becomes `u` and its decimal code point (spec postgres.md 7.1).
  */
 export function slotName(memberName: string): string {
   let name = ''

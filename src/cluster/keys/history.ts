@@ -56,7 +56,7 @@ export function printHistory(records: readonly HistoryRecord[]): Json {
   })
 }
 
-/** The timeline the cluster is on by its history: last finished one + 1; 1 for an empty list; 0 where nothing is known (spec ha.md 1.3). */
+/** The timeline the cluster is on by its history: last finished one + 1; 1 for an empty list; 0 where nothing is known (spec dcs.md 2.8). */
 export function clusterTimeline(history: History | null): Timeline {
   if (!history?.records) return UNKNOWN_TIMELINE
   const last = history.records.at(-1)

@@ -103,7 +103,7 @@ function legacyUrl(text: string): JsonObject | undefined {
   return address ? { conn_url: address, ...(api ? { api_url: api } : {}) } : undefined
 }
 
-/** Whether new replicas should be copied from this member rather than from the leader (spec ha.md 4.1). */
+/** Whether new replicas should be copied from this member rather than from the leader. */
 export function isCloneSource(member: Member): boolean {
   return isClonefrom(member.data.tags) && member.data.connUrl !== null && member.data.state === 'running'
 }

@@ -18,7 +18,7 @@ import type { CrossSiteMode } from './sites.ts'
 
 export type SyncMode = ReturnType<typeof SETTINGS.synchronous_mode.read>
 
-/** Where a standby cluster copies from: section `standby_cluster` of the dynamic configuration (spec ha.md 15.1). */
+/** Where a standby cluster copies from: section `standby_cluster` of the dynamic configuration. */
 export interface StandbyCluster {
   readonly host: string | null
   readonly port: string | null
@@ -29,7 +29,7 @@ export interface StandbyCluster {
   readonly recoveryMinApplyDelay: string | null
 }
 
-/** The cluster-wide settings that decisions use (spec ha.md 1.2, configuration.md 5.2), validated, in milliseconds and bytes. */
+/** The cluster-wide settings that decisions use (spec configuration.md 5.2), validated, in milliseconds and bytes. */
 export interface ClusterSettings {
   readonly ttlMs: number
   readonly loopWaitMs: number

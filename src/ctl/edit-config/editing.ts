@@ -11,7 +11,7 @@ export interface EditedConfig {
 }
 
 /**
- * Lets the operator edit the configuration in an editor (spec ctl.md 8.8, step 3). A text that cannot be read is
+ * Lets the operator edit the configuration in an editor (spec ctl.md 8.8). A text that cannot be read is
  * offered again: nobody likes to lose what he has typed.
  * @param check throws a {@link CtlError} for values that must not be stored
  */

@@ -84,7 +84,7 @@ async function oneGroup(session: Session, snapshot: Snapshot, { force, cluster }
   return readSnapshot(session, cluster, await askInteger(session.terminal, 'Citus group'))
 }
 
-/** Settles who, whom and when, by the options and by questions; steps 3 to 10. */
+/** Settles who, whom and when, by the options and by questions. */
 async function settle(session: Session, group: Group, options: ManualOptions): Promise<Order> {
   const { action, force } = options
   const leader = lockOwner(group.view)

@@ -14,7 +14,7 @@ export interface SelectionRequest {
   readonly force: boolean
 }
 
-/** Shows the cluster and settles which members are meant (spec ctl.md 7, steps 1 to 6). */
+/** Shows the cluster and settles which members are meant (spec ctl.md 7). */
 export async function selectMembers(
   session: Session,
   snapshot: Snapshot,

@@ -35,7 +35,7 @@ interface Listener {
 
 /**
  * Speaks with single endpoints: adds the token, reads answers, and refuses a server that lags behind what we have
- * heard from others already (spec dcs.md 3.1, stale node guard).
+ * heard from others already (spec dcs.md 3.1).
  */
 export class Connection {
   readonly #http: HttpClient

@@ -46,7 +46,7 @@ interface Deps {
 
 const REPEAT_COMPLAINT_MS = 10_000
 
-/** Calls to a cluster of servers: the next one when one fails, again after a pause, within one budget (spec dcs.md 1.6). */
+/** Calls to a cluster of servers: the next one when one fails, again after a pause, within one budget. */
 export class Gateway {
   readonly #deps: Deps
   readonly #complaints = new Map<string, { readonly text: string; readonly at: Instant }>()

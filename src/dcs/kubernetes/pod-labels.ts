@@ -12,7 +12,7 @@ const MAKING_DATA = [
 ]
 
 /**
- * The labels by which Services choose pods (spec dcs.md 3.7, touch). Pure.
+ * The labels by which Services choose pods (spec dcs.md 3.7). Pure.
  * @param text the member's key
  * @param isLeader it has the lock
  */

@@ -192,7 +192,6 @@ export function actionText({ text, action }: Told<{ readonly action: string; rea
   return textOf(text) ?? textOf(action) ?? 'something'
 }
 
-/** How a primary demotes itself (spec ha.md 9). */
 const MODES: Readonly<Record<string, string>> = {
   graceful: ' cleanly',
   immediate: ' at once, and gives the leader key away',

@@ -1,5 +1,5 @@
 /**
- * What a demotion does, decided before it begins (spec ha.md 10.1, 10.2).
+ * What a demotion does, decided before it begins.
  *
  * Invariant: the leader key is given away only when the server takes no more writes. That is after the stop, or during it once a
  * successor has the shutdown checkpoint. An immediate stop writes no such checkpoint, so it never releases early.

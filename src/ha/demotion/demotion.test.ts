@@ -44,7 +44,7 @@ const CASES: readonly (readonly [DemotionPlan['mode'], calls: readonly string[]]
 ]
 
 for (const [mode, calls] of CASES) {
-  test(`10.1 and 10.2 ${mode}: how it stops, whether it gives the key back, how it comes back`, async () => {
+  test(`${mode}: how it stops, whether it gives the key back, how it comes back`, async () => {
     const s = await demoted(mode)
     assert.deepEqual(
       s.calls.filter((call) => !/^(renew|names|legacy)/.test(call)),
@@ -56,7 +56,7 @@ for (const [mode, calls] of CASES) {
   })
 }
 
-test('10.2 demote-cluster keeps the key where nobody else has everything, and comes back as the standby leader', async () => {
+test('demote-cluster keeps the key where nobody else has everything, and comes back as the standby leader', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(900) })
   })
@@ -68,7 +68,7 @@ test('10.2 demote-cluster keeps the key where nobody else has everything, and co
   assert.ok(s.ha.memory.lease.until > s.nowMs)
 })
 
-test('10.2 and 15.2 demote-cluster without an archive gives the key to a replica that has everything, before its server has ended', async () => {
+test('demote-cluster without an archive gives the key to a replica that has everything, before its server has ended', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(1120) })
     Object.assign(scene.ha.lifecycle, {
@@ -103,7 +103,7 @@ async function toStandbyCluster(scene: (s: Scene) => void = () => {}): Promise<S
   return s
 }
 
-test('10.2, postgres 6.8 demote-cluster archives the segment of its last checkpoint, however long the stop takes', async () => {
+test('demote-cluster archives the segment of its last checkpoint, however long the stop takes', async () => {
   const limits: unknown[] = []
   const s = await toStandbyCluster((scene) => {
     Object.assign(scene.ha.recovery, { isArchiving: async () => true })
@@ -124,7 +124,7 @@ test('10.2, postgres 6.8 demote-cluster archives the segment of its last checkpo
   assert.ok(!without.did('archive'))
 })
 
-test('10.2, postgres 6.7 a graceful demotion whose history has diverged leaves the server stopped for the rewind', async () => {
+test('a graceful demotion whose history has diverged leaves the server stopped for the rewind', async () => {
   const s = new Scene()
     .primary()
     .request({ leader: 'a', member: 'b' })
@@ -145,7 +145,7 @@ test('10.2, postgres 6.7 a graceful demotion whose history has diverged leaves t
   assert.equal((await s.cycle()).text, 'running pg_rewind from b')
 })
 
-test('10.2, 14.1 a switchover that waits for its turn to release the lock ends when the cycle that lost the store cancels it', async () => {
+test('a switchover that waits for its turn to release the lock ends when the cycle that lost the store cancels it', async () => {
   const s = new Scene()
     .primary()
     .config({ failsafe_mode: true })
@@ -185,7 +185,7 @@ test('10.2, 14.1 a switchover that waits for its turn to release the lock ends w
   assert.equal(s.ha.actions.running, null)
 })
 
-test('10.3 a server that cannot be stopped keeps its lock, its fence and its role', async () => {
+test('a server that cannot be stopped keeps its lock, its fence and its role', async () => {
   const s = await demoted('graceful', (scene) => {
     Object.assign(scene.ha.lifecycle, { stop: async () => 'failed' })
   })
@@ -194,7 +194,7 @@ test('10.3 a server that cannot be stopped keeps its lock, its fence and its rol
   assert.equal(s.server.role, 'primary')
 })
 
-test('10.4 the key is given away before the server has ended, once somebody has everything up to its last record', async () => {
+test('the key is given away before the server has ended, once somebody has everything up to its last record', async () => {
   const order: string[] = []
   const at = (checkpoint: number) => ({ checkpoint: lsn(checkpoint), previous: lsn(checkpoint - 24) })
   const s = await demoted('graceful', (scene) => {
@@ -216,7 +216,7 @@ test('10.4 the key is given away before the server has ended, once somebody has 
   assert.equal(s.calls.filter((call) => call === 'release').length, 1)
 })
 
-test('20 an agent that ends gives its lock away, in pause it leaves everything as it is', async () => {
+test('an agent that ends gives its lock away, in pause it leaves everything as it is', async () => {
   const never = new AbortController().signal
   const s = new Scene().primary()
   await s.cycle()
@@ -230,7 +230,7 @@ test('20 an agent that ends gives its lock away, in pause it leaves everything a
   assert.ok(paused.said('INFO Leader key is not deleted and Postgresql is not stopped due paused state'))
 })
 
-test('20 in failsafe mode an ending leader stays for the questions of its successors, at most 5 s', async () => {
+test('in failsafe mode an ending leader stays for the questions of its successors, at most 5 s', async () => {
   const stayedMs = async (s: Scene): Promise<number> => {
     await s.cycle()
     const from = s.nowMs
@@ -243,7 +243,7 @@ test('20 in failsafe mode an ending leader stays for the questions of its succes
   assert.equal(await stayedMs(new Scene().primary()), 0)
 })
 
-test('20 a server that does not stop keeps its leader key', async () => {
+test('a server that does not stop keeps its leader key', async () => {
   const s = new Scene().primary()
   await s.cycle()
   Object.assign(s.ha.lifecycle, { stop: async () => 'failed' })
@@ -252,7 +252,7 @@ test('20 a server that does not stop keeps its leader key', async () => {
   assert.ok(s.said('ERROR PostgreSQL shutdown failed, leader key not removed. Leaving watchdog running.'))
 })
 
-test('20 and 10.3 an agent that ends beside a server that is not there lets the watchdog go and says so', async () => {
+test('an agent that ends beside a server that is not there lets the watchdog go and says so', async () => {
   const s = new Scene().primary()
   await s.cycle()
   Object.assign(s.server, { alive: false, state: 'crashed' })

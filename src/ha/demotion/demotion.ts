@@ -37,7 +37,7 @@ interface Demotion {
 }
 
 /**
- * Stops being a primary, lets somebody else become one, and comes back as a standby (spec ha.md 10.2). Only an operator's
+ * Stops being a primary, lets somebody else become one, and comes back as a standby. Only an operator's
  * request calls this directly; the agent's own reasons go through step-down.ts.
  * @returns false when the server could not be stopped: then it is what it was
  */

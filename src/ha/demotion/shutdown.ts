@@ -31,7 +31,7 @@ function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
 }
 
-/** The agent ends in good order (spec ha.md 20). Call it when no cycle runs any more. */
+/** The agent ends in good order. Call it when no cycle runs any more. */
 export async function shutdown(
   ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
   signal: AbortSignal,

@@ -68,7 +68,7 @@ function worker(s: Scene): Scene {
   return s
 }
 
-test('10.5 queries of a Citus formation wait before its worker stops, and hear of a new primary before it is promoted', async () => {
+test('queries of a Citus formation wait before its worker stops, and hear of a new primary before it is promoted', async () => {
   const order = (s: Scene): readonly string[] =>
     s.calls.filter((call) => /^(hold|announce|stop|restart|promote)/.test(call))
   const restarted = worker(new Scene().primary())

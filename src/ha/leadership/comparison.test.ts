@@ -72,12 +72,12 @@ const ASYNCHRONOUS: readonly (readonly [
 ]
 
 for (const [title, answers, own, won] of ASYNCHRONOUS) {
-  test(`6.3 ${title}: ${won ? 'race' : 'stand back'}`, () => {
+  test(`${title}: ${won ? 'race' : 'stand back'}`, () => {
     assert.equal(compare({ ...OWN, ...own }, answers).won, won)
   })
 }
 
-test('6.3 the former leader of synchronous replication may be ahead', () => {
+test('the former leader of synchronous replication may be ahead', () => {
   const counted = compare({ ...OWN, syncLeader: 'a' }, [standby('a', 200)])
   assert.equal(counted.won, true)
   assert.deepEqual(
@@ -94,7 +94,7 @@ const QUORUM: readonly (readonly [title: string, name: string, answers: readonly
   ['the leader of the sync key, back and alone', 'a', [gone('b'), gone('c')], true],
 ]
 
-test('6.3 a member that is further, on a timeline that is said to have ended, neither blocks nor gives a vote', () => {
+test('a member that is further, on a timeline that is said to have ended, neither blocks nor gives a vote', () => {
   const sync = quorum('a', ['b', 'c'], 1)
   const own = { ...OWN, timeline: timeline(2), quorum: sync, syncLeader: 'a' }
   assert.equal(compare(own, [gone('a'), standby('c', 101)]).won, false)
@@ -103,7 +103,7 @@ test('6.3 a member that is further, on a timeline that is said to have ended, ne
   assert.equal(compare({ ...own, quorum: quorum('a', [], 0) }, [standby('a', 101)]).won, false, 'an outsider')
 })
 
-test('6.3 where votes count, who does not tell its timeline gives none to who knows his, and the other way round', () => {
+test('where votes count, who does not tell its timeline gives none to who knows his, and the other way round', () => {
   const own = { ...OWN, quorum: quorum('a', ['b'], 0), name: 'c', syncLeader: 'a' }
   const silent = { ...standby('a', 90), timeline: null } as PeerStatus
   assert.equal(compare(own, [standby('a', 90)]).won, true)
@@ -113,13 +113,13 @@ test('6.3 where votes count, who does not tell its timeline gives none to who kn
 })
 
 for (const [title, name, answers, won] of QUORUM) {
-  test(`6.3 quorum of two out of a; b, c, d: ${title}: ${won ? 'race' : 'stand back'}`, () => {
+  test(`quorum of two out of a; b, c, d: ${title}: ${won ? 'race' : 'stand back'}`, () => {
     const sync = quorum('a', ['b', 'c', 'd'], 2)
     assert.equal(compare({ ...OWN, name, quorum: sync, syncLeader: 'a' }, answers).won, won)
   })
 }
 
-test('6.3 who was elected by the sync key does not wait for a timeline that its election had passed over (seed 32000364)', () => {
+test('who was elected by the sync key does not wait for a timeline that its election had passed over (seed 32000364)', () => {
   const on = (position: number, number: number): PeerStatus =>
     ({ ...standby('a', position), timeline: timeline(number) }) as PeerStatus
   const own: Ballot = {

@@ -60,7 +60,7 @@ export interface Comparison {
 }
 
 /**
- * Compares this member with those that answered (spec ha.md 6.3, rows 5 to 7). A member that does not answer neither blocks
+ * Compares this member with those that answered. A member that does not answer neither blocks
  * nor votes; a primary that still runs blocks every other member.
  *
  * Quorum, by example: `sync` names leader a, voters b, c, d, and 2 votes. The leader a is lost, d does not answer. Member b hears

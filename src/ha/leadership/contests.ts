@@ -39,7 +39,7 @@ export function contestOf({ request, name }: Pick<OwnFacts, 'request' | 'name'>)
   return request.candidate === name ? 'switchover-to-me' : 'switchover'
 }
 
-/** Who takes a free lock: for each contest its rules, in their order; the first that decides ends it (spec ha.md 6.2, 12.4). */
+/** Who takes a free lock: for each contest its rules, in their order; the first that decides ends it. */
 export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   open: [
     consentFromBeforeTheStart,

@@ -24,33 +24,33 @@ const ANSWERS: readonly (readonly [title: string, answer: Partial<PeerStatus>, r
   ['says that its server is stopped', { kind: 'unreachable', stopped: true }, 'promote-by-acquiring'],
 ]
 for (const [title, answer, rule] of ANSWERS) {
-  test(`6.2 and 14.3 who is not in the failsafe record asks everybody in it, and one of them ${title}`, async () => {
+  test(`who is not in the failsafe record asks everybody in it, and one of them ${title}`, async () => {
     const s = scene(['b', 'c'])
     s.peers.set('c', { ...s.peers.get('c'), ...answer } as PeerStatus)
     assert.equal((await s.cycle()).rule, rule)
   })
 }
 
-test('6.2 and 14.3 whoever the failsafe record names asks nobody for that', async () => {
+test('whoever the failsafe record names asks nobody for that', async () => {
   const s = scene(['a', 'b', 'c'])
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('6.2 and 15 in a standby cluster nobody takes writes: the failsafe record keeps nobody from its lead', async () => {
+test('in a standby cluster nobody takes writes: the failsafe record keeps nobody from its lead', async () => {
   const s = scene(['b'], { standby_cluster: { host: 'far' } })
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'standby-leader-by-acquiring')
 })
 
-test('6.3 nobody stands back for the priority of a member that stands back itself, not being in the failsafe record', async () => {
+test('nobody stands back for the priority of a member that stands back itself, not being in the failsafe record', async () => {
   const s = scene(['a', 'b']).peer('c', { tags: { failover_priority: 5 } })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest', 'b answers, so c takes over')
   s.peers.delete('b')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('12.4 and 14.3 an ordered failover past the failsafe record says who may be a primary without a store', async () => {
+test('an ordered failover past the failsafe record says who may be a primary without a store', async () => {
   const warning = (who: string): string => `WARNING manual failover: ${who} does not answer and may be a primary`
   const s = scene(['b', 'c']).request({ member: 'a' })
   s.peers.delete('c')
@@ -62,7 +62,7 @@ test('12.4 and 14.3 an ordered failover past the failsafe record says who may be
   assert.ok(!named.said(warning('c')), 'it would have been asked for its consent')
 })
 
-test('12.4 a candidate that may not take over says so and takes the request back: the others wait for it', async () => {
+test('a candidate that may not take over says so and takes the request back: the others wait for it', async () => {
   const leftOut = scene(['b', 'c']).request({ leader: 'b', member: 'a' })
   leftOut.peers.delete('c')
   const sync = scene(['a'], { synchronous_mode: true }).request({ leader: 'b', member: 'a' })
@@ -80,7 +80,7 @@ test('12.4 a candidate that may not take over says so and takes the request back
   }
 })
 
-test('6.2 and 14.3 an agent started a moment ago waits while one that it asks knows of a primary without a store', async () => {
+test('an agent started a moment ago waits while one that it asks knows of a primary without a store', async () => {
   const s = scene(['a', 'b', 'c']).peer('b', { failsafeActive: true })
   s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -88,7 +88,7 @@ test('6.2 and 14.3 an agent started a moment ago waits while one that it asks kn
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('3.7 a server whose data are gone is told as stopped', async () => {
+test('a server whose data are gone is told as stopped', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, { alive: false, directory: { kind: 'inaccessible', reason: 'no such disk' } })
   assert.equal((await s.cycle()).rule, 'directory-inaccessible')

@@ -5,7 +5,7 @@ import type { ClusterFacts, OwnFacts } from './facts.ts'
 
 /**
  * Whether the failsafe record of the last leader leaves this member out: without a store that leader would not have asked it
- * for its consent (spec ha.md 6.2). In a standby cluster no member takes writes, with a store or without one.
+ * for its consent. In a standby cluster no member takes writes, with a store or without one.
  */
 export function isLeftOut({ view, settings }: ClusterFacts, name: string): boolean {
   const record = settings.failsafeMode && !settings.standbyCluster ? failsafeMembers(view) : null

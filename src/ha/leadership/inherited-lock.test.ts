@@ -6,7 +6,7 @@ import { Scene } from '../testing/scene.ts'
 
 const found = (): Scene => new Scene().leader('a')
 
-test('7.3 a lock that this agent finds as its own, and did not take, is used where nobody speaks against it', async () => {
+test('a lock that this agent finds as its own, and did not take, is used where nobody speaks against it', async () => {
   const s = found().peer('b')
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })

@@ -29,7 +29,7 @@ export interface DataFacts extends ClusterFacts {
   readonly isRequested?: boolean
 }
 
-/** By its own word (spec ha.md 6.4). An operator's request does not go past these; the first that applies counts. */
+/** These rules judge a member by its own report. An operator's request does not go past these; the first that applies counts. */
 export const ABILITY_RULES: readonly MemberRule<PeerStatus>[] = [
   {
     name: 'unreachable',
@@ -101,7 +101,7 @@ function firstObjection<Facts>(rules: readonly MemberRule<Facts>[], facts: Facts
   return null
 }
 
-/** In the words of the log, after "member NAME is": outside tools look for them (spec ha.md 6.4). */
+/** In the words of the log, after "member NAME is": outside tools look for them. */
 export function inabilityWords({ rule }: MemberObjection): string {
   switch (rule) {
     case 'unreachable':

@@ -7,7 +7,7 @@ import type { OwnFacts } from './facts.ts'
 import type { Rule } from './rule.ts'
 
 /**
- * What a member decides without asking the others, when nobody has the lock (spec ha.md 6.2). Where no rule decides it is a
+ * What a member decides without asking the others, when nobody has the lock. Where no rule decides it is a
  * standby that may race: RACE_RULES.
  */
 export const OWN_RULES: readonly Rule<OwnFacts>[] = [

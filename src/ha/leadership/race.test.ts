@@ -14,7 +14,7 @@ import { Scene } from '../testing/scene.ts'
 
 const NEVER = new AbortController().signal
 
-test('6.1 a replica that followed until now waits first when the lock is gone, and races when the time is over', async () => {
+test('a replica that followed until now waits first when the lock is gone, and races when the time is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   assert.equal((await s.cycle()).rule, 'following-leader')
   s.leader(null)
@@ -25,7 +25,7 @@ test('6.1 a replica that followed until now waits first when the lock is gone, a
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('6.1 while WAL still comes in, a replica waits until the time is over', async () => {
+test('while WAL still comes in, a replica waits until the time is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -38,7 +38,7 @@ test('6.1 while WAL still comes in, a replica waits until the time is over', asy
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('6.1 a lock that is back starts the time anew', async () => {
+test('a lock that is back starts the time anew', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -50,7 +50,7 @@ test('6.1 a lock that is back starts the time anew', async () => {
   assert.equal((await s.cycle()).rule, 'race-backoff')
 })
 
-test('6.3 WAL on a number that the cluster passed over, or from where the cluster went on, does not count (seed 32050548)', async () => {
+test('WAL on a number that the cluster passed over, or from where the cluster went on, does not count (seed 32050548)', async () => {
   const race = async (history: string, left: number): Promise<string> => {
     const s = new Scene().config({ maximum_lag_on_failover: 500 }).leader(null)
     s.server.streams = false
@@ -67,7 +67,7 @@ test('6.3 WAL on a number that the cluster passed over, or from where the cluste
   assert.equal(await race('[[1,600,"why"],[2,600,"passed over"]]', 400), 'follow-not-healthiest')
 })
 
-test('6.3 check_timeline: who is on an older timeline than the cluster, or does not know its own, does not race', async () => {
+test('check_timeline: who is on an older timeline than the cluster, or does not know its own, does not race', async () => {
   const scene = (timelineOf: number | null): Scene => {
     const s = new Scene().config({ check_timeline: true }).leader(null)
     s.keys.set('history', '[[1,500,"no recovery target specified"]]')
@@ -85,7 +85,7 @@ test('6.3 check_timeline: who is on an older timeline than the cluster, or does 
   assert.equal((await level.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('6.3 maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster has left does not count', async () => {
+test('maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster has left does not count', async () => {
   const scene = (ended: number): Scene => {
     const s = new Scene().config({ maximum_lag_on_failover: 100 }).leader(null)
     s.keys.set('history', `[[1,${ended},"no recovery target specified"]]`)
@@ -99,14 +99,14 @@ test('6.3 maximum_lag_on_failover: WAL beyond the end of a timeline that the clu
   assert.ok(far.said('INFO My wal position exceeds maximum replication lag'))
 })
 
-test('6.3 in a standby cluster nobody is too far behind: the remote primary has everything', async () => {
+test('in a standby cluster nobody is too far behind: the remote primary has everything', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' }, maximum_lag_on_failover: 0 }).leader(null)
   s.keys.set('history', '[[1,900,"no recovery target specified"]]')
   s.keys.set('status', printJson({ optime: 5_000_000 }))
   assert.equal((await s.cycle()).rule, 'standby-leader-by-acquiring')
 })
 
-test('6.4 the leader before, that says nothing, holds a race up for 0.7 s, another member for 2 s', async () => {
+test('the leader before, that says nothing, holds a race up for 0.7 s, another member for 2 s', async () => {
   for (const [silent, waits] of [
     ['b', 700],
     ['c', 2000],
@@ -132,7 +132,7 @@ test('6.4 the leader before, that says nothing, holds a race up for 0.7 s, anoth
   }
 })
 
-test('6.5 and 2.2 a member that may not take over waits for a leader, but not so long that its next cycle is late', async () => {
+test('a member that may not take over waits for a leader, but not so long that its next cycle is late', async () => {
   for (const [loopWait, waits] of [
     [1, 500],
     [10, 2000],
@@ -145,7 +145,7 @@ test('6.5 and 2.2 a member that may not take over waits for a leader, but not so
   }
 })
 
-test('6.2 and 14.3 who is not in the failsafe record does not take over by a switchover either; an ordered failover may', async () => {
+test('who is not in the failsafe record does not take over by a switchover either; an ordered failover may', async () => {
   const scene = (request: JsonObject, record: JsonObject): Scene => {
     const s = new Scene().config({ failsafe_mode: true }).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify(record))
@@ -159,7 +159,7 @@ test('6.2 and 14.3 who is not in the failsafe record does not take over by a swi
   assert.equal((await scene({ member: 'a' }, others).cycle()).rule, 'promote-by-acquiring')
 })
 
-test('7.3 a member that gave the lock back because its fence cannot work leaves the race to others for one loop_wait', async () => {
+test('a member that gave the lock back because its fence cannot work leaves the race to others for one loop_wait', async () => {
   const s = new Scene().leader(null)
   s.fenceWorks = false
   assert.equal((await s.cycle()).rule, 'not-promoting-fence')
@@ -172,7 +172,7 @@ test('7.3 a member that gave the lock back because its fence cannot work leaves 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('12.4 even an ordered failover waits while a primary without the lock says that it is there', async () => {
+test('even an ordered failover waits while a primary without the lock says that it is there', async () => {
   const s = new Scene().leader(null).peer('b', { inRecovery: false }).peer('c').request({ member: 'a' })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   assert.ok(s.said('WARNING Primary (b) is still alive'))
@@ -180,7 +180,7 @@ test('12.4 even an ordered failover waits while a primary without the lock says 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('12.4 and 14.3 an ordered failover waits for the lease of a primary that was alive a moment ago, and for consents', async () => {
+test('an ordered failover waits for the lease of a primary that was alive a moment ago, and for consents', async () => {
   const s = new Scene().config({ failsafe_mode: true, ttl: 20, loop_wait: 5, retry_timeout: 5 }).leader(null)
   s.peer('b', { inRecovery: false }).peer('c').request({ member: 'a' })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -197,14 +197,14 @@ test('12.4 and 14.3 an ordered failover waits for the lease of a primary that wa
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('12.4 an ordered failover does not wait for a primary that has become a standby', async () => {
+test('an ordered failover does not wait for a primary that has become a standby', async () => {
   const s = new Scene().leader(null).peer('b', { inRecovery: false }).peer('c').request({ member: 'a' })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
   s.peer('b')
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('12.4 a candidate of a switchover that did not get what the leader wrote last leaves the lock to who has it', async () => {
+test('a candidate of a switchover that did not get what the leader wrote last leaves the lock to who has it', async () => {
   const scene = (lastLsn: number): Scene => {
     const s = new Scene()
       .config({ maximum_lag_on_failover: 100 })
@@ -239,7 +239,7 @@ for (const [key, text] of [
   ['sync', '{"leader":"b"}'],
   ['failsafe', '{"b":"http://b:8008"}'],
 ] as const) {
-  test(`6.2 the lock is not taken where ${key} in the store is not what decided the election`, async () => {
+  test(`the lock is not taken where ${key} in the store is not what decided the election`, async () => {
     const s = new Scene().config({ failsafe_mode: true }).leader(null)
     beforeTheLock(s, () => s.keys.set(key, text))
     assert.equal((await s.cycle()).rule, 'follow-race-lost')
@@ -247,7 +247,7 @@ for (const [key, text] of [
   })
 }
 
-test('14.3 who promises a primary without a store not to race, while the lock is on its way, gives the lock back', async () => {
+test('who promises a primary without a store not to race, while the lock is on its way, gives the lock back', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader(null)
   let answer = 0
   beforeTheLock(s, () => {
@@ -258,7 +258,7 @@ test('14.3 who promises a primary without a store not to race, while the lock is
   assert.ok(s.did('release') && !s.did('promote'))
 })
 
-test('14.3 who has the lock, or is being promoted, promises nothing', () => {
+test('who has the lock, or is being promoted, promises nothing', () => {
   const asked = { name: 'b', conn_url: 'postgres://b/', api_url: 'http://b:8008/patroni' }
   const holder = new Scene().config({ failsafe_mode: true }).leader('a')
   holder.remembers('settings', { failsafeMode: true })
@@ -270,7 +270,7 @@ test('14.3 who has the lock, or is being promoted, promises nothing', () => {
   assert.equal(receiveFailsafe(holder.ha, asked).status, 500)
 })
 
-test('6.2 and 14.3 who was started a moment ago does not know what it promised a primary without a store, and waits one ttl', async () => {
+test('who was started a moment ago does not know what it promised a primary without a store, and waits one ttl', async () => {
   const scene = (more: JsonObject = { failsafe_mode: true }): Scene => {
     const s = new Scene().config(more).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify({ a: 'http://a:8008', b: 'http://b:8008', c: 'http://c:8008' }))
@@ -292,7 +292,7 @@ test('6.2 and 14.3 who was started a moment ago does not know what it promised a
   assert.equal((await scene().request({ leader: 'b', member: 'a' }).cycle()).rule, 'follow-not-healthiest')
 })
 
-test('6.4 a member that does not answer holds up a race for 2 s, or for retry_timeout where that is shorter', async () => {
+test('a member that does not answer holds up a race for 2 s, or for retry_timeout where that is shorter', async () => {
   for (const [timing, limitMs] of [
     [{ ttl: 30, loop_wait: 10, retry_timeout: 10 }, 2000],
     [{ ttl: 5, loop_wait: 1, retry_timeout: 1 }, 1000],
@@ -313,7 +313,7 @@ test('6.4 a member that does not answer holds up a race for 2 s, or for retry_ti
   }
 })
 
-test('9 a number of a timeline that nobody can have reached does not stop a promotion', async () => {
+test('a number of a timeline that nobody can have reached does not stop a promotion', async () => {
   const s = new Scene().leader(null).member('ghost', { timeline: 4_294_967_295 })
   s.keys.set('status', '{"optime":1000,"timeline":4294967295}')
   const written: unknown[] = []
@@ -327,7 +327,7 @@ test('9 a number of a timeline that nobody can have reached does not stop a prom
   assert.deepEqual(written, [2])
 })
 
-test('6.2 and 11 a primary that was left in pause by its agent is asked itself: its lock ends, it does not (seed 22007750)', async () => {
+test('a primary that was left in pause by its agent is asked itself: its lock ends, it does not (seed 22007750)', async () => {
   const end = async (left: { readonly pause: boolean; readonly server: ServerRole; readonly order?: boolean }) => {
     const s = await leftAlone({ pause: left.pause })
     if (left.order) s.keys.set('failover', printJson({ member: 'a' }))
@@ -346,7 +346,7 @@ test('6.2 and 11 a primary that was left in pause by its agent is asked itself: 
   }
 })
 
-test('6.2 and 11 a primary left in pause that is late with its answer is not passed over: silence counts after a ttl', async () => {
+test('a primary left in pause that is late with its answer is not passed over: silence counts after a ttl', async () => {
   const ttlMs = 30_000
   const s = await leftAlone({ pause: true })
   const rule = async (server: ServerRole, afterMs: number): Promise<string> => {
@@ -378,7 +378,7 @@ async function leftAlone(leader: { readonly pause: boolean }): Promise<Scene> {
   return s.leader(null)
 }
 
-test('6.3 in a race a member compares by the timeline that its server is on, not by what it remembers (seed 24001043)', async () => {
+test('in a race a member compares by the timeline that its server is on, not by what it remembers (seed 24001043)', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   s.peer('c', { lsn: lsn(5000), timeline: timeline(2) })
@@ -408,7 +408,7 @@ function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
   return { waitedFor: () => isWaitedFor }
 }
 
-test('12.4 a switchover does not wait for a member that hangs, once the old leader says itself that it has stopped', async () => {
+test('a switchover does not wait for a member that hangs, once the old leader says itself that it has stopped', async () => {
   const run = async (request: JsonObject, old: Partial<PeerStatus>, more: JsonObject = {}) => {
     const s = new Scene().config(more).leader('b')
     await s.cycle()
@@ -429,7 +429,7 @@ test('12.4 a switchover does not wait for a member that hangs, once the old lead
   )
 })
 
-test('6.2 a primary that still answers is not passed over where its agent has no lease guard; one that is silent is', async () => {
+test('a primary that still answers is not passed over where its agent has no lease guard; one that is silent is', async () => {
   const end = async (version: string, remoteRole: ServerRole) => {
     const s = new Scene().leader('b').member('b', { version })
     await s.cycle()
@@ -444,7 +444,7 @@ test('6.2 a primary that still answers is not passed over where its agent has no
   assert.equal((await end('4.1.0', 'not-running')).rule, 'promote-by-acquiring')
 })
 
-test('6.2 a primary whose lock was lost before its time, and whose agent is silent, is left alone for a ttl at most', async () => {
+test('a primary whose lock was lost before its time, and whose agent is silent, is left alone for a ttl at most', async () => {
   const s = new Scene().leader('b').member('b', { version: '5.0.0' })
   await s.cycle()
   s.leader(null)
@@ -458,7 +458,7 @@ test('6.2 a primary whose lock was lost before its time, and whose agent is sile
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'its guard has seen to it')
 })
 
-test('6.2 an agent that was started after the key of a primary was gone asks the server that sends it WAL', async () => {
+test('an agent that was started after the key of a primary was gone asks the server that sends it WAL', async () => {
   const s = new Scene().leader(null)
   s.server.remoteRole = 'primary'
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -481,7 +481,7 @@ async function endedEarly(): Promise<Scene> {
   return s.leader(null)
 }
 
-test('6.2 a standby goes on following a primary that still takes writes, for as long as its lease may run', async () => {
+test('a standby goes on following a primary that still takes writes, for as long as its lease may run', async () => {
   for (const tags of [{}, { nofailover: true }]) {
     const s = await endedEarly()
     s.tags = tags
@@ -504,7 +504,7 @@ test('6.2 a standby goes on following a primary that still takes writes, for as 
   )
 })
 
-test('6.3 how far the others are is asked again once the primary has ended that they all were following', async () => {
+test('how far the others are is asked again once the primary has ended that they all were following', async () => {
   const s = await endedEarly()
   s.peer('c', { lsn: lsn(900) })
   await s.cycle()
@@ -519,7 +519,7 @@ test('6.3 how far the others are is asked again once the primary has ended that 
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
 })
 
-test('6.2 a primary that is slow to answer is no dead one: it was heard since the lock was free, or sends its WAL', async () => {
+test('a primary that is slow to answer is no dead one: it was heard since the lock was free, or sends its WAL', async () => {
   const rule = async (hasAnswered: boolean, sendsWal: boolean): Promise<string> => {
     const s = await endedEarly()
     if (hasAnswered) await s.cycle()
@@ -541,7 +541,7 @@ async function withoutGuard(key: JsonObject = {}): Promise<Scene> {
   return s.leader(null)
 }
 
-test('6.2 a primary without a lease guard is not passed over for one late answer', async () => {
+test('a primary without a lease guard is not passed over for one late answer', async () => {
   const s = await withoutGuard()
   await s.cycle()
   s.server.remoteRole = 'unknown'
@@ -551,7 +551,7 @@ test('6.2 a primary without a lease guard is not passed over for one late answer
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring', 'silent for a ttl')
 })
 
-test('6.2 a primary without a lease guard that takes no more connections is followed while it sends WAL', async () => {
+test('a primary without a lease guard that takes no more connections is followed while it sends WAL', async () => {
   for (const key of [{}, { pause: true }]) {
     const s = await withoutGuard(key)
     Object.assign(s.server, { remoteRole: 'unknown', difference: 'reload' })
@@ -566,7 +566,7 @@ test('6.2 a primary without a lease guard that takes no more connections is foll
   }
 })
 
-test('6.2 where the key of the last leader has no address, the server that sends WAL is asked', async () => {
+test('where the key of the last leader has no address, the server that sends WAL is asked', async () => {
   for (const url of [42, 'nonsense']) {
     const s = await withoutGuard({ conn_url: url })
     assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -574,7 +574,7 @@ test('6.2 where the key of the last leader has no address, the server that sends
   }
 })
 
-test('11 a failover that is ordered in pause waits while the old primary takes writes without its agent', async () => {
+test('a failover that is ordered in pause waits while the old primary takes writes without its agent', async () => {
   for (const end of ['not-running', 'unknown'] as const) {
     const s = (await withoutGuard({ pause: true })).config({ pause: true }).request({ member: 'a' })
     await s.cycle()
@@ -592,7 +592,7 @@ test('11 a failover that is ordered in pause waits while the old primary takes w
   assert.equal((await lost.cycle()).rule, 'promote-by-acquiring', 'a lost host delays no order')
 })
 
-test('6.2 a leader whose key has become nonsense is asked at the address that it had before', async () => {
+test('a leader whose key has become nonsense is asked at the address that it had before', async () => {
   const s = (await withoutGuard()).leader('b').member('b', { conn_url: [] })
   s.server.streams = false
   await s.cycle()
@@ -601,7 +601,7 @@ test('6.2 a leader whose key has become nonsense is asked at the address that it
   assert.ok(s.said('WARNING Primary (b) is still alive without an agent'))
 })
 
-test('6.2 only a switchover whose old leader says that it has stopped does not wait for the answer of its PostgreSQL', async () => {
+test('only a switchover whose old leader says that it has stopped does not wait for the answer of its PostgreSQL', async () => {
   const decides = async (leader: string | null, stopped: boolean): Promise<string> => {
     const s = await endedEarly()
     s.request({ leader, member: 'a' })

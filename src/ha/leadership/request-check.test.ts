@@ -21,7 +21,7 @@ async function obstacle(
 
 const NO_GOOD = 'is not possible: no good candidates have been found'
 
-test('12.1 a request needs one member that answers, may be promoted and has its watchdog', async () => {
+test('a request needs one member that answers, may be promoted and has its watchdog', async () => {
   assert.equal(await obstacle((s) => s.peer('b')), null)
   assert.equal(await obstacle(() => {}), `switchover ${NO_GOOD}`)
   assert.equal(await obstacle((s) => s.peer('b', { tags: { nofailover: true } })), `switchover ${NO_GOOD}`)
@@ -30,7 +30,7 @@ test('12.1 a request needs one member that answers, may be promoted and has its 
   assert.equal(await obstacle((s) => s.peer('b'), { leader: null, candidate: 'c' }), `failover ${NO_GOOD}`)
 })
 
-test('12.1 what the store alone shows is told without asking anybody', async () => {
+test('what the store alone shows is told without asking anybody', async () => {
   const asked = (s: Scene): void => {
     Object.assign(s.ha.peers, { statuses: () => assert.fail('nobody is to be asked') })
   }
@@ -42,7 +42,7 @@ test('12.1 what the store alone shows is told without asking anybody', async () 
   assert.equal(await obstacle(alone), 'switchover is not possible: cluster does not have members except leader')
 })
 
-test('12.1 the candidate that receives a request judges itself as the others would', async () => {
+test('the candidate that receives a request judges itself as the others would', async () => {
   const toMe = { leader: null, candidate: 'a' }
   const asReplica = (more: (s: Scene) => void) => (s: Scene) => more(s.leader('b').peer('b'))
   assert.equal(

@@ -12,7 +12,7 @@ import { inability, isUnproven } from './member-rules.ts'
 import { consideredAs } from './succession.ts'
 
 /**
- * Why no member could take over by this request, whichever member it is sent to (spec ha.md 12.1 rows 10 to 14). A candidate
+ * Why no member could take over by this request, whichever member it is sent to. A candidate
  * that receives it judges itself by the rules by which the others would judge it. `null`: one could.
  */
 export async function switchoverObstacle(

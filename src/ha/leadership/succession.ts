@@ -12,7 +12,7 @@ import { bytesShortOf } from './lost-bytes.ts'
 import { dataObjection, inability, inabilityWords, type MemberObjection, positionOf } from './member-rules.ts'
 import type { Considered, Note } from './rule.ts'
 
-/** What a leader asks before it gives up: could another member take over now (spec ha.md 12.3)? */
+/** What a leader asks before it gives up: could another member take over now? */
 export interface SuccessionQuestion extends ClusterFacts {
   /** Who asks. */
   readonly name: string

@@ -12,7 +12,7 @@ export type SuccessorSearch = Pick<
 >
 
 /**
- * Whether another member could take over (spec ha.md 12.3), asked while the primary still works: all of them are heard, and the
+ * Whether another member could take over, asked while the primary still works: all of them are heard, and the
  * log says which cannot, and why.
  */
 export async function isSwitchoverPossible(c: SuccessorSearch): Promise<boolean> {

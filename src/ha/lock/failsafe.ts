@@ -28,8 +28,7 @@ export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
 }
 
 /**
- * A replica that promised a primary without a store not to race treats that primary as leader while the promise holds
- * (spec ha.md 3.1 row 3, 14.3).
+ * A replica that promised a primary without a store not to race treats that primary as leader while the promise holds.
  */
 export function withPromisedLeader(ha: Pick<Ha, 'memory' | 'clock'>, view: ClusterView): ClusterView {
   const { failsafe } = ha.memory
@@ -54,7 +53,7 @@ export async function publishFailsafeRecord(
 }
 
 /**
- * Whether every other member promises not to race (spec ha.md 14.2). On consent the lease is longer: counted from
+ * Whether every other member promises not to race. On consent the lease is longer: counted from
  * before the question was asked, so that no promise ends first.
  */
 export async function allMembersConsent(
@@ -96,7 +95,7 @@ export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
   change(ha.memory, { at: LONG_AGO, leader: null, slots: null })
 }
 
-/** POST /failsafe: a primary without a store asks us not to race for one `ttl` (spec ha.md 14.3). */
+/** POST /failsafe: a primary without a store asks us not to race for one `ttl`. */
 export function receiveFailsafe(
   ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>,
   body: JsonObject,

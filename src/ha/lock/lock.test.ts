@@ -5,7 +5,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { Scene } from '../testing/scene.ts'
 import { isLeader } from './lease.ts'
 
-test('8.1 a lock that was acquired is held from the moment it was asked for, and keeps the slots of absent members', async () => {
+test('a lock that was acquired is held from the moment it was asked for, and keeps the slots of absent members', async () => {
   const s = new Scene().leader(null)
   s.keys.set('status', printJson({ optime: 1000, retain_slots: ['gone'] }))
   const askedAt = s.nowMs
@@ -14,7 +14,7 @@ test('8.1 a lock that was acquired is held from the moment it was asked for, and
   assert.equal(s.ha.memory.slotsSeen.get('gone'), askedAt, 'the clock of each one begins anew')
 })
 
-test('8.1 a store that grants less than ttl is believed: the lease ends when the store ends it, however it came about', async () => {
+test('a store that grants less than ttl is believed: the lease ends when the store ends it, however it came about', async () => {
   const acquired = new Scene().leader(null)
   acquired.answers.grantedMs = 20_000
   const askedAt = acquired.nowMs
@@ -31,7 +31,7 @@ test('8.1 a store that grants less than ttl is believed: the lease ends when the
   assert.equal(renewed.ha.memory.lease.until, renewed.nowMs + 30_000, 'a lease granted for a longer ttl of before')
 })
 
-test('8.1 a lock that somebody else has is never overwritten', async () => {
+test('a lock that somebody else has is never overwritten', async () => {
   const s = new Scene().leader(null)
   s.answers.acquire = 'refused'
   await s.cycle()
@@ -39,7 +39,7 @@ test('8.1 a lock that somebody else has is never overwritten', async () => {
   assert.ok(!s.did('take') && !s.did('promote'))
 })
 
-test('8.2 a renewal makes the lease longer; a refusal ends it; no answer leaves it as it is', async () => {
+test('a renewal makes the lease longer; a refusal ends it; no answer leaves it as it is', async () => {
   const renewed = new Scene().primary()
   const at = renewed.nowMs
   await renewed.cycle()
@@ -58,7 +58,7 @@ test('8.2 a renewal makes the lease longer; a refusal ends it; no answer leaves 
   assert.equal(unknown.ha.memory.lease.until, until)
 })
 
-test('8.3 a new cluster takes the lock without asking, after the keys that make it a cluster', async () => {
+test('a new cluster takes the lock without asking, after the keys that make it a cluster', async () => {
   const s = new Scene().newCluster()
   assert.equal((await s.cycle()).rule, 'bootstrap')
   Object.assign(s.server, { directory: { kind: 'present' }, alive: true, role: 'primary', inRecovery: false })
@@ -70,7 +70,7 @@ test('8.3 a new cluster takes the lock without asking, after the keys that make 
 })
 
 for (const mode of ['on', 'quorum'] as const)
-  test(`8.3 and 16.5 a new cluster with synchronous_mode ${mode} says before it has a leader that nobody else may be one`, async () => {
+  test(`a new cluster with synchronous_mode ${mode} says before it has a leader that nobody else may be one`, async () => {
     const s = new Scene().primary().leader(null).config({ synchronous_mode: mode })
     s.keys.set('initialize', '')
     for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
@@ -81,7 +81,7 @@ for (const mode of ['on', 'quorum'] as const)
     assert.equal(s.ha.alarm.at, s.nowMs, 'the next cycle, which publishes its position, begins at once')
   })
 
-test('3.5 a bootstrap whose server is still in recovery waits; one whose server is gone is undone', async () => {
+test('a bootstrap whose server is still in recovery waits; one whose server is gone is undone', async () => {
   const bootstrapping = async (): Promise<Scene> => {
     const s = new Scene().newCluster()
     await s.cycle()
@@ -98,7 +98,7 @@ test('3.5 a bootstrap whose server is still in recovery waits; one whose server 
   assert.ok(gone.did('delete initialize') && gone.did('move data directory aside'))
 })
 
-test('8.4 whoever gives the lock back says so, knows no lease any more, and lets the others see it', async () => {
+test('whoever gives the lock back says so, knows no lease any more, and lets the others see it', async () => {
   const s = new Scene().primary()
   s.server.directory = { kind: 'empty' }
   s.server.alive = false

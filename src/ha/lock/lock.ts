@@ -16,7 +16,7 @@ import { type Cycle, did, type Ha, inStore } from '../world.ts'
 import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
 
 /**
- * The lock (spec ha.md 8). The lease runs from the moment the request left, so it ends here before it ends in the
+ * The lock. The lease runs from the moment the request left, so it ends here before it ends in the
  * store; and never longer than the store has granted it. `unknown` leaves it as it was: neither lost nor longer.
  */
 function remember(

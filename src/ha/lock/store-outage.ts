@@ -11,7 +11,7 @@ import { allMembersConsent, forgetFailsafe, isFailsafeActive } from './failsafe.
 import { renewWithinLease } from './remaining-lease.ts'
 
 /**
- * The store gave no usable answer (spec ha.md 14.1). A primary stops being one before its lease could be given away,
+ * The store gave no usable answer. A primary stops being one before its lease could be given away,
  * unless failsafe mode is on and every member consents.
  */
 export async function storeOutage(c: Cycle): Promise<CycleResult> {

@@ -22,7 +22,7 @@ function empty(settings: JsonObject = {}): { readonly s: Scene; readonly asked: 
 
 const OFFERS = { tags: { clonefrom: true } }
 
-test('4.1, postgres 5.1 the source is any running member that offers itself, at random, never this one or the leader; else the leader', async () => {
+test('postgres 5.1 the source is any running member that offers itself, at random, never this one or the leader; else the leader', async () => {
   const sources = async (scene: (s: Scene) => void, chance = 0): Promise<string> => {
     const { s } = empty()
     scene(s)
@@ -41,7 +41,7 @@ test('4.1, postgres 5.1 the source is any running member that offers itself, at 
   assert.equal(await sources(two, 0.6), "trying to bootstrap from replica 'd'")
 })
 
-test('4.1, postgres 5.1 without a leader only a method that needs no source, and only if nobody is initializing', async () => {
+test('postgres 5.1 without a leader only a method that needs no source, and only if nobody is initializing', async () => {
   const alone = async (initialize: string, works: boolean): Promise<string> => {
     const { s, asked } = empty()
     s.leader(null).keys.set('initialize', initialize)
@@ -58,7 +58,7 @@ test('4.1, postgres 5.1 without a leader only a method that needs no source, and
   assert.equal(await alone('', true), 'waiting for leader to bootstrap')
 })
 
-test('4.2 a copy that failed is removed and made anew by the next cycle', async () => {
+test('a copy that failed is removed and made anew by the next cycle', async () => {
   const { s } = empty()
   Object.assign(s.ha.copies, { make: async () => false })
   await s.cycle()
@@ -67,7 +67,7 @@ test('4.2 a copy that failed is removed and made anew by the next cycle', async 
   assert.ok(!s.did('start following'))
 })
 
-test('4.2 and 15.1 in a standby cluster copies are made by its methods, and its first member copies the remote primary', async () => {
+test('in a standby cluster copies are made by its methods, and its first member copies the remote primary', async () => {
   const standby = { standby_cluster: { host: 'far', port: 5433, create_replica_methods: ['archive'] } }
   const { s, asked } = empty(standby)
   await s.cycle()
@@ -86,7 +86,7 @@ test('4.2 and 15.1 in a standby cluster copies are made by its methods, and its 
   assert.equal(first.s.ha.memory.bootstrap.result, true)
 })
 
-test('4.1 in a standby cluster that nobody is left of, a member that lost its data copies the remote primary', async () => {
+test('in a standby cluster that nobody is left of, a member that lost its data copies the remote primary', async () => {
   const far = { standby_cluster: { host: 'far', port: 5433 } }
   const alone = async (scene: (s: Scene) => void, settings: JsonObject = far): Promise<string> => {
     const { s, asked } = empty(settings)

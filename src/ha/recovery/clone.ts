@@ -23,7 +23,7 @@ export function isPromotionAhead({ view, settings }: Pick<Cycle, 'view' | 'setti
   return syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica'
 }
 
-/** Where an empty member copies from: any running member that offers itself, else the leader (spec ha.md 4.1). Its own site goes first. */
+/** Where an empty member copies from: any running member that offers itself, else the leader. Its own site goes first. */
 export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'identity'>): CloneSource | null {
   const leader = leaderMember(c.view)
   const offered = c.view.members.filter(
@@ -109,7 +109,7 @@ export function cloneText(source: Upstream | null, leaderName: string | null): s
 }
 
 /**
- * Runs the replica methods and starts the copy as a standby (spec ha.md 4.2). A failed copy is removed: the next cycle
+ * Runs the replica methods and starts the copy as a standby. A failed copy is removed: the next cycle
  * begins anew.
  */
 export async function cloneAndFollow(
@@ -142,7 +142,7 @@ export async function cloneAndFollow(
   return true
 }
 
-/** A standby cluster's first member: a copy of the remote primary (spec ha.md 4.2). */
+/** A standby cluster's first member: a copy of the remote primary. */
 export async function bootstrapStandbyLeader(
   c: Pick<Cycle, 'settings' | 'memory' | 'copies' | 'lifecycle' | 'log' | 'postgres'>,
   signal: AbortSignal,

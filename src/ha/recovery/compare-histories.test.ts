@@ -34,13 +34,13 @@ const CASES: readonly (readonly [
 ]
 
 for (const [title, on, at, inRecovery, end, needed] of CASES) {
-  test(`5.3 ${title}: ${needed ? 'rewind' : 'follow'}`, () => {
+  test(`${title}: ${needed ? 'rewind' : 'follow'}`, () => {
     const local = { timeline: timeline(on), lsn: lsn(at), inRecovery }
     assert.equal(compareHistories(local, LEADER, { history: null, checkpointEnd: lsn(end) }).needed, needed)
   })
 }
 
-test('5.3 a timeline that the leader never was on', () => {
+test('a timeline that the leader never was on', () => {
   const local = { timeline: timeline(2), lsn: lsn(10), inRecovery: true }
   const found = compareHistories(
     local,
@@ -69,14 +69,14 @@ const OWN_FILES: readonly (readonly [
   ['and the same file, but more WAL than the leader has flushed', HISTORY, 20_001, true],
 ]
 for (const [title, own, at, twice] of OWN_FILES) {
-  test(`5.3 the same number ${title}: ${twice ? 'two histories' : 'one history'}`, () => {
+  test(`the same number ${title}: ${twice ? 'two histories' : 'one history'}`, () => {
     const local = { timeline: timeline(3), lsn: lsn(at), inRecovery: true }
     const { needed, because } = compareHistories(local, LEADER, { history: own, checkpointEnd: lsn(0) })
     assert.deepEqual([needed, because], twice ? [true, 'number-used-twice'] : [false, 'same-timeline'])
   })
 }
 
-test('5.3 a long history is shown around the line that decides', () => {
+test('a long history is shown around the line that decides', () => {
   const long = Array.from({ length: 9 }, (_, i) => ({
     timeline: timeline(i + 1),
     switchpoint: lsn((i + 1) * 16),
@@ -90,7 +90,7 @@ test('5.3 a long history is shown around the line that decides', () => {
   )
 })
 
-test('5.3 what the leader never had is told by timeline, place and size, as far as it is known', () => {
+test('what the leader never had is told by timeline, place and size, as far as it is known', () => {
   const loss = (
     on: number,
     at: number,

@@ -29,7 +29,7 @@ export type FollowStep =
   | 'compare histories'
   | 'nothing'
 
-/** What makes a standby follow its upstream: the first that applies (spec ha.md 7.4). */
+/** What makes a standby follow its upstream: the first that applies. */
 export function planFollowing(facts: FollowFacts): FollowStep {
   const { isStandbyCluster, upstream, role, currentRole, difference, isFedByStranger } = facts
   if (isStandbyCluster && role === 'replica' && !hasAddress(upstream)) return 'keep the old leader'

@@ -19,7 +19,7 @@ function pausedReplay(version: number): Scene {
   return s
 }
 
-test('7.4 a replay that stands still is looked after from PostgreSQL 14 on, in pause it is left', async () => {
+test('a replay that stands still is looked after from PostgreSQL 14 on, in pause it is left', async () => {
   const s = pausedReplay(140000)
   await s.cycle()
   assert.ok(s.did('resume replay'))
@@ -31,7 +31,7 @@ test('7.4 a replay that stands still is looked after from PostgreSQL 14 on, in p
   assert.ok(!paused.did('resume replay'))
 })
 
-test('7.4 and 11 two primaries in pause are left alone, and told as what they are', async () => {
+test('two primaries in pause are left alone, and told as what they are', async () => {
   const s = new Scene().primary().leader('b').config({ pause: true })
   assert.equal((await s.cycle()).text, 'PAUSE: continue to run as primary without lock')
   assert.ok(s.said('WARNING b has the lock and is a primary too: what is written here, it does not have'))
@@ -40,14 +40,14 @@ test('7.4 and 11 two primaries in pause are left alone, and told as what they ar
   assert.ok(!alone.said('WARNING'))
 })
 
-test('7.4 and 5.3 histories are compared where the leader is on a timeline that this replica has not seen', async () => {
+test('histories are compared where the leader is on a timeline that this replica has not seen', async () => {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2 })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
   await s.cycle()
   assert.ok(s.did('rewind'))
 })
 
-test('7.4 and 5.3 and where this replica is on one that the leader never was on, unless it streams (seed 23000998)', async () => {
+test('histories are compared where this replica is on a timeline that the leader never was on, unless it streams (seed 23000998)', async () => {
   for (const streams of [false, true]) {
     const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
     Object.assign(s.server, { timeline: 2, streams })
@@ -58,20 +58,20 @@ test('7.4 and 5.3 and where this replica is on one that the leader never was on,
   }
 })
 
-test('7.4 without a standby leader that has an address a replica goes on following the one before', async () => {
+test('without a standby leader that has an address a replica goes on following the one before', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' } }).leader('b')
   s.keys.delete('members/b')
   assert.equal((await s.cycle()).rule, 'old-standby-leader')
 })
 
-test('7.4 a standby leader is told as one when it takes over without a restart', async () => {
+test('a standby leader is told as one when it takes over without a restart', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' } }).leader('a')
   assert.equal((await s.cycle()).rule, 'standby-leader-had-lock')
   assert.equal(s.server.role, 'standby_leader')
   assert.ok(s.did('on_role_change standby_leader'))
 })
 
-test('7.4 and 15.2 a standby that somebody promoted behind our back is found by its own next timeline', async () => {
+test('a standby that somebody promoted behind our back is found by its own next timeline', async () => {
   const s = new Scene()
     .config({ standby_cluster: { host: 'far' } })
     .leader('b')

@@ -31,7 +31,7 @@ export function hasCrashed(control: Pick<ControlData, 'clusterState'> | null): b
   return control !== null && ['in production', 'in crash recovery', 'shutting down'].includes(control.clusterState)
 }
 
-/** What is done about a server that is down (spec ha.md 5.1): the first that applies. */
+/** What is done about a server that is down: the first that applies. */
 export function planRecovery(facts: RecoveryFacts): RecoveryStep {
   const { holdsLock, primaryStartTimeoutMs, hasSuccessor, promotionFailed, control } = facts
   if (holdsLock && hasSuccessor && primaryStartTimeoutMs === 0) return 'fail over'

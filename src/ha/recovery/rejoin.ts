@@ -1,5 +1,5 @@
 /*
- * How a former primary, or any other stopped server, becomes a standby (spec ha.md 5.1 and 5.2). The functions are in the order of
+ * How a former primary, or any other stopped server, becomes a standby. The functions are in the order of
  * these steps. A long action ends the cycle. The next cycle begins at the top again, and finds nothing to do for the finished steps.
  *
  * 1. Crash recovery in single-user mode, if the server may be rewound or no member holds the lock, and no other member has more of its WAL.

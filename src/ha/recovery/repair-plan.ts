@@ -38,7 +38,7 @@ export function isRepairDue(facts: RepairFacts): boolean {
   return divergence.state === 'needed' && !standbyLeaderGoesFirst(facts) && now >= divergence.retryAt
 }
 
-/** How the data are taken back into the history of the leader (spec ha.md 5.2): the mildest means that works. */
+/** How the data are taken back into the history of the leader: the mildest means that works. */
 export function planRepair({ divergence, isStandbyCluster, hasWalGap }: RepairFacts, means: RepairMeans): Repair {
   const { rewindObstacle, needsCrashRecovery, removesDivergedData } = means
   const verdict = divergence.judged?.verdict

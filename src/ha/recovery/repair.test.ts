@@ -18,7 +18,7 @@ function diverged(): Scene {
   return s
 }
 
-test('5.2 what a rewind throws away is in the journal before the rewind begins', async () => {
+test('what a rewind throws away is in the journal before the rewind begins', async () => {
   const s = diverged()
   const entries: unknown[] = []
   const { journal } = s.ha
@@ -66,7 +66,7 @@ function divergedStandby(): Scene {
   return s
 }
 
-test('5.2 and 15.1 in a standby cluster the others rewind after their leader, so that a site lost meanwhile ruins one copy only', async () => {
+test('in a standby cluster the others rewind after their leader, so that a site lost meanwhile ruins one copy only', async () => {
   const s = divergedStandby()
   assert.equal((await s.cycle()).rule, 'start-secondary')
   assert.equal(s.ha.memory.divergence.state, 'needed')
@@ -79,7 +79,7 @@ test('5.2 and 15.1 in a standby cluster the others rewind after their leader, so
   assert.equal((await leads.cycle()).text, 'running pg_rewind from remote_member')
 })
 
-test('5.2 and 15.1 a member whose data are of no use until they are rewound does not wait for a leader of the standby cluster', async () => {
+test('a member whose data are of no use until they are rewound does not wait for a leader of the standby cluster', async () => {
   const s = divergedStandby().leader(null)
   s.tags = { nofailover: true }
   s.server.starts = false
@@ -87,7 +87,7 @@ test('5.2 and 15.1 a member whose data are of no use until they are rewound does
   assert.equal((await s.cycle()).text, 'running pg_rewind from remote_member')
 })
 
-test('5.2 a member that was to be rewound from the site compares again with its own leader once the cluster is promoted', async () => {
+test('a member that was to be rewound from the site compares again with its own leader once the cluster is promoted', async () => {
   const s = divergedStandby()
   await s.cycle()
   s.config({}).member('b', { role: 'primary', timeline: 1 })
@@ -97,7 +97,7 @@ test('5.2 a member that was to be rewound from the site compares again with its 
   assert.ok(!s.did('rewind'))
 })
 
-test('5.3 where two histories bear one number pg_rewind would see nothing to do: a copy is made in its place', async () => {
+test('where two histories bear one number pg_rewind would see nothing to do: a copy is made in its place', async () => {
   for (const [canRewind, removes, copies] of [
     [true, false, true],
     [false, true, true],
@@ -117,7 +117,7 @@ test('5.3 where two histories bear one number pg_rewind would see nothing to do:
   }
 })
 
-test('5.2 a pg_rewind that fails says why, in the log and in the member key, and is not repeated at once', async () => {
+test('a pg_rewind that fails says why, in the log and in the member key, and is not repeated at once', async () => {
   const s = diverged().member('b', { role: 'primary', timeline: 2 })
   s.server.streams = false
   let rewinds = 0
@@ -153,7 +153,7 @@ test('5.2 a pg_rewind that fails says why, in the log and in the member key, and
   assert.deepEqual(s.problems.list, [])
 })
 
-test('5.1 a standby that cannot start is started once in loop_wait, though its end wakes the loop, and the reason is told', async () => {
+test('a standby that cannot start is started once in loop_wait, though its end wakes the loop, and the reason is told', async () => {
   const s = diverged()
   s.server.starts = false
   s.server.rewindSource = { kind: 'unreachable', reason: 'cannot log in as rewinder: no', refused: true }

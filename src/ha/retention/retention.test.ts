@@ -47,7 +47,7 @@ function primary(settings: JsonObject, names: readonly string[]): { readonly s: 
   return { s, status }
 }
 
-test('18.3, postgres 7.9 the slot of a member that is gone is retained for member_slots_ttl, and then told as expired', async () => {
+test('the slot of a member that is gone is retained for member_slots_ttl, and then told as expired', async () => {
   const { s, status } = primary({ member_slots_ttl: '1min' }, ['b', 'c', 'foreign'])
   await s.cycle()
   assert.deepEqual(status().slots, { a: 1000, b: 900, c: 900, foreign: 900 })
@@ -62,21 +62,21 @@ test('18.3, postgres 7.9 the slot of a member that is gone is retained for membe
   assert.ok(s.said("INFO Replication slot 'c' for absent cluster member is expired after 60 sec."))
 })
 
-test('18.3, postgres 7.9 permanent physical slots and those of members that do not stream are not retained', async () => {
+test('permanent physical slots and those of members that do not stream are not retained', async () => {
   const { s, status } = primary({ slots: { b: { type: 'physical' } } }, ['b', 'c'])
   s.member('c', { tags: { nostream: true } })
   await s.cycle()
   assert.deepEqual(status().retainSlots, ['a'])
 })
 
-test('18.3, postgres 7.2 with member_slots_ttl 0 only permanent slots are published, and nothing is retained', async () => {
+test('with member_slots_ttl 0 only permanent slots are published, and nothing is retained', async () => {
   const { s, status } = primary({ member_slots_ttl: 0, slots: { forever: null } }, ['b', 'forever'])
   await s.cycle()
   assert.deepEqual(status().slots, { a: 1000, forever: 900 })
   assert.deepEqual(status().retainSlots, [])
 })
 
-test('18.3, postgres 7.9 a new leader gives each retained slot its whole time again', async () => {
+test('a new leader gives each retained slot its whole time again', async () => {
   const { s, status } = primary({ member_slots_ttl: 60 }, ['b', 'c', 'gone'])
   s.leader(null).keys.set('status', printJson({ optime: 1000, retain_slots: ['gone'] }))
   assert.equal((await s.cycle()).rule, 'acquired-lock')

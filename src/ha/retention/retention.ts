@@ -7,7 +7,7 @@ import type { Cycle } from '../world.ts'
 
 /**
  * Slots of members that are away are kept for `member_slots_ttl`, also across a change of leader: the names travel in
- * `status.retain_slots` (spec ha.md 18.3).
+ * `status.retain_slots`.
  */
 export function retainedSlots(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'identity' | 'log'>,

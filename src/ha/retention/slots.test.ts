@@ -22,7 +22,7 @@ function watchSlots(s: Scene): () => ClusterView | null {
   }
 }
 
-test('14.1 and 14.3, postgres 7.4 without the store a replica moves its slots by what the leader told, and copies none', async () => {
+test('postgres 7.4 without the store a replica moves its slots by what the leader told, and copies none', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader('b')
   const slots = watchSlots(s)
   await s.cycle()
@@ -39,7 +39,7 @@ test('14.1 and 14.3, postgres 7.4 without the store a replica moves its slots by
   assert.equal(s.ha.actions.running, null)
 })
 
-test('14.1 and 14.2, postgres 7.4 a primary that goes on by consent moves its slots by what the members answered', async () => {
+test('postgres 7.4 a primary that goes on by consent moves its slots by what the members answered', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary()
   for (const name of ['b', 'c']) s.keys.delete(`members/${name}`)
   s.member('b-1')

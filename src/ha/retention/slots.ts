@@ -8,7 +8,7 @@ import { type CycleResult, result } from '../messages.ts'
 import { requestDivergenceCheck } from '../recovery/divergence.ts'
 import type { Cycle, Ha } from '../world.ts'
 
-/** What every good cycle does last: slots, and the first callback (spec ha.md 3.11). */
+/** What every good cycle does last: slots, and the first callback. */
 export async function syncSlotsAndFirstCallback(
   c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'actions' | 'clock' | 'log' | 'slots' | 'callbacks' | 'recovery'>,
   outcome: CycleResult,
@@ -28,7 +28,7 @@ export async function syncSlotsAndFirstCallback(
 }
 
 /**
- * Keeps the slots moving while the store is away, so that no WAL piles up behind them (spec ha.md 14.1, postgres.md 7.4).
+ * Keeps the slots moving while the store is away, so that no WAL piles up behind them (spec postgres.md 7.4).
  * Only in failsafe mode: else nobody knows who leads. What is missing is not copied now.
  */
 export async function syncSlotsWithoutStore(

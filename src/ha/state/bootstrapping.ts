@@ -10,6 +10,6 @@ export interface Bootstrapping {
   readonly missingSince: Instant | null
   /** Of the data directory, as it was last read. */
   readonly systemIdentifier: string | null
-  /** A replica found no way to join: PostgreSQL is left as it is (spec ha.md 3.8 row 5). */
+  /** A replica found no way to join: PostgreSQL is left as it is. */
   readonly joinAborted: boolean
 }

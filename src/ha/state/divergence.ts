@@ -5,7 +5,7 @@ import type { Loss } from '../recovery/compare-histories.ts'
 import type { DataVerdict } from '../recovery/data-verdict.ts'
 
 /**
- * What this member knows of its own history beside that of its leader (spec ha.md 5.3). Written only by recovery/divergence.ts.
+ * What this member knows of its own history beside that of its leader. Written only by recovery/divergence.ts.
  *
  * Example: old leader A wrote up to 0/6000 on timeline 1, and candidate B was promoted at 0/5000. A comes back: `check`. It asks
  * B: `needed`, with a loss of 0x1000 bytes. pg_rewind takes A back to 0/5000: `done`. A streams from B: `idle`.

@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 
-/** A restart that an operator has planned (spec ha.md 13.2). */
+/** A restart that an operator has planned. */
 export interface ScheduledRestart extends RestartConditions {
   readonly at: string
   /** As it was asked for. */

@@ -22,7 +22,7 @@ async function restarted(member: TestMember, changes: MemberChanges = {}): Promi
   return next
 }
 
-test('1.4 an agent that finds a primary running applies its configuration, and keeps the standbys it waits for', async () => {
+test('an agent that finds a primary running applies its configuration, and keeps the standbys it waits for', async () => {
   const dynamic = { synchronous_mode: true }
   const first = await herd.primary('node-1', { dynamic })
   await first.configuration.setSynchronousStandbyNames('ANY 1 ("node-2")', never)
@@ -43,7 +43,7 @@ test('1.4 an agent that finds a primary running applies its configuration, and k
   await until(async () => (await next.ask('SHOW synchronous_standby_names')) === '', 'it waits for nobody')
 })
 
-test('1.4 an agent that finds a standby running leaves its files alone until it knows whom to follow, then writes them once', async () => {
+test('an agent that finds a standby running leaves its files alone until it knows whom to follow, then writes them once', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   second.close()
@@ -59,7 +59,7 @@ test('1.4 an agent that finds a standby running leaves its files alone until it 
   assert.match(await readFile(path, 'utf8'), /primary_slot_name = 'node_2'/)
 })
 
-test('1.4 a standby that reads its settings elsewhere, as on Debian, streams on when it is taken over', async () => {
+test('a standby that reads its settings elsewhere, as on Debian, streams on when it is taken over', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   const [conninfo, slot] = [await second.ask('SHOW primary_conninfo'), await second.ask('SHOW primary_slot_name')]
@@ -105,7 +105,7 @@ test('2.2 a standby starts with the greater settings that its primary had', asyn
   assert.deepEqual(second.configuration.pendingRestart, { max_connections: { old_value: '130', new_value: '100' } })
 })
 
-test('3.2 a standby that PostgreSQL 14 has paused, because its primary was given more, goes on to its end and starts with as much', async () => {
+test('a standby that PostgreSQL 14 has paused, because its primary was given more, goes on to its end and starts with as much', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   first.close()
@@ -181,7 +181,7 @@ test('2.6 access rules are written as configured, and a change of them is a relo
   assert.equal(await readFile(join(first.root, 'hba'), 'utf8'), 'local all all trust\n')
 })
 
-test('14.4 a change that passes us by and needs a restart is seen when the server has read it', async () => {
+test('a change that passes us by and needs a restart is seen when the server has read it', async () => {
   const first = await herd.primary('node-1')
   const loaded = async () => {
     first.sql.forgetObservation()

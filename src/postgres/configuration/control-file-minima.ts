@@ -1,7 +1,7 @@
 import type { ServerVersion } from '../version.ts'
 
 /**
- * Settings of the control file that a hot standby may not go below (spec postgres.md 1.12, 2.2): it would refuse to
+ * Settings of the control file that a hot standby may not go below: it would refuse to
  * start, or pause replay.
  */
 export const CONTROL_FILE_MINIMA: readonly {

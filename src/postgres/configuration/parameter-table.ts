@@ -1,5 +1,5 @@
 /**
- * Which values PostgreSQL accepts for each parameter, by version (spec postgres.md Appendix A, configuration.md 15). A row has
+ * Which values PostgreSQL accepts for each parameter, by version (spec configuration.md 15). A row has
  * versions, type and names: `a-b` is from version a up to but not including b, `a+` from a on. An `enum` has its words, a number
  * its least and greatest value in the unit given.
  */

@@ -53,7 +53,7 @@ function standby(t: { after(end: () => void): void }) {
   return { world, difference, forgetStandby: () => rmSync(signalFile) }
 }
 
-test('2.10 the files of a standby that follows as wanted are looked at once a minute, not in each cycle', async (t) => {
+test('the files of a standby that follows as wanted are looked at once a minute, not in each cycle', async (t) => {
   const { world, difference } = standby(t)
   for (world.nowMs = 0; world.nowMs < 60_000; world.nowMs += 10_000) assert.equal(await difference(), 'none')
   assert.equal(world.looks, 1)
@@ -61,7 +61,7 @@ test('2.10 the files of a standby that follows as wanted are looked at once a mi
   assert.equal(world.looks, 2)
 })
 
-test('2.10 a change by hand is seen within a minute: of a setting, or that the server would not be a standby', async (t) => {
+test('a change by hand is seen within a minute: of a setting, or that the server would not be a standby', async (t) => {
   const { world, difference, forgetStandby } = standby(t)
   assert.equal(await difference(), 'none')
   world.target = 'current'
@@ -74,7 +74,7 @@ test('2.10 a change by hand is seen within a minute: of a setting, or that the s
   assert.equal(await difference(), 'restart')
 })
 
-test('2.10 what is wanted anew, another postmaster and a rewrite that waits are seen at once', async (t) => {
+test('what is wanted anew, another postmaster and a rewrite that waits are seen at once', async (t) => {
   const { world, difference } = standby(t)
   assert.equal(await difference(), 'none')
   assert.notEqual(await difference('current'), 'none')

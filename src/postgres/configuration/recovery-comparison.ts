@@ -34,7 +34,7 @@ export interface ComparisonInput {
   readonly passfileFits: (path: string) => boolean
 }
 
-/** Settings that an operator may give in an included file, as long as we want nothing there (spec postgres.md 2.10). */
+/** Settings that an operator may give in an included file, as long as we want nothing there. */
 const MAY_BE_FOREIGN: readonly string[] = [
   'archive_cleanup_command',
   'promote_trigger_file',
@@ -59,7 +59,7 @@ export function needsRestartByVersion(name: string, version: ServerVersion): boo
   return name === 'restore_command' && major < 140000
 }
 
-/** What must be done so that the server recovers as wanted (spec postgres.md 2.10 steps 3 and 4). */
+/** What must be done so that the server recovers as wanted. */
 export function compareRecovery(input: ComparisonInput): RecoveryDifference {
   let difference: RecoveryDifference = 'none'
   for (const [name, current] of input.current) {

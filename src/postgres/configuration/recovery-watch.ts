@@ -22,7 +22,7 @@ type RecoveryWatchParts = Pick<Context, 'passwordFile'> & { readonly server: Wat
 
 /**
  * What the running standby recovers with. Reading costs a query, so it is asked anew only when a file that can change
- * the answer, or the server itself, is another one than before (spec postgres.md 2.10 step 2).
+ * the answer, or the server itself, is another one than before.
  */
 export class RecoveryWatch {
   readonly #parts: RecoveryWatchParts

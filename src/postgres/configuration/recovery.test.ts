@@ -173,12 +173,12 @@ function difference({
 const OTHER = member('postgres://10.0.0.3:5433/postgres', 'node-3')
 const CONNINFO = written(LEADER)['primary_conninfo'] ?? ''
 
-test('2.10 a server that has what is wanted needs nothing, in every version', () => {
+test('a server that has what is wanted needs nothing, in every version', () => {
   for (const major of [90600, 100000, 110000, 120000, 130000, 140000, 150000, 160000, 170000, 180000])
     assert.equal(difference({ major }), 'none', String(major))
 })
 
-test('2.10 the matrix of what a change needs', () => {
+test('the matrix of what a change needs', () => {
   const matrix: readonly (readonly [string, Case, readonly [string, string, string, string]])[] = [
     ['primary_conninfo', { upstream: OTHER }, ['restart', 'restart', 'reload', 'reload']],
     ['restore_command', { recoveryConf: { restore_command: 'x' } }, ['restart', 'restart', 'restart', 'reload']],
@@ -206,7 +206,7 @@ test('2.10 the matrix of what a change needs', () => {
     )
 })
 
-test('2.10 what the receiver works with counts more than what is configured', () => {
+test('what the receiver works with counts more than what is configured', () => {
   const receiver = {
     slotName: 'node_1',
     conninfo: `${CONNINFO} fallback_application_name=walreceiver`.replace('dbname=postgres', 'dbname=replication'),
@@ -219,7 +219,7 @@ test('2.10 what the receiver works with counts more than what is configured', ()
   )
 })
 
-test('2.10 libpq defaults that are not written out are no difference, extra keywords neither', () => {
+test('libpq defaults that are not written out are no difference, extra keywords neither', () => {
   const bare = CONNINFO.replace(' sslmode=prefer', '')
     .replace(' gssencmode=prefer', '')
     .replace(' channel_binding=prefer', '')
@@ -230,7 +230,7 @@ test('2.10 libpq defaults that are not written out are no difference, extra keyw
   )
 })
 
-test('2.10 the database counts from 17 on', () => {
+test('the database counts from 17 on', () => {
   const has = (major: number) =>
     (written(LEADER, { major })['primary_conninfo'] ?? '').replace('dbname=postgres', 'dbname=x')
   for (const [major, expected] of [
@@ -240,7 +240,7 @@ test('2.10 the database counts from 17 on', () => {
     assert.equal(difference({ major, change: { primary_conninfo: { value: has(major) } } }), expected)
 })
 
-test('2.10 a connection that cannot be read, or that nobody wants, is a difference', () => {
+test('a connection that cannot be read, or that nobody wants, is a difference', () => {
   assert.equal(difference({ change: { primary_conninfo: { value: 'host' } } }), 'reload')
   assert.equal(difference({ upstream: null }), 'reload')
   assert.equal(
@@ -249,18 +249,18 @@ test('2.10 a connection that cannot be read, or that nobody wants, is a differen
   )
 })
 
-test('2.10 a password file with other lines is a difference', () => {
+test('a password file with other lines is a difference', () => {
   assert.equal(difference({ passfileFits: false }), 'reload')
 })
 
-test('2.10 what the operator gives in an included file is his, as long as we want nothing there', () => {
+test('what the operator gives in an included file is his, as long as we want nothing there', () => {
   const change = { restore_command: { value: 'his', isForeign: true } }
   assert.equal(difference({ change }), 'none')
   assert.equal(difference({ change, recoveryConf: { restore_command: 'ours' } }), 'reload')
   assert.equal(difference({ change: { restore_command: { value: 'left over' } } }), 'reload')
 })
 
-test('2.10 a delay is compared as a time', () => {
+test('a delay is compared as a time', () => {
   const change = { recovery_min_apply_delay: { value: '300000' } }
   assert.equal(difference({ change, recoveryConf: { recovery_min_apply_delay: '5min' } }), 'none')
 })

@@ -17,7 +17,7 @@ const ROWS: readonly SettingRow[] = [
 const changes = (wanted: JsonObject, previous: JsonObject) =>
   settingChanges(parametersFrom(wanted), parametersFrom(previous), ROWS)
 
-test('2.13 nothing is changed where the server runs with what is wanted and was wanted', () => {
+test('nothing is changed where the server runs with what is wanted and was wanted', () => {
   const same = {
     max_connections: 100,
     shared_buffers: '128MB',
@@ -34,7 +34,7 @@ test('2.13 nothing is changed where the server runs with what is wanted and was 
   })
 })
 
-test('2.13 a change is told with old and new value, and whether it needs a restart', () => {
+test('a change is told with old and new value, and whether it needs a restart', () => {
   const found = changes(
     { max_connections: 101, shared_buffers: '256MB', work_mem: '5MB' },
     { max_connections: 100, shared_buffers: '128MB', work_mem: '4MB' },
@@ -54,7 +54,7 @@ test('2.13 a change is told with old and new value, and whether it needs a resta
   )
 })
 
-test('2.13 a parameter that is no longer set, and one that is set back, count as changed', () => {
+test('a parameter that is no longer set, and one that is set back, count as changed', () => {
   assert.equal(changes({}, { work_mem: '4MB' }).changed, true)
   assert.deepEqual(changes({}, { max_connections: 100 }).pendingRestart, {
     max_connections: { old_value: '100', new_value: '' },
@@ -62,12 +62,12 @@ test('2.13 a parameter that is no longer set, and one that is set back, count as
   assert.equal(changes({ work_mem: '4MB' }, { work_mem: '5MB' }).changed, true)
 })
 
-test('2.13 wal_buffers = -1 stands for what the server computes from shared_buffers', () => {
+test('wal_buffers = -1 stands for what the server computes from shared_buffers', () => {
   assert.equal(changes({ wal_buffers: -1 }, { wal_buffers: -1 }).changed, false)
   assert.equal(changes({ wal_buffers: '8MB' }, { wal_buffers: -1 }).changed, true)
 })
 
-test('2.13 names the server does not know: extensions are compared as text, others are dropped', () => {
+test('names the server does not know: extensions are compared as text, others are dropped', () => {
   assert.equal(changes({ 'a.b': 'x' }, { 'a.b': 'y' }).changed, true)
   const found = changes({ no_such: 1 }, {})
   assert.equal(found.changed, false)

@@ -13,7 +13,7 @@ export interface SettingRow {
   readonly context: string
 }
 
-/** What an applied configuration would change in the running server (spec postgres.md 2.13 steps 1 to 5). */
+/** What an applied configuration would change in the running server. */
 export interface SettingChanges {
   readonly changed: boolean
   /** Where only a restart brings the new value. */

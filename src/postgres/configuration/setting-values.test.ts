@@ -20,7 +20,7 @@ const SAME: readonly (readonly [string, string | null, string, string, boolean])
 ]
 
 for (const [type, unit, setting, configured, expected] of SAME)
-  test(`2.14 ${type} ${setting} of ${unit} and '${configured}' are ${expected ? '' : 'not '}the same`, () => {
+  test(`${type} ${setting} of ${unit} and '${configured}' are ${expected ? '' : 'not '}the same`, () => {
     assert.equal(isEquivalent(type, unit, setting, configured), expected)
   })
 
@@ -43,6 +43,6 @@ const HUMAN: readonly (readonly [string, string | null, string | null, string])[
 ]
 
 for (const [type, unit, value, expected] of HUMAN)
-  test(`2.13 ${value} of ${unit} (${type}) is shown as '${expected}'`, () => {
+  test(`${value} of ${unit} (${type}) is shown as '${expected}'`, () => {
     assert.equal(humanForm(type, unit, value), expected)
   })

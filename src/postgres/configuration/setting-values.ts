@@ -1,7 +1,7 @@
 import { parseBool, parseInteger, parseReal } from '../../cluster/text/values.ts'
 
 /**
- * Whether a live `pg_settings.setting` says the same as a configured value (spec postgres.md 2.14): `1GB` is `131072`
+ * Whether a live `pg_settings.setting` says the same as a configured value (spec configuration.md 1.4): `1GB` is `131072`
  * of 8kB. What cannot be read on either side is different.
  * @param type as `pg_settings.vartype` names it
  */

@@ -59,7 +59,7 @@ const READ: readonly (readonly [string, Record<string, string> | null])[] = [
 ]
 
 for (const [text, expected] of READ)
-  test(`2.10 reads '${text}'`, () => {
+  test(`reads '${text}'`, () => {
     assert.deepEqual(parseConninfo(text), expected)
   })
 

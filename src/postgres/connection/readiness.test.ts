@@ -12,17 +12,17 @@ function errorMessage(sqlState: string): Buffer {
   return Buffer.concat([head, fields])
 }
 
-test('1.6 a server that asks for a password, or lets us in, accepts connections', () => {
+test('a server that asks for a password, or lets us in, accepts connections', () => {
   assert.equal(readFirstMessage(Buffer.from([0x52, 0, 0, 0, 8, 0, 0, 0, 0])), 'accepting')
 })
 
-test('1.6 "cannot connect now" is a rejection, every other refusal shows a server that works', () => {
+test('"cannot connect now" is a rejection, every other refusal shows a server that works', () => {
   assert.equal(readFirstMessage(errorMessage('57P03')), 'rejecting')
   assert.equal(readFirstMessage(errorMessage('53300')), 'accepting')
   assert.equal(readFirstMessage(errorMessage('28000')), 'accepting')
 })
 
-test('1.6 half a message decides nothing, bytes of another protocol are no response', () => {
+test('half a message decides nothing, bytes of another protocol are no response', () => {
   const whole = errorMessage('57P03')
   for (let n = 0; n < whole.length; n++) assert.equal(readFirstMessage(whole.subarray(0, n)), null)
   assert.equal(readFirstMessage(Buffer.from('HTTP/1.1 400')), 'no-response')
@@ -31,12 +31,12 @@ test('1.6 half a message decides nothing, bytes of another protocol are no respo
 const notThere = (status: string | null, state: InstanceState, major = 150000): boolean =>
   isNotThereYet(status === null ? null : ({ status } as PostmasterFile), state, major)
 
-test('1.6 nobody connects to a server that has not yet written its file: he would arrive while it starts', () => {
+test('nobody connects to a server that has not yet written its file: he would arrive while it starts', () => {
   assert.equal(notThere(null, 'starting'), true)
   assert.equal(notThere(null, 'running'), false)
 })
 
-test('1.6 nobody connects to a server that says that it lets nobody in yet', () => {
+test('nobody connects to a server that says that it lets nobody in yet', () => {
   for (const status of ['starting', 'standby', '']) assert.equal(notThere(status, 'starting'), true, status)
   assert.equal(notThere('ready', 'starting'), false)
   assert.equal(notThere('', 'starting', 90600), false, 'before PostgreSQL 10 it never says')

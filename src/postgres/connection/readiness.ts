@@ -6,7 +6,7 @@ import type { Budget, Clock } from '../../ports/clock.ts'
 import type { PostmasterFile } from '../processes/postmaster-file.ts'
 import type { ServerVersion } from '../version.ts'
 
-/** What pg_isready would answer with 0, 1 and 2 (spec postgres.md 1.6). */
+/** What pg_isready would answer with 0, 1 and 2. */
 export type Readiness = 'accepting' | 'rejecting' | 'no-response'
 
 /** In `postmaster.pid`. A server that starts its processes anew after a crash of one of them leaves `ready` there. */

@@ -10,7 +10,7 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import { sqlConnector } from './connection.ts'
 import { SqlSessions } from './sql-sessions.ts'
 
-test('ha.md 21 a statement that fails is told, one that was given up because the agent stops is not', async () => {
+test('a statement that fails is told, one that was given up because the agent stops is not', async () => {
   const log = new LogBook()
   const query = () => Promise.resolve({ kind: 'unreachable', reason: 'no answer' })
   const connector = { connection: () => ({ query, onLost: () => {} }) }
@@ -21,7 +21,7 @@ test('ha.md 21 a statement that fails is told, one that was given up because the
   assert.deepEqual(log.lines, ['error: Could not write WAL for the standbys to report: no answer'])
 })
 
-test('ha.md 21 no statement logs in to a server that shuts down, also one that was already waiting for its turn', async (t) => {
+test('no statement logs in to a server that shuts down, also one that was already waiting for its turn', async (t) => {
   let logins = 0
   const listener = createServer((socket) => {
     logins += 1

@@ -132,7 +132,7 @@ test('an agent that its own server does not let in says so once, with the name t
   await lifecycle.stop(STOP, never)
 })
 
-test('1.12 the positions of a clean shutdown are read, and a running server has none', async () => {
+test('the positions of a clean shutdown are read, and a running server has none', async () => {
   const { lifecycle, dataDirectory } = agent()
   await lifecycle.start(START, never)
   assert.equal(await dataDirectory.shutdownPositions(never), null)
@@ -143,7 +143,7 @@ test('1.12 the positions of a clean shutdown are read, and a running server has 
   assert.equal(positions.previous, positions.checkpoint)
 })
 
-test('1.3 the end of a killed postmaster is an event, for a server we started and for an adopted one', async (t) => {
+test('the end of a killed postmaster is an event, for a server we started and for an adopted one', async (t) => {
   // The periodic look, each second or less often, never comes.
   const sleep = systemClock.sleep.bind(systemClock)
   t.mock.method(systemClock, 'sleep', (ms: number, signal: AbortSignal) => sleep(ms < 1000 ? ms : 600_000, signal))
@@ -198,7 +198,7 @@ test('1.5 a server whose postmaster was killed while a session was busy starts a
   await lifecycle.stop(STOP, never)
 })
 
-test('1.4 an agent that begins under a running server adopts it and leaves it as it is', async () => {
+test('an agent that begins under a running server adopts it and leaves it as it is', async () => {
   const first = agent()
   await first.lifecycle.start(START, never)
   const pid = pidOf(first)
@@ -331,7 +331,7 @@ test('1.7 an immediate stop does not wait for a postmaster that does not react w
   assert.equal(await busy, 'ended')
 })
 
-test('1.8 a restart keeps its state through the stop and fires on_restart alone', async () => {
+test('a restart keeps its state through the stop and fires on_restart alone', async () => {
   const made = join(cluster.root, 'restarts')
   const say = (name: string): string => `sh -c 'echo $0 >> ${made}' ${name}`
   const { lifecycle, sql, postgres } = agent({
@@ -350,7 +350,7 @@ test('1.8 a restart keeps its state through the stop and fires on_restart alone'
   await lifecycle.stop(STOP, never)
 })
 
-test('1.9 a standby is promoted without waiting for a timeout, and a primary is not promoted again', async (t) => {
+test('a standby is promoted without waiting for a timeout, and a primary is not promoted again', async (t) => {
   const primary = agent()
   await primary.lifecycle.start(START, never)
   const copy = await cluster.standby()
@@ -395,7 +395,7 @@ test('1.9 a standby is promoted without waiting for a timeout, and a primary is 
   await standby.lifecycle.stop(STOP, never)
 })
 
-test('1.9 a promotion does not sleep where the old primary ended a moment before it', async () => {
+test('a promotion does not sleep where the old primary ended a moment before it', async () => {
   const primary = agent()
   const copy = await (async () => {
     await primary.lifecycle.start(START, never)
@@ -423,7 +423,7 @@ test('1.9 a promotion does not sleep where the old primary ended a moment before
   await standby.lifecycle.stop(STOP, never)
 })
 
-test('1.11 a crashed server ends shut down after recovery in single-user mode', async () => {
+test('a crashed server ends shut down after recovery in single-user mode', async () => {
   const crashed = agent()
   await crashed.lifecycle.start(START, never)
   signalProcess(pidOf(crashed), 'SIGKILL')
@@ -443,7 +443,7 @@ test('9.4 pre_promote says no with any exit code but 0, and a hook that cannot b
     assert.equal(await agent({ prePromote: command }).lifecycle.prePromote(never), allowed, command)
 })
 
-test('1.3 a killed postmaster whose parent never takes note of its end does not keep PostgreSQL from starting', async () => {
+test('a killed postmaster whose parent never takes note of its end does not keep PostgreSQL from starting', async () => {
   const first = agent()
   // Its parent is a shell that becomes a program which waits for nobody: the killed postmaster stays a zombie.
   const argv = `${cluster.binDir}/postgres -D ${cluster.dataDir}`
@@ -461,7 +461,7 @@ test('1.3 a killed postmaster whose parent never takes note of its end does not 
   parent.kill('SIGKILL')
 })
 
-test('1.3 a pid file that names a foreign process does not keep PostgreSQL from starting', async () => {
+test('a pid file that names a foreign process does not keep PostgreSQL from starting', async () => {
   const foreign = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
   await writeFile(
     join(cluster.dataDir, 'postmaster.pid'),
@@ -474,7 +474,7 @@ test('1.3 a pid file that names a foreign process does not keep PostgreSQL from 
   foreign.kill('SIGKILL')
 })
 
-test('1.9 a promotion that is under way is known to the next agent, who can see nothing of it in the server', async () => {
+test('a promotion that is under way is known to the next agent, who can see nothing of it in the server', async () => {
   await writeFile(join(cluster.dataDir, 'standby.signal'), '')
   const first = agent()
   assert.equal(await first.lifecycle.start({ ...START, role: 'replica' }, never), 'running')

@@ -112,7 +112,7 @@ export class Lifecycle implements ServerLifecycle {
     }
   }
 
-  /** A launch that has not happened will not; one that has is ended at once (spec postgres.md 1.5 step 6). */
+  /** A launch that has not happened will not; one that has is ended at once. */
   async cancelStart(): Promise<void> {
     const launch = this.#launch
     const { server } = this.#parts
@@ -136,7 +136,7 @@ export class Lifecycle implements ServerLifecycle {
     return this.#follow(request, signal)
   }
 
-  /** Spec postgres.md 1.10. */
+  /** A change of role runs `on_role_change` once, in place of the callback of the start, restart or reload. */
   async #follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
     const { server, files, callbacks, log } = this.#parts
     const { role, timeoutMs } = request
@@ -189,7 +189,7 @@ export class Lifecycle implements ServerLifecycle {
     return outcome
   }
 
-  /** What an agent does when it begins, about a server that runs already or does not (spec postgres.md 1.4). */
+  /** A primary that a new agent finds stopped counts as demoted, because another member may have been promoted meanwhile. */
   async adopt(signal: AbortSignal): Promise<void> {
     const { server, sql, dataDirectory } = this.#parts
     const found = await dataDirectory.role()
@@ -212,7 +212,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 }
 
-/** Whether following in the new role is told by on_role_change instead of the callback of what is done (spec postgres.md 1.10). */
+/** Whether following in the new role is told by on_role_change instead of the callback of what is done. */
 function isRoleChange(from: Role, to: StandbyRole): boolean {
   if (from === 'primary' || from === 'demoted') return true
   return (from === 'standby_leader' || from === 'replica') && from !== to

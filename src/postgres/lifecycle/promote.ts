@@ -15,7 +15,7 @@ const POLL_MS = 10
 const WAKE_EVERY_MS = 60
 
 /**
- * Ends the recovery of a standby (spec postgres.md 1.9): the file `promote` and a signal, which is all that
+ * Ends the recovery of a standby: the file `promote` and a signal, which is all that
  * `pg_ctl promote` does from PostgreSQL 12 on, without the time that starting a program takes. Before 12 the program.
  * @param begins the timeline that the promotion will begin; by default PostgreSQL chooses by the files it has
  * @returns `failed` when promotion was not requested, or the server ended before it was over; `promoted` also while

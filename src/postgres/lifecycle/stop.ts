@@ -26,7 +26,7 @@ const SUSPECT_IMMEDIATE_LIMIT_MS = 100
 /** For each hook before the signal, where the server seems to hang: the hook may wait for that very server. */
 const SUSPECT_HOOK_MS = 1000
 
-/** Stops PostgreSQL by signals, never by pg_ctl (spec postgres.md 1.7, ha.md 10.3). */
+/** Stops PostgreSQL by signals, never by pg_ctl. */
 export async function stopServer(
   parts: LifecycleParts,
   request: StopRequest,
@@ -201,7 +201,7 @@ async function clientsLeave(
 
 /**
  * While the postmaster still sends WAL and archives, its shutdown checkpoint is already written: the moment at which a
- * successor can take over (spec ha.md 10.4).
+ * successor can take over.
  */
 async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step): Promise<void> {
   const { clock, log, commands, config } = parts
@@ -231,7 +231,7 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
   }
 }
 
-/** After SIGQUIT (spec postgres.md 1.7 step 10). Reads only /proc: the data disk may hang. */
+/** After SIGQUIT. Reads only /proc: the data disk may hang. */
 async function endsOrIsKilled(
   { parts: { clock, server }, postmaster, signal }: Step,
   limitMs = IMMEDIATE_LIMIT_MS,

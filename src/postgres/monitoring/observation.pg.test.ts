@@ -67,7 +67,7 @@ async function copyAsStandby(): Promise<TestCluster> {
   return { ...primary, root: standbyRoot, dataDir, port }
 }
 
-test('3.2 and 12: primary and standby of this major version are seen as they are, and the standby is promoted', async (t) => {
+test('12: primary and standby of this major version are seen as they are, and the standby is promoted', async (t) => {
   const one = serverOf(primary)
   servers.push(one)
   assert.equal(await one.lifecycle.start(START, never), 'running')
@@ -185,7 +185,7 @@ test('a standby follows over the timelines that were passed over, and starts aga
   assert.deepEqual(new Set(names), new Set(['00000002.history', '00000003.history', '00000004.history']))
 })
 
-test('3.2 and 14.13 a standby whose replay is paused shows it; what somebody paused stays paused', async () => {
+test('a standby whose replay is paused shows it; what somebody paused stays paused', async () => {
   const one = servers[0] as TestServer
   await servers[1]?.lifecycle.stop(STOP, never)
   await writeFile(join(primary.dataDir, 'standby.signal'), '')

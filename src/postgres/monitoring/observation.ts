@@ -17,8 +17,8 @@ const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
 const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::bool THEN wait_event ELSE 'untracked' END`
 
 /**
- * The one statement that asks a server of version 12 or later for everything the agent wants to know
- * (spec postgres.md 3.2). Positions come as text, lists as JSON, so that no number can lose digits on the way.
+ * The one statement that asks a server of version 12 or later for everything the agent wants to know.
+ * Positions come as text, lists as JSON, so that no number can lose digits on the way.
  */
 export function observationQuery(version: ServerVersion): string {
   const since = (first: ServerVersion, expression: string, otherwise: string): string =>

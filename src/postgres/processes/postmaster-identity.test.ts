@@ -35,16 +35,16 @@ const CASES: readonly (readonly [string, Partial<Suspect>, string])[] = [
 ]
 
 for (const [title, change, verdict] of CASES)
-  test(`1.3 ${title}: ${verdict}`, () => {
+  test(`${title}: ${verdict}`, () => {
     assert.equal(judgePostmaster(FILE, { ...SUSPECT, ...change }, EXPECTED), verdict)
   })
 
-test('1.3 the lines of postmaster.pid are read in their order', () => {
+test('the lines of postmaster.pid are read in their order', () => {
   const text = '42\n/pgdata\n1000000\n5432\n/tmp\n*\n  12345678    98307\nready   \n'
   assert.deepEqual(parsePostmasterFile(text), FILE)
 })
 
-test('1.3 a file of a single-user backend has a negative number, an empty or zero one names nobody', () => {
+test('a file of a single-user backend has a negative number, an empty or zero one names nobody', () => {
   assert.equal(parsePostmasterFile('-42\n/pgdata\n')?.pid, -42)
   for (const text of ['', '0\n', 'x\n', '\n42\n']) assert.equal(parsePostmasterFile(text), null)
 })

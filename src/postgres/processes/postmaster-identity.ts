@@ -24,8 +24,8 @@ export interface Expected {
 export type Verdict = 'ours' | 'unsure' | 'foreign'
 
 /**
- * Whether a process is the postmaster that wrote the file, or one that happens to have its number since
- * (spec postgres.md 1.3). A postmaster that this agent started is its direct child, but it is known by its handle and
+ * Whether a process is the postmaster that wrote the file, or one that happens to have its number since.
+ * A postmaster that this agent started is its direct child, but it is known by its handle and
  * never comes here: any other child, the agent itself and its parent are foreign.
  */
 export function judgePostmaster(file: PostmasterFile, suspect: Suspect, expected: Expected): Verdict {

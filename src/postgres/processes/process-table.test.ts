@@ -14,7 +14,7 @@ import {
 
 const FIELDS = 'S 1 10 10 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 123456 1 2 3'
 
-test('1.3 the start time is read behind a name with blanks and parentheses', () => {
+test('the start time is read behind a name with blanks and parentheses', () => {
   assert.deepEqual(parseStat(`42 (a b) c) ${FIELDS}`), {
     pid: 42,
     parent: 1,
@@ -28,7 +28,7 @@ test('text that is not a stat line is no process', () => {
   for (const text of ['', '42', '42 (x', '42 (x) S', 'x (y) S 1']) assert.equal(parseStat(text), null)
 })
 
-test('1.3 the own process is alive, another start time with its number is not it', () => {
+test('the own process is alive, another start time with its number is not it', () => {
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(isSameProcessAlive(own))
@@ -37,7 +37,7 @@ test('1.3 the own process is alive, another start time with its number is not it
   assert.ok(started !== null && Math.abs(started - (Date.now() / 1000 - process.uptime())) < 3, String(started))
 })
 
-test('1.3 a zombie does not count as alive', () => {
+test('a zombie does not count as alive', () => {
   assert.ok(isDead({ state: 'Z' }))
 })
 

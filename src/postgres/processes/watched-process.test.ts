@@ -17,7 +17,7 @@ function kept(): number {
   }).length
 }
 
-test('1.3 a watched process is alive until it is killed, also while nobody has taken note of its end', async () => {
+test('a watched process is alive until it is killed, also while nobody has taken note of its end', async () => {
   const child = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'], { stdio: ['ignore', 'pipe', 'ignore'] })
   const [line] = (await once(child.stdout, 'data')) as [Buffer]
   const below = processStat(Number(line.toString()))
@@ -39,7 +39,7 @@ test('1.3 a watched process is alive until it is killed, also while nobody has t
   assert.equal(kept(), 0)
 })
 
-test('1.3 another process with its number, and one that is gone, are not alive and keep nothing open', () => {
+test('another process with its number, and one that is gone, are not alive and keep nothing open', () => {
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(!new WatchedProcess({ pid: own.pid, startTicks: own.startTicks + 1 }).isAlive())
@@ -47,7 +47,7 @@ test('1.3 another process with its number, and one that is gone, are not alive a
   assert.equal(kept(), 0)
 })
 
-test('1.3 a record that cannot be opened leaves the question to the table', () => {
+test('a record that cannot be opened leaves the question to the table', () => {
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(new WatchedProcess(own, '/nowhere').isAlive())

@@ -355,7 +355,7 @@ const OTHERS =
   'datachecksums launcher|datachecksums worker|slotsync worker|walsummarizer|io worker|bgworker:'
 const NOT_A_USER = new RegExp(`^postgres:(?: .+:)? (?:(?:${AUXILIARY})(?: process  )?|${OTHERS})(?: |$)`)
 
-/** A user session, replication not counted: it could still write (spec postgres.md 1.7 step 8). */
+/** A user session, replication not counted: it could still write. */
 export function isUserBackend(title: string): boolean {
   return title !== '' && !NOT_A_USER.test(title)
 }

@@ -35,8 +35,7 @@ const NO_CONNECTION =
   /(?:FATAL: |connection to server |could not (?:connect to|translate host|make a writable|(?:receive|send) data)|server closed the connection|no connection to|fe_sendauth|SSL (?:SYSCALL|error|connection))/
 
 /**
- * Runs pg_rewind until it is done, fetching from the archive each old segment that it misses (spec postgres.md 6.5
- * steps 3 and 4).
+ * Runs pg_rewind until it is done, fetching from the archive each old segment that it misses.
  */
 export async function runPgRewind(
   context: RewindContext,

@@ -25,7 +25,7 @@ function control(state: string, minimum = '0/0', minimumTimeline = '0') {
 
 const CHECKPOINT = { timeline: 3, lsn: at('0/5000028'), inRecovery: false }
 
-test('6.3 a stopped server stands where its control file says', () => {
+test('a stopped server stands where its control file says', () => {
   assert.deepEqual(stoppedPosition(control('shut down')), CHECKPOINT)
   for (const state of ['shut down in recovery', 'in archive recovery']) {
     assert.deepEqual(stoppedPosition(control(state, '0/6000000', '2')), {
@@ -75,7 +75,7 @@ const ENDS: readonly (readonly [string, string, string, string])[] = [
 ]
 
 for (const [name, stdout, stderr, expected] of ENDS)
-  test(`6.3 the end of the shutdown checkpoint, as printed: ${name}`, async () => {
+  test(`the end of the shutdown checkpoint, as printed: ${name}`, async () => {
     const tool = async (_name: string, _args: readonly string[], { onOutputLine }: RunOptions) => {
       for (const line of stdout.split('\n')) onOutputLine?.(line)
       return { stderr }

@@ -7,7 +7,7 @@ import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readWal } from '../wal/waldump.ts'
 
-/** Where a stopped server stands, by its control file (spec postgres.md 6.3 step 1); `null`: that cannot be told. */
+/** Where a stopped server stands, by its control file; `null`: that cannot be told. */
 export function stoppedPosition(control: ControlData | null): LocalPosition | null {
   if (!control) return null
   const { clusterState, minRecoveryLsn, minRecoveryTimeline, checkpointLsn, checkpointTimeline } = control
@@ -21,7 +21,7 @@ export function stoppedPosition(control: ControlData | null): LocalPosition | nu
     : null
 }
 
-/** Where the shutdown checkpoint ends (spec postgres.md 6.3); 0: it is unreadable, or something was written after it. */
+/** Where the shutdown checkpoint ends; 0: it is unreadable, or something was written after it. */
 export async function shutdownCheckpointEnd(
   { commands, log }: Pick<Context, 'commands' | 'log'>,
   dataDirectory: Pick<LocalDataDirectory, 'path' | 'controlData'>,

@@ -58,7 +58,7 @@ async function hasNewHistory(member: TestMember): Promise<void> {
 
 const noteOf = (member: TestMember): string => join(member.root, '.data.unfinished')
 
-test('6.1 and 6.3 to 6.5 a diverged primary is rewound and follows; the note of the work is gone', async () => {
+test('6.1, 6.4 and 6.5 a diverged primary is rewound and follows; the note of the work is gone', async () => {
   const { old, current } = await diverged()
   assert.equal(await old.recovery.rewindObstacle(never), null)
   const local = await old.recovery.localPosition(never)
@@ -203,7 +203,7 @@ test('5.3 two promotions to one number: pg_rewind sees nothing to do, the histor
   assert.deepEqual(await early.dataDirectory.timelineHistory(local.timeline), own)
 })
 
-test('6.3 a source that cannot be asked, or is in recovery, is no source', async () => {
+test('a source that cannot be asked, or is in recovery, is no source', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   assert.deepEqual(await first.recovery.rewindSource(second.upstream, never), { kind: 'in-recovery' })
@@ -213,7 +213,7 @@ test('6.3 a source that cannot be asked, or is in recovery, is no source', async
   assert.equal(outcome.kind, 'postponed')
 })
 
-test('6.3 a source that does not let the rewind user in says so, with the name of the user', async () => {
+test('a source that does not let the rewind user in says so, with the name of the user', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   for (const password of ['old secret', null]) {
@@ -378,7 +378,7 @@ test('6.5 a rewind without an exit status is never started, although its last fi
   assert.deepEqual(await old.dataDirectory.look(), { kind: 'empty' })
 })
 
-test('6.8 the segment with the shutdown checkpoint is archived, where anything is', async () => {
+test('the segment with the shutdown checkpoint is archived, where anything is', async () => {
   const archive = await mkdtemp('/tmp/mt-archive-')
   try {
     const only = await herd.primary('node-1', {

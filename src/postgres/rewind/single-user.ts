@@ -8,8 +8,7 @@ import { splitShellWords } from '../tools/shell-words.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
 
 /**
- * Crash recovery in single-user mode, so that a former primary ends with a clean shutdown that pg_rewind accepts
- * (spec postgres.md 1.11).
+ * Crash recovery in single-user mode, so that a former primary ends with a clean shutdown that pg_rewind accepts.
  */
 export async function singleUserRecovery(
   { commands, config, log, problems }: Pick<Context, 'commands' | 'config' | 'log' | 'problems'>,

@@ -26,7 +26,7 @@ export class UpstreamQuestions {
     this.#context = context
   }
 
-  /** In recovery? Its timeline and how it came to it (spec postgres.md 6.3 steps 3 and 4). */
+  /** In recovery? Its timeline and how it came to it. */
   async rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource> {
     const replication = this.#keywords(upstream, this.#context.config().postgresql.replication)
     if (!replication) return unreachable(new NoAnswer(NO_ADDRESS))
@@ -74,7 +74,7 @@ export class UpstreamQuestions {
 
   /**
    * Makes or finds the new timeline in the control file of a server that publishes nothing about itself: pg_rewind
-   * reads that file (spec postgres.md 6.5 step 2). @returns why not yet; `null`: ready
+   * reads that file. @returns why not yet; `null`: ready
    */
   protected async prepareRemote(upstream: Upstream, signal: AbortSignal): Promise<string | null> {
     const user = this.#rewindUser()

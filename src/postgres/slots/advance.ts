@@ -16,8 +16,7 @@ FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
 export const SLOT_IN_USE = '55006'
 
 /**
- * Moves logical slots of a standby forward, beside the loop: decoding can take long. The farthest target of a slot counts
- * (spec postgres.md 7.5).
+ * Moves logical slots of a standby forward, beside the loop: decoding can take long. The farthest target of a slot counts.
  */
 export class LogicalAdvance {
   readonly #parts: AdvanceParts

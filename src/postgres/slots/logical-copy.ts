@@ -55,7 +55,7 @@ async function askLeader(
   return askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
 
-/** Reads slots from the primary, as far as they are what the configuration says (spec postgres.md 7.6 step 1). */
+/** Reads slots from the primary, as far as they are what the configuration says. */
 export async function readSlots(
   context: QuestionContext,
   leader: Member,
@@ -84,7 +84,7 @@ WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name
   })
 }
 
-/** Puts copies in place while the server is down; each slot is whole or not there (spec postgres.md 7.6 step 2). */
+/** Puts copies in place while the server is down; each slot is whole or not there. */
 export async function writeSlots(dataDir: string, slots: readonly Pick<SlotCopy, 'name' | 'state'>[]): Promise<void> {
   const modes = await dataDirectoryModes(dataDir)
   const all = join(dataDir, 'pg_replslot')

@@ -43,7 +43,7 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
 
-/** What must be done so that the wanted slots exist and move on (spec postgres.md 7.4, 7.5). Nothing, most of the time. */
+/** What must be done so that the wanted slots exist and move on (spec postgres.md 7.4). Nothing, most of the time. */
 export function planSlots(input: PlanInput): SlotStep[] {
   const { wanted, observation } = input
   const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))

@@ -12,7 +12,7 @@ export type PrimaryHorizons = ReadonlyMap<string, Horizon>
 
 /**
  * Copies of logical slots that must not be used yet: they may point to catalogue rows that the primary has already
- * vacuumed away (spec postgres.md 7.7).
+ * vacuumed away.
  */
 export class CopyReadiness {
   readonly #log: Log

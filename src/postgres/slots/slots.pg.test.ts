@@ -69,7 +69,7 @@ after(async () => {
   for (const one of [second, first]) await one?.remove()
 })
 
-test('7.2 and 7.4 the leader keeps a slot for each member and drops what nobody wants, and then asks nothing more', async () => {
+test('7.4 the leader keeps a slot for each member and drops what nobody wants, and then asks nothing more', async () => {
   await first.ask(`SELECT pg_create_physical_replication_slot('stray', true)`)
   const of = view([seen(first, 'primary'), seen(second, 'replica'), absent('node-3')])
   assert.equal(await names(first), 'node_2,stray')
@@ -165,7 +165,7 @@ test('7.4 however many slots move, they cost one statement; one that cannot move
   assert.ok(second.log.lines.some((line) => line.includes("Failed to advance physical replication slot 'm2'")))
 })
 
-test('7.5 to 7.7 a permanent logical slot is made on the primary, copied, advanced, and safe once horizons have met', async () => {
+test('a permanent logical slot is made on the primary, copied, advanced, and safe once horizons have met', async () => {
   const document = { slots: { changes: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } }
   const members = [seen(first, 'primary'), seen(second, 'replica'), absent('node-3')]
   const published = async () => {

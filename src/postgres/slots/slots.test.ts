@@ -206,7 +206,7 @@ test('7.3 logical slots are not for nodes that nothing streams to, nor for serve
   )
 })
 
-test('7.7 the slot that holds our rows on the primary is that of the top of the chain', () => {
+test('the slot that holds our rows on the primary is that of the top of the chain', () => {
   const members = {
     'node-1': {},
     'node-2': tagged({ replicatefrom: 'node-3' }),
@@ -421,7 +421,7 @@ test('7.4 a slot that nobody uses must hold no rows, and must hold WAL', () => {
   assert.deepEqual(plan([fact('node_2', { xmin: '700' })], { members: TWO }), [], 'it will be used again')
 })
 
-test('7.5 logical slots of a standby are copied once, then advanced', () => {
+test('logical slots of a standby are copied once, then advanced', () => {
   const given = { me: 'node-2', members: TWO, dynamic: { slots: { l: LOGICAL } } }
   const known = fact('node_1')
   assert.deepEqual(plan([known], given), [], 'the primary has not made it')

@@ -8,7 +8,7 @@ import type { SlotParts } from './slots.ts'
 import { StandbyCopies } from './standby-copies.ts'
 import type { SlotSituation } from './wanted.ts'
 
-test('7.7 an unverified copy follows the slot on the primary, whose position is not published during a switchover', async () => {
+test('an unverified copy follows the slot on the primary, whose position is not published during a switchover', async () => {
   const originals = [
     { name: 'a', type: 'physical', catalog_xmin: '700' },
     { name: 'x', type: 'logical', catalog_xmin: '750', confirmed_flush_lsn: '0/200' },

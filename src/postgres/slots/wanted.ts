@@ -46,7 +46,7 @@ export interface WantedSlots {
   readonly errors: readonly string[]
 }
 
-/** Which slots must exist on this node (spec postgres.md 7.3, ha.md 18.3). */
+/** Which slots must exist on this node (spec postgres.md 7.3). */
 export function wantedSlots(situation: SlotSituation): WantedSlots {
   if (!situation.settings.useSlots) return { slots: new Map(), errors: [] }
   const errors: string[] = []

@@ -29,7 +29,7 @@ test('9.1 a callback gets its own words, the action, the role and the scope; pro
   await until(async () => (await called()) === 'my arg on_role_change primary demo\n')
 })
 
-test('9.3 an attempt counts whether something is configured or not, a reload does not', async (t) => {
+test('an attempt counts whether something is configured or not, a reload does not', async (t) => {
   const { made } = await setUp(t, () => ({}))
   made.fire('on_reload', 'primary')
   assert.equal(made.attempted, false)

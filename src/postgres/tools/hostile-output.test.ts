@@ -21,7 +21,7 @@ test('1.1 a version that no PostgreSQL has is unknown, never a number that canno
   )
 })
 
-test('1.12 whatever pg_controldata prints, its facts are of their type or missing', () => {
+test('whatever pg_controldata prints, its facts are of their type or missing', () => {
   const key = fc.constantFrom(
     'Database cluster state',
     'Database system identifier',

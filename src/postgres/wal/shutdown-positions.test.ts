@@ -31,14 +31,14 @@ function waldump(records: Readonly<Record<string, string>>): Commands {
 const positions = (records: Readonly<Record<string, string>>, control: ControlData | null = CONTROL) =>
   shutdownPositions(waldump(records), '/d', control, new AbortController().signal)
 
-test('1.12 a segment switch before the shutdown checkpoint is the previous position', async () => {
+test('a segment switch before the shutdown checkpoint is the previous position', async () => {
   assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': SWITCH }), {
     checkpoint: 0x3000028,
     previous: 0x20001a8,
   })
 })
 
-test('1.12 without a switch both positions are the checkpoint', async () => {
+test('without a switch both positions are the checkpoint', async () => {
   for (const before of [COMMIT, ''])
     assert.deepEqual(await positions({ '0/3000028': CHECKPOINT, '0/20001A8': before }), {
       checkpoint: 0x3000028,
@@ -46,12 +46,12 @@ test('1.12 without a switch both positions are the checkpoint', async () => {
     })
 })
 
-test('1.12 a checkpoint in the middle of a segment needs no pg_waldump', async () => {
+test('a checkpoint in the middle of a segment needs no pg_waldump', async () => {
   const checkpoint = 0x3000100 as Lsn
   assert.deepEqual(await positions({}, { ...CONTROL, checkpointLsn: checkpoint }), { checkpoint, previous: checkpoint })
 })
 
-test('1.12 a server that is not shut down, or whose record is another, has no positions', async () => {
+test('a server that is not shut down, or whose record is another, has no positions', async () => {
   const all = { '0/3000028': CHECKPOINT }
   assert.equal(await positions(all, null), null)
   assert.equal(await positions(all, { ...CONTROL, clusterState: 'shut down in recovery' }), null)

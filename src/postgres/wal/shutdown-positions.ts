@@ -5,7 +5,7 @@ import type { Commands } from '../tools/command-runner.ts'
 import { readWalRecord } from './waldump.ts'
 
 /**
- * Where a cleanly stopped primary ended (spec postgres.md 1.12). Archiving makes it switch the segment before the
+ * Where a cleanly stopped primary ended. Archiving makes it switch the segment before the
  * shutdown checkpoint; a standby that has everything before that switch has all data.
  * @returns `null` when it was not shut down cleanly, or the record before its checkpoint is needed and cannot be found
  */

@@ -88,7 +88,7 @@ function isRobbed(): boolean {
   return theft.worst > 0.2
 }
 
-/** What is true, and told, where servers are stopped and started on purpose (spec ha.md 20, 21). */
+/** What is true, and told, where servers are stopped and started on purpose. */
 const OF_PLANNED_STOPS: readonly RegExp[] = [
   /WARNING: Postgresql is not running\.$/,
   /WARNING: failover: candidates list is empty$/,
@@ -141,13 +141,13 @@ async function settled(): Promise<Member> {
   return cluster.healthy(LIMIT_MS)
 }
 
-told('21 a cluster that is made and runs says nothing louder than INFO', async () => {
+told('a cluster that is made and runs says nothing louder than INFO', async () => {
   await synchronous(await cluster.healthy(LIMIT_MS))
   await sleep(A_WHILE_MS)
   assertQuiet()
 })
 
-told('21 nor does one that is switched over', async () => {
+told('nor does one that is switched over', async () => {
   const writer = await Writer.start(cluster)
   for (let turn = 0; turn < 2; turn += 1) {
     const from = await settled()
@@ -162,7 +162,7 @@ told('21 nor does one that is switched over', async () => {
   assertQuiet()
 })
 
-told('21 nor one that is reloaded, configured anew and restarted', async () => {
+told('nor one that is reloaded, configured anew and restarted', async () => {
   const leader = await settled()
   for (const member of cluster.members) member.signalAgent('SIGHUP')
   const change = { postgresql: { parameters: { work_mem: '5MB', max_connections: 110 } }, synchronous_mode: 'quorum' }
@@ -181,7 +181,7 @@ told('21 nor one that is reloaded, configured anew and restarted', async () => {
   assertQuiet()
 })
 
-told('21 nor one that is paused, resumed, and of which a replica is made anew', async () => {
+told('nor one that is paused, resumed, and of which a replica is made anew', async () => {
   assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
   await sleep(A_WHILE_MS)
   assert.equal((await ctl(cluster, ['resume', cluster.scope, '--wait'])).code, 0)
@@ -196,7 +196,7 @@ told('21 nor one that is paused, resumed, and of which a replica is made anew', 
   assertQuiet()
 })
 
-told('20 and 21 one that is stopped and started, member by member, says only that servers are not there', async () => {
+told('one that is stopped and started, member by member, says only that servers are not there', async () => {
   for (const member of cluster.members) {
     await electable(await settled())
     assert.deepEqual(await member.stop(LIMIT_MS), { code: 0, signal: null }, member.name)
