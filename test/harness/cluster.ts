@@ -11,6 +11,7 @@ import { Etcd2Store } from './etcd2-store.ts'
 import { type Host, THIS_HOST } from './host.ts'
 import { apiServerBinary, Kubernetes } from './kubernetes.ts'
 import { KubernetesStore } from './kubernetes-store.ts'
+import type { Layout } from './layout.ts'
 import { logTail } from './log-tail.ts'
 import { type ConfigDocument, Member, type MemberPlace, memberConfig, type Timing } from './member.ts'
 import { freePorts } from './ports.ts'
@@ -29,6 +30,8 @@ export interface ClusterOptions {
   readonly scope: string
   readonly members: readonly string[]
   readonly timing: Timing
+  /** Default: `plain`. */
+  readonly layout?: Layout
   /** Default: etcd. */
   readonly store?: StoreKind
   /** The store will be stopped or frozen. */
@@ -129,6 +132,7 @@ export class Cluster {
       name,
       scope,
       folder,
+      layout: this.#options.layout ?? 'plain',
       host: THIS_HOST,
       pgPort,
       apiPort,

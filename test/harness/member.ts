@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { stringify } from 'yaml'
 import type { Host } from './host.ts'
 import { type Answer, ask } from './http.ts'
+import { type Layout, makeDebianFiles, useDebianLayout } from './layout.ts'
 import { type Exit, type Program, processTree, signalAll, startProgram, worksIn } from './processes.ts'
 import { asUser, type ServerUser } from './server-user.ts'
 import { query, type Row, type ServerAddress } from './sql.ts'
@@ -37,6 +38,7 @@ export interface MemberPlace {
   readonly folder: string
   /** Default: `data` in the member's folder. */
   readonly dataDir?: string
+  readonly layout?: Layout
   readonly host: Host
   readonly pgPort: number
   readonly apiPort: number
@@ -69,6 +71,8 @@ export class Member {
   readonly name: string
   readonly folder: string
   readonly dataDir: string
+  /** Where postgresql.conf and pg_hba.conf are. */
+  readonly configDir: string
   readonly configFile: string
   readonly logFile: string
   readonly pgPort: number
@@ -88,6 +92,8 @@ export class Member {
     this.apiPort = place.apiPort
     this.config = config
     this.dataDir = dataDirOf(place)
+    this.configDir = place.layout === 'debian' ? join(place.folder, 'etc-postgresql') : this.dataDir
+    if (place.layout === 'debian') useDebianLayout(config, this)
     this.configFile = join(place.folder, 'patroni.yml')
     this.logFile = join(place.folder, 'agent.log')
   }
@@ -105,6 +111,7 @@ export class Member {
   writeConfig(): void {
     asUser(this.#place.user, () => {
       mkdirSync(this.folder, { recursive: true })
+      if (this.#place.layout === 'debian') makeDebianFiles(this)
       writeFileSync(this.configFile, stringify(this.config, { version: '1.1', lineWidth: 0 }), { mode: 0o600 })
       chmodSync(this.folder, 0o755)
     })
