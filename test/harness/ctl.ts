@@ -47,6 +47,8 @@ export function run(
   child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()))
   child.stdout.on('data', () => options.killAt?.test(stdout) && child.kill('SIGKILL'))
   child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()))
+  // A quick program may have ended before its input is written.
+  child.stdin.on('error', () => {})
   child.stdin.end(options.stdin ?? '')
   return new Promise((resolve, reject) => {
     child.once('error', reject)
