@@ -15,7 +15,10 @@ export interface ServerConfiguration {
   recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference>
   /** A synchronous_standby_names of ALTER SYSTEM under which this primary has run, until it is forgotten; `null`: none. */
   readonly syncOverride: string | null
+  /** Has no effect while a pause leaves the override in force. */
   forgetSyncOverride(): void
+  /** Whether the DBA has prepared or started a recovery, which the agent leaves alone. */
+  isInManualRecovery?(): Promise<boolean>
   /** Replaces synchronous_standby_names and reloads; `null` removes it (the user's own value, if any, comes back). */
   setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void>
 }

@@ -37,9 +37,15 @@ export const PROBLEMS = {
     remedy: 'On that member, run `ALTER SYSTEM RESET` for the named parameters and reload.',
   },
   configuration_differs: {
-    meaning: 'Another program has changed a configuration file that the agent writes, and it is not repaired yet.',
+    meaning:
+      'Another program has [edited a file](operations.md#edited-configuration-files) that the agent writes, or the agent has replaced edited access rules.',
     remedy:
-      'Remove the cause that the text names, or end the pause. Put your own settings into `postgresql.base.conf`.',
+      'Follow the text. Put your own settings into `postgresql.base.conf`, and access rules into `postgresql.pg_hba`.',
+  },
+  manual_recovery: {
+    meaning:
+      'The member is in a recovery that the agent did not start, such as a PITR by hand. The agent [leaves it alone](operations.md#pause).',
+    remedy: 'Let the recovery finish before you resume the cluster.',
   },
   cannot_log_in: {
     meaning: 'The agent cannot log in to its own PostgreSQL. Clients may still be able to.',

@@ -7,14 +7,15 @@ import type { SyncScope } from './scope.ts'
 /**
  * While ALTER SYSTEM overrode `synchronous_standby_names`, commits may have been acknowledged without the standbys in the `sync`
  * key. They leave the key, and return by the usual steps once they have caught up.
- * @returns false: the key could not be written, and the next cycle tries again
+ * @returns false: the key could not be written, or a pause leaves the override in force. The next cycle tries again
  */
 export async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
   const value = c.configuration.syncOverride
   if (value === null) return true
   if (knownSync(c).voters.length > 0 && (await writeSync(c, c.name, new NameSet(), 0)) !== 'done') return false
-  did(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
   c.configuration.forgetSyncOverride()
+  if (c.configuration.syncOverride !== null) return false
+  did(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
   forgetReadiness(c.memory)
   c.sql.forgetObservation()
   return true

@@ -10,6 +10,7 @@ import { listeningBy } from '../connection/local-address.ts'
 import { askOnce, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
 import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
@@ -17,6 +18,7 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import type { StartGuard } from '../rewind/start-guard.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
+import { AccessEdits } from './access-edits.ts'
 import {
   type AccessFile,
   acceptedPath,
@@ -37,6 +39,7 @@ import { parseRecoveryFile, printAccessFile } from './layout.ts'
 import { removeLeftoverBlock } from './leftover-block.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
 import { ManagedFiles } from './managed-files.ts'
+import { ManualRecovery } from './manual-recovery.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 import { putRecoveryFiles, removeRecoveryFiles } from './recovery-files.ts'
 import { triggerFileName } from './recovery-names.ts'
@@ -77,6 +80,10 @@ export class ConfigurationFiles implements ServerFiles {
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts
   readonly managed: ManagedFiles
+  readonly accessEdits: AccessEdits
+  readonly #manual: ManualRecovery
+  /** The agent has chosen new recovery settings, which the next write or start brings in. */
+  #isTakingOver = false
   readonly watch: RecoveryWatch
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
@@ -87,7 +94,8 @@ export class ConfigurationFiles implements ServerFiles {
   syncNames: ManagedSyncNames = undefined
   /** A `synchronous_standby_names` under which this primary has run, and which the agent had not set. */
   syncOverride: string | null = null
-  #writtenSyncNames = ''
+  /** What this agent last wrote into postgresql.conf. */
+  written: Parameters = new Map()
   forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
@@ -113,6 +121,8 @@ export class ConfigurationFiles implements ServerFiles {
     this.#parts = parts
     this.#binary = binaryFacts(parts.commands)
     this.managed = new ManagedFiles(parts)
+    this.accessEdits = new AccessEdits(this.managed)
+    this.#manual = new ManualRecovery(parts)
     this.watch = new RecoveryWatch(parts)
     this.lastGood = new LastGoodParameters(parts)
     this.installed = new InstalledVersion(parts, this.#binary)
@@ -174,10 +184,27 @@ export class ConfigurationFiles implements ServerFiles {
     return this.effective
   }
 
+  async isInManualRecovery(): Promise<boolean> {
+    return !this.custom && this.#manual.isUnderWay()
+  }
+
+  /** The gate for writes of postgresql.conf, postgresql.auto.conf and the access files. */
+  async scopeOf(reason: WriteReason): Promise<WriteScope> {
+    const isManualRecovery = await this.isInManualRecovery()
+    return writeScope(reason, { isPaused: this.#parts.settings().paused, isManualRecovery })
+  }
+
+  #takeReason(otherwise: WriteReason): WriteReason {
+    const reason = this.#isTakingOver ? 'takeover' : otherwise
+    this.#isTakingOver = false
+    return reason
+  }
+
   // -- a start
 
   async prepareStart(role: Role, signal: AbortSignal): Promise<LaunchPlan | null> {
     const { guard, log } = this.#parts
+    const reason = this.#takeReason('start')
     if (this.majorVersion === 0) return null
     const forbidden = await guard.startForbidden(this.recovery?.primaryConninfo != null)
     if (forbidden) {
@@ -198,9 +225,9 @@ export class ConfigurationFiles implements ServerFiles {
       this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${problems.join('; ')}`)
       return null
     }
-    await this.writeServerConfiguration(signal, role)
+    await this.writeServerConfiguration(signal, role, reason)
     if (this.trust === 'accepted only') await this.#leaveOutRefused(role, signal)
-    await this.writeAccess(role)
+    await this.writeAccess({ role })
     await this.removeLeftoverBlock()
     return { options: commandLineOptions(parameters), ...listeningBy(parameters) }
   }
@@ -270,10 +297,16 @@ export class ConfigurationFiles implements ServerFiles {
 
   // -- postgresql.conf
 
-  async writeServerConfiguration(signal: AbortSignal, role = this.#parts.server.role): Promise<void> {
+  async writeServerConfiguration(
+    signal: AbortSignal,
+    role = this.#parts.server.role,
+    reason: WriteReason = 'change',
+  ): Promise<void> {
+    const scope = await this.scopeOf(this.#takeReason(reason))
+    if (scope === 'nothing') return
     const path = mainFilePath(this.config(role))
     await this.managed.write(path, async () => {
-      const [state, names] = [await this.managed.stateOf(path), this.#writtenSyncNames]
+      const [state, names] = [await this.managed.stateOf(path), valueOf(this.written, SYNC_NAMES) ?? '']
       const { server, sql } = this.#parts
       const isInDoubt =
         (state === 'touched' || state === 'changed') &&
@@ -282,7 +315,7 @@ export class ConfigurationFiles implements ServerFiles {
       // sync-enforcement.ts has to see empty names before they are gone.
       if (isInDoubt) await sql.look(signal)
       try {
-        return await this.#writeMainFile(role, signal)
+        return await this.#writeMainFile(role, scope, signal)
       } finally {
         if (isInDoubt) await this.#noteSyncOverride(names, signal)
       }
@@ -300,7 +333,7 @@ export class ConfigurationFiles implements ServerFiles {
     if (live !== written) this.syncOverride = live
   }
 
-  async #writeMainFile(role: Role, signal: AbortSignal): Promise<string> {
+  async #writeMainFile(role: Role, scope: WriteScope, signal: AbortSignal): Promise<string> {
     const { originalUmask, passwordFile, log } = this.#parts
     const { forcedForSlots, custom: customBootstrap, isReadElsewhere } = this
     const version = await this.exactVersion(signal)
@@ -309,23 +342,29 @@ export class ConfigurationFiles implements ServerFiles {
     const { parameters } = this.inForce
     const written = { config, parameters, recovery, version, forcedForSlots, customBootstrap }
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
+    // A server that reads another postgresql.conf gets the agent's settings through postgresql.auto.conf alone.
+    const leavesAutoConf = scope === 'own files' && !isReadElsewhere
     const text = await writeMainFile(
-      { ...written, originalUmask, isReadElsewhere, ownsSyncNames },
+      { ...written, originalUmask, isReadElsewhere, ownsSyncNames, leavesAutoConf },
       this.#binary,
       log,
       signal,
     )
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
-    this.#writtenSyncNames = valueOf(parameters, SYNC_NAMES) ?? ''
+    this.written = parameters
     this.rewriteAfterJoin = false
-    if (recovery) await this.watch.wrote(recovery, config, version)
+    if (recovery && !leavesAutoConf) await this.watch.wrote(recovery, config, version)
     return text
   }
 
   // -- pg_hba.conf, pg_ident.conf and pg_hosts.conf
 
-  /** @returns whether one of them is new */
-  async writeAccess(role = this.#parts.server.role): Promise<boolean> {
+  /**
+   * @param keepsEdits an edited file stays, unless its configured rules have changed
+   * @returns whether one of them is new
+   */
+  async writeAccess({ role = this.#parts.server.role, keepsEdits = false } = {}): Promise<boolean> {
+    if ((await this.scopeOf('change')) === 'nothing') return false
     const { sql } = this.#parts
     const config = this.config(role)
     let isNew = false
@@ -343,9 +382,20 @@ export class ConfigurationFiles implements ServerFiles {
       }
       const wanted = printAccessFile(lines)
       const text = provisional ? wanted : await this.#usableRules(file, config, wanted)
+      const path = accessPath(file, config)
+      const isEdited = !this.custom && (await this.isAccessEdited(file))
+      const last = this.managed.textOf(path) ?? (await readText(acceptedPath(file, config)))
+      if (isEdited && keepsEdits && text === last) continue
+      await this.accessEdits.replace(path, text)
       isNew = (await this.putAccessFile(file, config, text)) || isNew
     }
     return isNew
+  }
+
+  async isAccessEdited(file: AccessFile): Promise<boolean> {
+    const config = this.config()
+    const accepted = await readText(acceptedPath(file, config))
+    return (await this.accessEdits.find(accessPath(file, config), accepted, this.#parts.server.isAlive())) !== null
   }
 
   /** @returns whether its text is new */
@@ -397,12 +447,13 @@ export class ConfigurationFiles implements ServerFiles {
     const version = await this.exactVersion(signal)
     this.recovery = this.followSettings(upstream, version)
     await putRecoveryFiles(this.recovery, this.dataDir, version, this.#parts.passwordFile)
+    this.#isTakingOver = true
   }
 
   /** Writes postgresql.conf as for a standby, but nothing that would make the server one: pg_rewind reads restore_command there. */
   async configureAsStandby(upstream: Upstream, signal: AbortSignal): Promise<void> {
     this.recovery = this.followSettings(upstream, await this.exactVersion(signal))
-    await this.writeServerConfiguration(signal)
+    await this.writeServerConfiguration(signal, this.#parts.server.role, 'takeover')
   }
 
   /** Deletes recovery.conf and both signal files and forgets the settings. */

@@ -45,6 +45,9 @@ function found() {
     compute: () => parameters,
     inForce: parameters,
     removeLeftoverBlock: async () => {},
+    isInManualRecovery: async () => false,
+    managed: { stateOf: async () => 'intact' },
+    scopeOf: async () => 'all files',
     writeAccess: async () => false,
     writeServerConfiguration: async () => {},
   }

@@ -9,6 +9,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { parseConninfo } from '../connection/conninfo.ts'
 import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
+import type { WriteReason } from '../core/hands-off.ts'
 import { errorText } from '../files.ts'
 import { SERVER_SETTINGS } from '../monitoring/server-settings.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
@@ -74,7 +75,11 @@ export class Configuration implements ServerConfiguration {
   }
 
   forgetSyncOverride(): void {
-    this.#files.syncOverride = null
+    if (!this.#overrides.isLeft) this.#files.syncOverride = null
+  }
+
+  isInManualRecovery(): Promise<boolean> {
+    return this.#files.isInManualRecovery()
   }
 
   async recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference> {
@@ -106,7 +111,8 @@ export class Configuration implements ServerConfiguration {
       this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
     const changes = { [SYNC_NAMES]: wanted, [STANDBY_SLOTS]: valueOf(parameters, STANDBY_SLOTS) ?? null }
     files.effective = { ...before, parameters: withParameters(before.parameters, changes) }
-    await this.#writeAndReload(signal)
+    // A standby gets names only for its promotion.
+    await this.#writeAndReload(signal, this.#parts.sql.lastObserved?.inRecovery ? 'takeover' : 'change')
     this.#parts.sql.forgetObservation()
   }
 
@@ -126,6 +132,9 @@ export class Configuration implements ServerConfiguration {
     if (files.custom) {
       this.#parts.log.info('Skipping PostgreSQL configuration update while in custom bootstrap.')
       files.effective = files.compute()
+    } else if (await files.isInManualRecovery()) {
+      this.#parts.log.info('The configuration is applied after the recovery that the agent did not start.')
+      this.#postponeForRecovery()
     } else if (this.#parts.server.state === 'running') await this.#applyToRunning(force, signal)
     else {
       const { identity } = this.#parts.server
@@ -139,9 +148,11 @@ export class Configuration implements ServerConfiguration {
   /** Takes over a server that ran before this agent (spec 1.4 step 2), and looks after the configuration from now on. */
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#parts
-    await this.#files.removeLeftoverBlock()
     this.#postponed = { step: 'join', server: server.identity }
-    await this.#catchUp(signal)
+    if (!(await this.isInManualRecovery())) {
+      await this.#files.removeLeftoverBlock()
+      await this.#catchUp(signal)
+    }
     this.#isAdopted = true
   }
 
@@ -151,16 +162,24 @@ export class Configuration implements ServerConfiguration {
     const { log, server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#inRecoveryAt = seen.at
+    if (await this.isInManualRecovery()) return this.#postponeForRecovery()
     if (this.#isInFailover()) return
     this.#files.installed
       .refresh(server.life)
       .catch((error: unknown) => log.warning(`The installed version of PostgreSQL is unknown: ${errorText(error)}`))
+    // At the end of a recovery the cycle has yet to note the new role, on which the configuration depends.
+    if (this.#postponed && !inRecovery && server.role === 'replica') return
     if (this.#postponed?.step === 'join') await this.#catchUp(until)
     if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
     await this.#overrides.check(loadedAt, until)
     await this.#catchUp(until)
-    if (!this.#postponed) await this.#drift.check(seen, until)
+    if (!this.#postponed) await this.#drift.check(seen, this.#recovery.isLeft, until)
     await this.#noticeReload(loadedAt, until)
+  }
+
+  /** The restored files are as old as their backup, so the server is then treated like one that ran before this agent. */
+  #postponeForRecovery(): void {
+    this.#postponed = { step: 'join', server: this.#parts.server.identity }
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
@@ -210,7 +229,7 @@ export class Configuration implements ServerConfiguration {
     if (this.#isSyncUnknown() && this.#parts.settings().synchronousModeStrict) files.syncOverride ??= ''
     const computed = files.compute()
     files.effective = { ...computed, parameters: running(live, computed.parameters) }
-    const rewritten = await files.writeAccess()
+    const rewritten = await files.writeAccess({ keepsEdits: true })
     if (files.majorVersion < 120000 || roleClass(server.role) === 'primary')
       return this.apply({ force: rewritten }, signal)
     files.recovery = recoveryFrom(new Map([...live].filter(([name]) => isRecoverySetting(name))))
@@ -247,9 +266,9 @@ export class Configuration implements ServerConfiguration {
   }
 
   /** If the server does not run the next start will write. */
-  async #writeAndReload(signal: AbortSignal): Promise<void> {
+  async #writeAndReload(signal: AbortSignal, reason: WriteReason = 'change'): Promise<void> {
     if (this.#parts.server.state !== 'running') return
-    await this.#files.writeServerConfiguration(signal)
+    await this.#files.writeServerConfiguration(signal, this.#parts.server.role, reason)
     // The first callback of a new cluster is on_start.
     if (this.#parts.callbacks.attempted) this.#reload()
     else this.#parts.server.reload()
@@ -285,9 +304,11 @@ export class Configuration implements ServerConfiguration {
     const unknown = Object.fromEntries((changes?.unknown ?? []).map((name) => [name, null]))
     files.effective = { ...computed, parameters: withParameters(computed.parameters, unknown) }
     // Nobody to ask: better write and reload once too often than not.
-    const settingsChanged = changes?.changed ?? true
+    const differs = changes?.changed ?? true
+    const isRepair = [previous, files.written].every((one) => isDeepStrictEqual(one, files.inForce.parameters))
+    const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
-    const accessChanged = await files.writeAccess()
+    const accessChanged = await files.writeAccess({ keepsEdits: !force })
     if (settingsChanged || accessChanged || force) return this.#reloadAndAsk(changes?.pendingRestart ?? {}, signal)
     log.info('No PostgreSQL configuration items changed, nothing to reload.')
     const pending = await this.#askPendingRestart(signal)

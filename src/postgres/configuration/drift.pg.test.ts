@@ -59,7 +59,7 @@ for (const [what, change, override] of [
   ['overwritten without a reload', () => writeFile(main, TEMPLATE), null],
   ['truncated', () => writeFile(main, '').then(reload), ''],
   ['deleted', () => rm(main), null],
-  ['given another work_mem', () => appendFile(main, TEMPLATE).then(reload), null],
+  ['given local commits', () => appendFile(main, `${TEMPLATE}synchronous_commit = local\n`).then(reload), null],
   ['given other standbys', () => appendFile(main, "synchronous_standby_names = 'n3'\n").then(reload), 'n3'],
   ['put back without a reload', () => textOf(main).then((own) => overwrite().then(() => writeFile(main, own))), ''],
   [
@@ -74,13 +74,82 @@ for (const [what, change, override] of [
     assert.equal(member.configuration.syncOverride, override)
   })
 
-test('a managed pg_hba.conf is repaired and the other text is kept; an unmanaged pg_ident.conf is left alone', async () => {
-  const [hba, ident] = [join(member.dataDir, 'pg_hba.conf'), join(member.dataDir, 'pg_ident.conf')]
-  const own = await textOf(hba)
+test('an edit on which HA does not depend stays and is reported, also when a pause begins', async () => {
+  await appendFile(main, TEMPLATE).then(reload)
+  await cycle()
+  member.change({ dynamic: { ...STRICT, pause: true } })
+  await member.configuration.apply({ force: false }, never)
+  assert.equal(await member.ask('SHOW work_mem'), '1MB')
+  await cyclesUntil(() => /changed postgresql.conf. The edit lasts/.test(problem()))
+  await member.configuration.apply({ force: true }, never)
+  await cyclesUntil(isRepaired)
+})
+
+const REJECT = 'host all leaked 127.0.0.0/8 reject\n'
+const hba = (): string => join(member.dataDir, 'pg_hba.conf')
+
+async function replaceAgent(): Promise<void> {
+  member.close()
+  member = await herd.member('node-1', { at: member, parameters, dynamic: STRICT })
+  await member.adopt()
+}
+
+for (const [what, replace] of [
+  ['a requested reload', () => member.configuration.apply({ force: true }, never)],
+  ['a restart', () => member.lifecycle.restart({ timeoutMs: null }, never)],
+  [
+    'a start by a new agent',
+    async () => {
+      await member.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
+      await replaceAgent()
+      await member.lifecycle.startAsPrimary({ timeoutMs: null }, never)
+    },
+  ],
+  [
+    'a change of the rules for the role',
+    () => {
+      member.change({ dynamic: STRICT, postgresql: { section: { pg_hba_primary: ['local all all trust'] } } })
+      return member.configuration.apply({ force: false }, never)
+    },
+  ],
+] as const)
+  test(`an emergency rule in pg_hba.conf outlasts a repair and a new agent, and ${what} reports that it drops it`, async () => {
+    const edited = REJECT + (await textOf(hba()))
+    await writeFile(hba(), edited).then(reload)
+    for (const event of [cycle, overwrite, replaceAgent]) {
+      await event().then(cycle)
+      assert.equal(await textOf(hba()), edited)
+      await cyclesUntil(() => /changed pg_hba.conf. The edit lasts/.test(problem()))
+    }
+    await replace()
+    await cyclesUntil(() => /have replaced edited ones.*pg_hba.conf.replaced/.test(problem()))
+    assert.doesNotMatch(await textOf(hba()), /leaked/)
+    assert.equal(await textOf(`${hba()}.replaced`), edited)
+    await rm(`${hba()}.replaced`)
+    await cyclesUntil(isRepaired)
+  })
+
+test('a deleted pg_hba.conf is restored, a mistyped one stays, and an unmanaged pg_ident.conf is left alone', async () => {
+  await member.configuration.apply({ force: true }, never)
+  const [own, ident] = [await textOf(hba()), join(member.dataDir, 'pg_ident.conf')]
   await writeFile(ident, 'map a b\n')
-  await writeFile(hba, 'local all all reject\n').then(reload)
-  await cyclesUntil(async () => (await textOf(`${hba}.replaced`)) === 'local all all reject\n')
-  assert.deepEqual([await textOf(hba), await textOf(ident)], [own, 'map a b\n'])
+  await writeFile(hba(), `${REJECT}hots\n`).then(reload).then(cycle)
+  assert.equal(await textOf(hba()), `${REJECT}hots\n`)
+  await rm(hba())
+  await cyclesUntil(async () => (await textOf(hba())) === own)
+  assert.equal(await textOf(ident), 'map a b\n')
+})
+
+test('in a pause ALTER SYSTEM outlasts a reload and is reported; afterwards it is undone', async () => {
+  member.change({ dynamic: { ...STRICT, pause: true } })
+  await member.ask("ALTER SYSTEM SET synchronous_standby_names = ''").then(reload).then(cycle)
+  await member.configuration.apply({ force: true }, never).then(cycle)
+  assert.equal(await member.ask('SHOW synchronous_standby_names'), '')
+  assert.match(JSON.stringify(member.problems.list), /removes synchronous_standby_names when the pause ends/)
+  member.configuration.forgetSyncOverride()
+  assert.equal(member.configuration.syncOverride, '', 'no standby may count as synchronous meanwhile')
+  member.change({ dynamic: STRICT })
+  await cyclesUntil(isRepaired)
 })
 
 test("the agent's own changes of the standbys are no override", async () => {

@@ -1,16 +1,17 @@
 /*
  * Invariant: a server that has reloaded the agent's postgresql.conf runs with its values, because the file includes the user's one
- * first. Only ALTER SYSTEM beats it (overrides.ts). So a file that another program has touched is written and reloaded again, whatever
- * it holds by now. synchronous_standby_names, on which commits depend, is also compared with the server in each cycle.
+ * first. Only ALTER SYSTEM beats it (overrides.ts). So the file is written and reloaded again when another program has changed a setting
+ * on which HA depends. synchronous_standby_names is also compared with the server in each cycle. Other edits stay, and are reported.
  */
 import { basename } from 'node:path'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { errorText } from '../files.ts'
-import { accessFilesOf, accessPath, managedLines } from './access-files.ts'
+import { errorText, exists, readText } from '../files.ts'
+import { type AccessFile, accessFilesOf, accessPath, managedLines } from './access-files.ts'
 import type { RunningParts } from './configuration-files.ts'
+import { editedHaSettings } from './edits.ts'
 import { mainFilePath, SYNC_NAMES } from './main-file.ts'
 import { stampOf } from './managed-files.ts'
 import { valueOf } from './parameters.ts'
@@ -27,21 +28,21 @@ export class Drift {
   readonly #parts: RunningParts
   #checked: Observation | null = null
   #isBusy = false
-  /** The last repair, as long as a difference remains. `stamps` are those of the files after it. */
+  /** The last repair, as long as a difference remains. `stamps` are those of postgresql.conf after it. */
   #attempt: { readonly stamps: string; readonly pauseMs: number; readonly againAt: Instant } | null = null
 
   constructor(parts: RunningParts) {
     this.#parts = parts
   }
 
-  async check(seen: Observation, signal: AbortSignal): Promise<void> {
+  /** @param isRecoveryLeft the standby's recovery settings differ, and stay because of the pause */
+  async check(seen: Observation, isRecoveryLeft: boolean, signal: AbortSignal): Promise<void> {
     const { clock, files, server } = this.#parts
     if (seen === this.#checked || this.#isBusy || server.state !== 'running' || server.role === 'promoted') return
-    // Until the agent has chosen a standby's upstream, a write would drop it.
-    if (files.custom || (seen.inRecovery && (files.recovery === null || files.rewriteAfterJoin))) return
+    if (files.custom) return
     this.#checked = seen
     this.#isBusy = true
-    const work = this.#check(seen)
+    const work = this.#check(seen, isRecoveryLeft && seen.inRecovery)
       .catch((error: unknown) => this.#report(`the configuration files cannot be repaired: ${steadyText(error)}`))
       .finally(() => {
         this.#isBusy = false
@@ -49,40 +50,58 @@ export class Drift {
     await withBudget(clock, WAIT_MS, signal, (budget) => Promise.race([work, aborted(budget.signal)]))
   }
 
-  async #check(seen: Observation): Promise<void> {
+  async #check(seen: Observation, isRecoveryLeft: boolean): Promise<void> {
     const { clock, files, log, settings } = this.#parts
-    const paths = this.#paths()
-    const states = await files.managed.inTurn(() => Promise.all(paths.map((path) => files.managed.stateOf(path))))
-    const changed = paths.filter((_, i) => states[i] === 'changed').map((path) => basename(path))
-    const edit = changed.length > 0 ? `another program has changed ${changed.join(' and ')}` : null
+    const main = mainFilePath(files.config())
+    const [state, forHa] = await files.managed.inTurn(async () => {
+      const found = await files.managed.stateOf(main)
+      if (found !== 'changed') return [found, []] as const
+      const isSyncMode = syncMode(settings()) !== 'off'
+      return [found, editedHaSettings(files.managed.textOf(main) ?? '', await readText(main), isSyncMode)] as const
+    })
+    const { edited, missing } = await this.#accessFiles()
+    const staying = [...edited, ...(state === 'changed' && forHa.length === 0 ? [basename(main)] : [])]
+    const notes = [await files.accessEdits.droppedText(), staying.length > 0 ? stayingText(staying) : null]
+    const broken = [...(forHa.length > 0 ? [`${basename(main)} (${forHa.slice(0, 3).join(', ')})`] : []), ...missing]
+    const edit = broken.length > 0 ? `another program has changed ${broken.join(' and ')}` : null
     const wrongNames = this.#wrongNames(seen)
     const difference = edit ?? wrongNames
-    if (settings().paused) return this.#report(difference && `${difference}. It is repaired when the pause ends`)
-    const isIntact = states.every((state) => state === 'intact')
-    if (isIntact && wrongNames === null) {
-      this.#attempt = null
-      return this.#report(null)
+    if ((await files.scopeOf('repair')) === 'nothing') {
+      const left = difference ?? (isRecoveryLeft ? "the standby's recovery settings are not the agent's" : null)
+      return this.#report(left && `${left}. It is repaired when the pause ends`, ...notes)
     }
-    const stamps = async (): Promise<string> => (await Promise.all(paths.map(stampOf))).join(' ')
+    const isIntact = edit === null && state !== 'unknown' && state !== 'touched'
+    // Until the agent has chosen a standby's upstream, a write would drop it.
+    const lacksUpstream = seen.inRecovery && (files.recovery === null || files.rewriteAfterJoin)
+    if (lacksUpstream || (isIntact && wrongNames === null)) {
+      this.#attempt = null
+      return this.#report(...notes)
+    }
+    const stamps = (): Promise<string> => stampOf(main)
     const last = this.#attempt?.stamps === (await stamps()) ? this.#attempt : null
-    if (last && isIntact) this.#report(`${wrongNames}, and a reload has not changed that`)
+    if (last && isIntact) this.#report(`${wrongNames}, and a reload has not changed that`, ...notes)
     if (last && clock.now() < last.againAt) return
     if (difference !== null) log.warning(`Restoring the configuration: ${difference}`)
     try {
-      await this.#repair(difference !== null || states.includes('touched'))
+      await this.#repair(difference !== null || state === 'touched')
     } finally {
       const pauseMs = last ? Math.min(2 * last.pauseMs, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS
       this.#attempt = { stamps: await stamps(), pauseMs, againAt: later(clock.now(), pauseMs) }
     }
   }
 
-  #paths(): readonly string[] {
+  async #accessFiles(): Promise<Record<'edited' | 'missing', readonly AccessFile[]>> {
     const { files } = this.#parts
     const config = files.config()
-    const managed = accessFilesOf(files.majorVersion).filter((file) =>
-      managedLines(file, config, files.inForce.parameters),
-    )
-    return [mainFilePath(config), ...managed.map((file) => accessPath(file, config))]
+    const [edited, missing]: [AccessFile[], AccessFile[]] = [[], []]
+    for (const file of accessFilesOf(files.majorVersion)) {
+      const path = accessPath(file, config)
+      if (!managedLines(file, config, files.inForce.parameters)) continue
+      if ((await files.managed.stateOf(path)) === 'intact') continue
+      if (!(await exists(path))) missing.push(file)
+      else if (await files.isAccessEdited(file)) edited.push(file)
+    }
+    return { edited, missing }
   }
 
   #wrongNames(seen: Observation): string | null {
@@ -104,7 +123,7 @@ export class Drift {
     await files.writeServerConfiguration(server.life)
     let hasNewRules = false
     try {
-      hasNewRules = await files.writeAccess()
+      hasNewRules = await files.writeAccess({ keepsEdits: true })
     } finally {
       if ((needsReload || hasNewRules) && server.reload()) {
         await waitForLoad(sql, before, clock, server.life)
@@ -113,9 +132,14 @@ export class Drift {
     }
   }
 
-  #report(text: string | null): void {
+  #report(...findings: readonly (string | null)[]): void {
+    const text = findings.filter((one) => one !== null).join('. Also, ') || null
     if (this.#parts.problems.report('configuration_differs', text) && text !== null) this.#parts.log.error(text)
   }
+}
+
+function stayingText(names: readonly string[]): string {
+  return `another program has changed ${names.join(' and ')}. The edit lasts until the agent next writes that file. Put it into the configuration, or undo it with matriarchctl reload`
 }
 
 /** With the random name of a temporary file, each attempt would be a new problem. */

@@ -33,6 +33,7 @@ export interface MainFileContent {
   readonly isReadElsewhere: boolean
   /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
   readonly ownsSyncNames: boolean
+  readonly leavesAutoConf: boolean
 }
 
 export function mainFilePath(config: Config): string {
@@ -80,7 +81,7 @@ export async function writeMainFile(
     recovery: checkedRecovery?.parameters ?? null,
   })
   await updateFile(path, text, mode)
-  if (majorOf(version) < 120000 || customBootstrap?.keepExistingRecoveryConf) return text
+  if (majorOf(version) < 120000 || content.leavesAutoConf || customBootstrap?.keepExistingRecoveryConf) return text
   const syncNames = checked.parameters.filter(({ name }) => content.ownsSyncNames && isSyncNames(name))
   await replaceInAutoConf(content, [...(checkedRecovery?.parameters ?? []), ...syncNames], log)
   return text

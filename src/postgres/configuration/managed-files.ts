@@ -34,6 +34,11 @@ export class ManagedFiles {
     return written.text === (await readText(path)) ? 'touched' : 'changed'
   }
 
+  /** What this agent wrote last. */
+  textOf(path: string): string | null {
+    return this.#written.get(path)?.text ?? null
+  }
+
   /** Runs after all earlier work, so that an older text never replaces a newer one. */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#writing.then(work)
@@ -55,12 +60,12 @@ export class ManagedFiles {
       // The other program may have written again just now.
       this.#written.set(path, { stamp: text === (await readText(path)) ? stamp : '', text })
       const isForeign = known ? before !== known.text : !before?.startsWith(HEADER)
-      if (before && before !== text && isForeign && this.#parts.server.isAlive()) await this.#keep(path, before)
+      if (before && before !== text && isForeign && this.#parts.server.isAlive()) await this.keep(path, before)
       return before !== text
     })
   }
 
-  async #keep(path: string, text: string): Promise<void> {
+  async keep(path: string, text: string): Promise<void> {
     const { dataDirectory, log } = this.#parts
     try {
       await replaceFile(`${path}.replaced`, text, (await dataDirectoryModes(dataDirectory.path)).file)

@@ -26,13 +26,15 @@ type OverrideParts = Pick<RunningParts, 'clock' | 'files' | 'log' | 'problems' |
 
 /**
  * postgresql.auto.conf (ALTER SYSTEM) takes precedence over the agent's file. `synchronous_standby_names` is removed from it in
- * synchronous mode. Other overrides may be deliberate: they stay, and are reported.
+ * synchronous mode, except in a pause. Other overrides may be deliberate: they stay, and are reported.
  */
 export class Overrides {
   readonly #parts: OverrideParts
   #checked = ''
   #logged = ''
   #failedAt: string | null = null
+  /** A pause has kept the agent from removing `synchronous_standby_names`. */
+  isLeft = false
 
   constructor(parts: OverrideParts) {
     this.#parts = parts
@@ -52,7 +54,9 @@ export class Overrides {
     let altered = await this.#altered(signal)
     if (!altered) return
     this.#checked = this.#mark(loadedAt)
-    if (this.#noteSyncOverride(altered)) {
+    const isOverridden = this.#noteSyncOverride(altered)
+    this.isLeft = isOverridden && (await files.scopeOf('repair')) === 'nothing'
+    if (isOverridden && !this.isLeft) {
       await this.#undo(signal)
       const reloadedAt = await configurationLoadedAt(sql, signal)
       altered = await this.#altered(signal)
@@ -63,7 +67,8 @@ export class Overrides {
   }
 
   #mark(loadedAt: string): string {
-    return loadedAt === this.#failedAt ? this.#checked : `${syncMode(this.#parts.settings())} ${loadedAt}`
+    const settings = this.#parts.settings()
+    return loadedAt === this.#failedAt ? this.#checked : `${syncMode(settings)} ${settings.paused} ${loadedAt}`
   }
 
   async #altered(signal: AbortSignal): Promise<Altered | null> {
@@ -106,7 +111,8 @@ export class Overrides {
         ([name, file]) => altered.has(name) && managedLines(file, files.config(), parameters),
       ).map(([name, file]) => `${name} (the configured rules are written to ${file})`),
     ]
-    const text = `postgresql.auto.conf overrides ${unsafe.join(', ')}. Use ALTER SYSTEM RESET and reload`
+    const later = this.isLeft ? `. The agent removes ${SYNC_NAMES} when the pause ends` : ''
+    const text = `postgresql.auto.conf overrides ${unsafe.join(', ')}. Use ALTER SYSTEM RESET and reload${later}`
     if (problems.report('parameter_overridden', unsafe.length > 0 ? text : null)) log.error(text)
     const configured = [...altered.keys()].filter((name) => name !== SYNC_NAMES && parameters.has(name)).join(', ')
     if (configured !== '' && configured !== this.#logged)

@@ -34,7 +34,8 @@ function standby(t: { after(end: () => void): void }) {
   }
   const files = {
     dataDir,
-    config: () => ({}),
+    config: () => ({ postgresql: { dataDir } }),
+    scopeOf: async () => 'all files',
     watch,
     get rewriteAfterJoin() {
       return world.rewriteAfterJoin

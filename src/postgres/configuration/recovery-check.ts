@@ -2,11 +2,15 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { passwordLines } from '../connection/password-file.ts'
+import { readText } from '../files.ts'
 import { isUnprepared } from '../former-primary/prepare-standby.ts'
 import type { ServerVersion } from '../version.ts'
 import type { RunningParts } from './configuration-files.ts'
+import { settingsIn } from './edits.ts'
+import { autoConfPath } from './main-file.ts'
 import { compareRecovery, type ReceiverFact } from './recovery-comparison.ts'
 import { hasStandbySignal } from './recovery-files.ts'
+import { isRecoverySetting } from './recovery-names.ts'
 import type { RecoverySettings } from './recovery-settings.ts'
 
 /** The files belong to the user as well, but looking at them has its price: that nothing differs is good for so long. */
@@ -18,6 +22,10 @@ type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile'>
 export class RecoveryCheck {
   readonly #parts: CheckParts
   #settled: { readonly question: string; readonly at: Instant } | null = null
+  /** What was last wanted of this postmaster, and whether a difference from it can only be the DBA's work. */
+  #wish: { readonly server: string | null; readonly text: string; isByHand: boolean } | null = null
+  /** A pause has kept the agent from undoing such a difference. */
+  isLeft = false
 
   constructor(parts: CheckParts) {
     this.#parts = parts
@@ -39,7 +47,22 @@ export class RecoveryCheck {
     if (settled?.question === question && elapsedMs(settled.at, clock.now()) < NOTHING_DIFFERS_MS) return 'none'
     const found = await this.#look(wanted, version, receiver, signal)
     this.#settled = found === 'none' ? { question, at: clock.now() } : null
-    return found === 'unknown' ? 'none' : found
+    if (found === 'unknown') return 'none'
+    const isByHand = await this.#isByHand(JSON.stringify({ ...wanted, values }), found)
+    this.isLeft = found !== 'none' && isByHand && (await files.scopeOf('repair')) === 'nothing'
+    return this.isLeft ? 'none' : found
+  }
+
+  /** A new leader or a changed configuration is followed also in a pause. */
+  async #isByHand(text: string, found: RecoveryDifference): Promise<boolean> {
+    const { files } = this.#parts
+    const { server } = files.watch
+    if (this.#wish?.server !== server) {
+      const altered = settingsIn(files.isReadElsewhere ? null : await readText(autoConfPath(files.config())))
+      this.#wish = { server, text, isByHand: [...altered.keys()].some(isRecoverySetting) }
+    } else if (this.#wish.text !== text) this.#wish = { server, text, isByHand: false }
+    if (found === 'none') this.#wish.isByHand = true
+    return this.#wish.isByHand
   }
 
   async #look(

@@ -90,6 +90,8 @@ export class Refusals {
     const config = this.#files.config()
     if (this.#files.majorVersion < since || !managedLines(file, config, this.#files.inForce.parameters)) return
     const text = await readText(accessPath(file, config))
+    // An edit is neither taken back nor kept as the agent's last good rules. `file_unloadable` reports its faults.
+    if (text !== this.#files.managed.textOf(accessPath(file, config))) return
     const sql = `SELECT line_number, error FROM pg_catalog.${name} WHERE error IS NOT NULL AND ${parsed} IS NULL ORDER BY line_number`
     const refused = await this.#parts.sql.rows(sql, [], signal)
     // Whatever stands there now may be another file than the one that was judged.
@@ -112,6 +114,7 @@ export class Refusals {
 
   async #checkSettings(signal: AbortSignal): Promise<void> {
     if (this.#files.majorVersion < 90500) return
+    if ((await this.#files.managed.stateOf(mainFilePath(this.#files.config()))) === 'changed') return
     const refused = (await this.#parts.sql.rows(REFUSED_SETTINGS, [mainFilePath(this.#files.config())], signal)) ?? []
     for (const row of refused) {
       const [name, value, current] = [textColumn(row, 'name'), textColumn(row, 'setting'), textColumn(row, 'current')]

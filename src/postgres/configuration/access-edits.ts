@@ -1,0 +1,51 @@
+import { basename } from 'node:path'
+import { exists, readText } from '../files.ts'
+import { haveSameRules } from './edits.ts'
+import type { ManagedFiles } from './managed-files.ts'
+
+/** Access rules that were edited by hand may keep an intruder out. Invariant: they are reported while they last, and after they were replaced. */
+export class AccessEdits {
+  readonly #managed: ManagedFiles
+  /** By path. A rewind or a new copy replaces the file before the agent writes it, so the text is remembered. */
+  readonly #edits = new Map<string, string>()
+  readonly #dropped = new Map<string, string>()
+
+  constructor(managed: ManagedFiles) {
+    this.#managed = managed
+  }
+
+  /**
+   * @param accepted the agent's last rules that PostgreSQL accepted; they outlive the agent, and come along with a copy
+   * @returns the edited text; `null`: there is no edit
+   */
+  async find(path: string, accepted: string | null, isRunning: boolean): Promise<string | null> {
+    return this.#managed.inTurn(async () => {
+      const present = await readText(path)
+      const own = [this.#managed.textOf(path), accepted].filter((text) => text !== null)
+      // The rules of initdb have never been in force.
+      const mayBeEdit = isRunning || accepted !== null
+      if (present !== null && mayBeEdit && !own.some((text) => haveSameRules(text, present)))
+        this.#edits.set(path, present)
+      else if (isRunning) this.#edits.delete(path)
+      return this.#edits.get(path) ?? null
+    })
+  }
+
+  /** Before the file gets this text. */
+  async replace(path: string, text: string): Promise<void> {
+    const edit = this.#edits.get(path)
+    this.#edits.delete(path)
+    if (haveSameRules(this.#dropped.get(path) ?? '', text)) this.#dropped.delete(path)
+    if (edit === undefined || haveSameRules(edit, text)) return
+    await this.#managed.keep(path, edit)
+    this.#dropped.set(path, edit)
+  }
+
+  /** The DBA acknowledges the report by deleting the kept text. */
+  async droppedText(): Promise<string | null> {
+    for (const path of this.#dropped.keys()) if (!(await exists(`${path}.replaced`))) this.#dropped.delete(path)
+    if (this.#dropped.size === 0) return null
+    const kept = [...this.#dropped.keys()].map((path) => `${basename(path)}.replaced`).join(' and ')
+    return `the configured access rules have replaced edited ones. Configure what you need of ${kept}, then delete it`
+  }
+}

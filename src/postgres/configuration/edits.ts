@@ -1,0 +1,27 @@
+import { ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
+import { parseRecoveryFile } from './layout.ts'
+import { isRecoverySetting } from './recovery-names.ts'
+import { STANDBY_SLOTS } from './standby-slots.ts'
+
+const FOR_HA = [...ENFORCED_PARAMETERS, STANDBY_SLOTS, 'hot_standby_feedback', 'sync_replication_slots']
+const FOR_SYNC_MODE = ['synchronous_standby_names', 'synchronous_commit', 'restart_after_crash']
+
+/** The last value of each of PostgreSQL's own parameters in one file. It skips other lines, and follows no include. */
+export function settingsIn(text: string | null): ReadonlyMap<string, string> {
+  return new Map((text ?? '').split('\n').flatMap((line) => [...(parseRecoveryFile(line) ?? [])]))
+}
+
+/** The settings on which HA depends, as far as an edit of postgresql.conf has changed them. */
+export function editedHaSettings(written: string, present: string | null, isSyncMode: boolean): readonly string[] {
+  const [before, after] = [settingsIn(written), settingsIn(present)]
+  return [...new Set([...before.keys(), ...after.keys()])]
+    .filter((name) => before.get(name) !== after.get(name))
+    .filter((name) => isRecoverySetting(name) || FOR_HA.includes(name) || (isSyncMode && FOR_SYNC_MODE.includes(name)))
+}
+
+/** Comments and spacing do not count. The order does, because the first matching rule wins. */
+export function haveSameRules(one: string, other: string): boolean {
+  const rules = (text: string): string =>
+    (text.match(/"[^"\n]*"|#.*|[^\s"#]+/g) ?? []).filter((word) => !word.startsWith('#')).join(' ')
+  return rules(one) === rules(other)
+}

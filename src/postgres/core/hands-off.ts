@@ -1,0 +1,46 @@
+/*
+ * A pause means hands off. Invariant: the agent changes no configuration file of a recovery that it did not start, unless it takes
+ * that server over to follow a leader or to be promoted. PostgreSQL takes a restore_command that has disappeared for the end of the
+ * archive, and opens for writes without the remaining commits.
+ */
+
+export interface RecoveryFacts {
+  readonly isPaused: boolean
+  readonly isRunning: boolean
+  /** `standby` where the data directory has both files, as for PostgreSQL. */
+  readonly signal: 'standby' | 'recovery' | null
+  readonly hasTarget: boolean
+  /** This postmaster was in a manual recovery at the last look. */
+  readonly wasManual: boolean
+  /** PostgreSQL has paused replay, as it does at the target. */
+  readonly isReplayPaused: boolean
+}
+
+/** Outside a bootstrap the agent starts only primaries, and standbys without a target. So any other recovery is the DBA's. */
+export function isManualRecovery(facts: RecoveryFacts): boolean {
+  const { isPaused, isRunning, signal, hasTarget, wasManual, isReplayPaused } = facts
+  // The end of the pause hands the server back, but does not cut its replay short.
+  if (!isPaused && (!isRunning || isReplayPaused)) return false
+  return signal === 'recovery' || (signal === 'standby' && hasTarget && (isPaused || wasManual))
+}
+
+/**
+ * - `takeover`: the server is to follow an upstream or to be promoted.
+ * - `start`: the agent starts the server as it is.
+ * - `change`: the wanted configuration has changed, or a reload was requested.
+ * - `repair`: only the files or the server have changed.
+ */
+export type WriteReason = 'takeover' | 'start' | 'change' | 'repair'
+
+/** `own files` leaves out postgresql.auto.conf, which holds what the DBA has set. */
+export type WriteScope = 'nothing' | 'own files' | 'all files'
+
+export function writeScope(
+  reason: WriteReason,
+  facts: { readonly isPaused: boolean; readonly isManualRecovery: boolean },
+): WriteScope {
+  if (reason === 'takeover') return 'all files'
+  if (facts.isManualRecovery) return 'nothing'
+  if (!facts.isPaused || reason === 'start') return 'all files'
+  return reason === 'change' ? 'own files' : 'nothing'
+}
