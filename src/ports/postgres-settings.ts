@@ -43,7 +43,7 @@ export interface ReplicationSlots {
     cluster: { readonly view: ClusterView; readonly settings: ClusterSettings },
     seen: Observation | null,
   ): SlotRecords
-  /** Creates, advances and drops slots so that the server has those of spec ha.md 18.3. @returns logical slots to copy */
+  /** Creates, advances and drops slots so that the server has those of spec postgres.md 7.3. @returns logical slots to copy */
   sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]>
   /** Copies them from the leader: stops the server, writes, starts it. */
   copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean>

@@ -506,7 +506,7 @@ export class ConfigurationFiles implements ServerFiles {
     } else if (!keepExistingRecoveryConf) await this.removeRecoverySettings()
   }
 
-  /** Ends a custom bootstrap: writes everything as configured. @returns what makes the server use it (spec 4.4 step 6) */
+  /** Ends a custom bootstrap: writes everything as configured. @returns what makes the server use it */
   async finishCustomBootstrap(signal: AbortSignal): Promise<'restart' | 'reload'> {
     const wasRaised = Object.keys(this.pendingRestart).length > 0
     const wasCold = valueOf(this.inForce.parameters, 'hot_standby') === 'off'

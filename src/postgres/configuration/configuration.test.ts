@@ -63,7 +63,7 @@ function found() {
   return { log, configuration: new Configuration(parts as unknown as ConstructorParameters<typeof Configuration>[0]) }
 }
 
-test('1.4 and 2.2 what a running server has by itself is no setting that somebody took away', async () => {
+test('2.2 what a running server has by itself is no setting that somebody took away', async () => {
   const { log, configuration } = found()
   await configuration.adopt(never)
   assert.deepEqual(log, ['No PostgreSQL configuration items changed, nothing to reload.'])

@@ -35,7 +35,7 @@ const SETTINGS = `SELECT name, setting, unit, vartype, context FROM ${SERVER_SET
 const LIVE_PARAMETERS = `SELECT name, shown AS value FROM ${SERVER_SETTINGS} s
 WHERE source = 'command line' OR sourcefile = $1 OR name = ANY($2)`
 
-/** Brings configuration into a server that may be running (spec postgres.md 1.4, 2.13; configuration.md 7.4). */
+/** Brings configuration into a server that may be running (spec configuration.md 7.4). */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
   readonly #files: ConfigurationFiles
@@ -145,7 +145,7 @@ export class Configuration implements ServerConfiguration {
     }
   }
 
-  /** Takes over a server that ran before this agent (spec 1.4 step 2), and looks after the configuration from now on. */
+  /** Takes over a server that ran before this agent, and looks after the configuration from now on. */
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#parts
     this.#postponed = { step: 'join', server: server.identity }
@@ -240,7 +240,7 @@ export class Configuration implements ServerConfiguration {
 
   /**
    * Asks what waits for a restart when somebody has made the server read its files again: ALTER SYSTEM and changes of
-   * included files pass nobody here (spec postgres.md 14.4). @param loadedAt when the server has read them last
+   * included files pass nobody here. @param loadedAt when the server has read them last
    */
   async #noticeReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     const files = this.#files
@@ -382,7 +382,7 @@ function running(live: Parameters, computed: Parameters): Parameters {
   return new Map([...plain, ...[...computed].filter(([name]) => DERIVED_PARAMETERS.includes(name))])
 }
 
-/** A standby that was running before us: so that a rewrite of its file loses nothing (spec postgres.md 2.2). */
+/** A standby that was running before us: so that a rewrite of its file loses nothing. */
 function recoveryFrom(values: Parameters): RecoverySettings {
   const conninfo = valueOf(values, 'primary_conninfo')
   return {

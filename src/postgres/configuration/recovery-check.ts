@@ -18,7 +18,7 @@ const NOTHING_DIFFERS_MS = 60_000
 
 type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile'>
 
-/** Compares what a running standby recovers with and what it should (spec postgres.md 2.10). */
+/** Compares what a running standby recovers with and what it should. */
 export class RecoveryCheck {
   readonly #parts: CheckParts
   #settled: { readonly question: string; readonly at: Instant } | null = null
