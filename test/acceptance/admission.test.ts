@@ -135,7 +135,7 @@ told('after a backend crash no primary shows a commit that the standby lacks, al
 })
 
 told(
-  'a clean restart keeps the timeline and unlogged tables, unless it interrupts a commit that no standby has',
+  'a clean restart keeps the role, the timeline and unlogged tables, even if it interrupts a commit that no standby has',
   async () => {
     const [leader, standby] = await pair()
     const state = "SELECT (SELECT count(*) FROM cache) || ' on ' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
@@ -150,12 +150,14 @@ told(
     await until('the commit waits', LIMIT_MS, () => value(leader, WAITING))
     await restart()
     await commit
+    assert.equal(await value(leader, state), before)
+    await crashDuringCommit(leader)
     assert.equal(await asClient(leader), 'read-only')
     // The only standby comes back without its data, and needs a primary for its copy.
     rmSync(standby.dataDir, { recursive: true })
     await standby.start()
     await admitted(leader)
-    assert.equal(await asClient(leader), 'sees 2')
+    assert.equal(await asClient(leader), 'sees 3')
   },
 )
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { printJson } from '../../cluster/text/json.ts'
-import type { RestartRequest } from '../../ports/postgres.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
 import { Scene } from '../testing/scene.ts'
 import { beginRestart, restartObstacle } from './restart.ts'
@@ -107,24 +106,4 @@ test('13.1 only one long action at a time: a restart waits for nobody', () => {
   const s = new Scene().leader('b')
   s.ha.actions.begin(longAction('reinitialize'), () => new Promise(() => {}))
   assert.deepEqual(beginRestart(s.ha, null), { kind: 'busy', running: longAction('reinitialize') })
-})
-
-test('a synchronous primary that does not answer is restarted as if a commit had been interrupted', async () => {
-  const startsReadOnly = async (writers: readonly [] | null) => {
-    const s = new Scene().primary().config({ synchronous_mode: true, synchronous_mode_strict: true })
-    s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))
-    await s.cycle()
-    Object.assign(s.ha.sql, { openTransactions: async () => writers })
-    Object.assign(s.ha.lifecycle, {
-      restart: async ({ beforeSignal, startInstead }: RestartRequest, signal: AbortSignal) => {
-        await beforeSignal?.(signal)
-        return (await startInstead?.(signal)) ?? 'running'
-      },
-    })
-    const begun = beginRestart(s.ha, null)
-    assert.ok(begun.kind === 'begun')
-    await begun.ended
-    return s.did('start following nobody as replica')
-  }
-  assert.deepEqual([await startsReadOnly([]), await startsReadOnly(null)], [false, true])
 })

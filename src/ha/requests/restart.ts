@@ -4,8 +4,7 @@ import { lockOwner } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { later } from '../../cluster/time.ts'
-import type { RestartRequest, StartOutcome } from '../../ports/postgres.ts'
-import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-primary.ts'
+import type { StartOutcome } from '../../ports/postgres.ts'
 import { missingRouters, objectionToStop } from '../demotion/gentle-stop.ts'
 import { stopStallLimitMs } from '../demotion/handover.ts'
 import { whileClientsWait } from '../demotion/waiting-clients.ts'
@@ -53,7 +52,7 @@ export function serverVersionNumber(text: string): number | null {
 export type LeavingSync = OwnMember & StoreReader & Pick<Ha, 'lifecycle'>
 
 /** What a restart takes. */
-export type RestartScope = LeavingSync & StoppedPrimary & Pick<Ha, 'coordinator'>
+export type RestartScope = LeavingSync & Pick<Ha, 'coordinator' | 'dataDirectory' | 'fence'>
 
 /** Begins a restart beside the loop; the loop keeps the lock meanwhile. Call it under the mutex. */
 export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<StartOutcome | undefined> {
@@ -72,7 +71,7 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
               timeoutMs: limitMs,
               stallLimitMs: stopStallLimitMs(memory.settings),
               ...permission,
-              ...withCatchUp(ha, hook, limitMs),
+              ...hook,
             },
             signal,
           ),
@@ -86,22 +85,6 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
     noteStartOrdered(memory, limitMs)
   }
   return begun
-}
-
-type RestartHooks = Pick<RestartRequest, 'beforeSignal' | 'startInstead'>
-
-/** A start as a standby empties unlogged tables. So a primary takes that way only if its stop may interrupt a write. */
-function withCatchUp(ha: RestartScope, hook: RestartHooks, timeoutMs: number): RestartHooks {
-  if (ha.postgres.role !== 'primary' || syncMode(ha.memory.settings) === 'off') return hook
-  let interruptsCommit = true
-  return {
-    async beforeSignal(signal) {
-      await hook.beforeSignal?.(signal)
-      interruptsCommit = (await ha.sql.openTransactions(signal, 'writers'))?.length !== 0
-    },
-    startInstead: async (signal) =>
-      interruptsCommit ? startReadOnlyIfAhead(ha, null, timeoutMs || null, signal) : null,
-  }
 }
 
 /** Steps down as a synchronous standby first, so that no commit waits for a server that is away (spec ha.md 13.1). */

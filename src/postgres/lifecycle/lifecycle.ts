@@ -94,8 +94,7 @@ export class Lifecycle implements ServerLifecycle {
       )
       const outcome =
         stopped === 'stopped' && !launch.cancelled
-          ? ((await request.startInstead?.(signal)) ??
-            (await this.#start({ ...request, callback: false }, launch, signal)))
+          ? await this.#start({ ...request, callback: false }, launch, signal)
           : 'failed'
       if (outcome === 'failed') server.enters('restart failed')
       return outcome
