@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import type { PeerStatus } from '../../ports/peers.ts'
+import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { Scene } from '../testing/scene.ts'
 
 const url = (name: string): string => `http://${name}:8008/patroni`
@@ -93,4 +93,19 @@ test('a server whose data are gone is told as stopped', async () => {
   Object.assign(s.server, { alive: false, directory: { kind: 'inaccessible', reason: 'no such disk' } })
   assert.equal((await s.cycle()).rule, 'directory-inaccessible')
   assert.equal(s.server.state, 'stopped')
+})
+
+test('members are asked at their new addresses after a clean shutdown, and otherwise where a primary may still run', async () => {
+  const coldStart = async (status: JsonObject): Promise<string> => {
+    const s = scene(['a', 'b', 'c'])
+    s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
+    s.keys.set('failsafe', printJson({ a: url('old-a'), b: url('old-b'), c: url('old-c') }))
+    s.keys.set('status', printJson(status))
+    const statuses = async (members: readonly PeerAddress[]): Promise<readonly unknown[]> =>
+      members.map(({ name, apiUrl }) => (apiUrl === url(name) ? s.peers.get(name) : { kind: 'unreachable', name }))
+    Object.assign(s.ha.peers, { statuses })
+    return (await s.cycle()).rule
+  }
+  assert.equal(await coldStart({ optime: 900, shutdown_lsn: 900 }), 'promote-by-acquiring')
+  assert.equal(await coldStart({ optime: 900 }), 'follow-not-healthiest')
 })

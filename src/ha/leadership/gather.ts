@@ -138,6 +138,9 @@ async function askOthers(
 function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
   const others = otherAddresses(own)
   if (own.request || !asksFailsafeRecord(own)) return others
+  // A primary without the DCS would run at its recorded address, whatever a namesake has published. After a clean shutdown the
+  // members may all have moved. Each of them still has to answer.
+  if (own.view.status.shutdownLsn !== undefined) return others
   const recorded = Object.entries(failsafeMembers(own.view) ?? {})
     .filter(([name]) => name !== own.name)
     .map(([name, apiUrl]): PeerAddress => ({ name, apiUrl }))
