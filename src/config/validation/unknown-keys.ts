@@ -43,12 +43,15 @@ const POSTGRESQL = new Set([
   'pg_rewind',
 ])
 
+/** A `postgresql` section in this place may as well belong below `bootstrap.dcs`. */
+const BOOTSTRAP = new Set([...keysBelow('bootstrap'), 'postgresql'])
+
 /**
  * Keys of the local configuration that have no effect: misspelled ones, and those that count only in the dynamic
  * configuration (spec configuration.md 2.3, 16.21). Such keys are kept; they are told so that a typing error is seen.
  */
 export function unknownKeys(document: JsonObject): Finding[] {
-  return [...topLevel(document), ...closedSections(document), ...citus(document), ...postgresql(document)]
+  return [topLevel, closedSections, misplacedSections, citus, postgresql].flatMap((check) => check(document))
 }
 
 function topLevel(document: JsonObject): Finding[] {
@@ -68,6 +71,16 @@ function closedSections(document: JsonObject): Finding[] {
     return Object.keys(section)
       .filter((key) => !known.has(key))
       .map((key) => finding([...path, key], unknownKey(key, known)))
+  })
+}
+
+/** These two sections also hold the user's methods, under any name. A method has a `command`. */
+function misplacedSections(document: JsonObject): Finding[] {
+  return Object.entries({ postgresql: POSTGRESQL, bootstrap: BOOTSTRAP }).flatMap(([parent, known]) => {
+    const section = document[parent]
+    return Object.entries(isObject(section) ? section : {})
+      .filter(([key, value]) => TOP_LEVEL.has(key) && !known.has(key) && isObject(value) && !('command' in value))
+      .map(([key]) => finding([parent, key], 'has no effect here: it belongs at the top level of the file'))
   })
 }
 

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { unknownKeys } from './unknown-keys.ts'
+
+const warnings = (document: JsonObject): readonly string[] =>
+  unknownKeys(document).map(({ path, message }) => `${path.join('.')} ${message}`)
+
+test('a section of the top level that is indented into another section gets a warning', () => {
+  for (const parent of ['postgresql', 'bootstrap'])
+    for (const key of ['watchdog', 'tags'])
+      assert.deepEqual(warnings({ [parent]: { [key]: { mode: 'required' } } }), [
+        `${parent}.${key} has no effect here: it belongs at the top level of the file`,
+      ])
+})
+
+test('the section of a replica method may have any name', () => {
+  assert.deepEqual(warnings({ postgresql: { barman: { retries: 2 }, kubernetes: { command: 'copy' } } }), [])
+})
