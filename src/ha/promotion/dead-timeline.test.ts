@@ -81,3 +81,17 @@ test('a replica that may hold the real data logs once that it cannot follow the 
   assert.match(s.log.at(-1) ?? '', /^ERROR This member cannot follow the leader: use_pg_rewind is off/)
   assert.match(s.problems.list[0]?.text ?? '', /^it cannot follow the leader: use_pg_rewind is off/)
 })
+
+test('a refused rewind login is told in full, and no other cause is given for the missing WAL stream', async () => {
+  const s = leftAt900(1000)
+  const reason =
+    'cannot log in as postgres: no pg_hba.conf entry for host "192.168.100.101", user "postgres", database "postgres", no encryption'
+  s.server.rewindSource = { kind: 'unreachable', reason, refused: true }
+  s.server.walSearch = { kind: 'offered', by: 'b' }
+  for (let i = 0; i < 4; i++) {
+    await s.cycle()
+    s.nowMs += 31_000
+  }
+  assert.deepEqual(s.problems.list.map(({ code }) => code).sort(), ['cannot_reach_leader', 'cannot_rewind'])
+  for (const { text } of s.problems.list) assert.ok(text.includes(reason) && !text.includes('…'), text)
+})

@@ -11,6 +11,8 @@ import type { Ha } from '../world.ts'
 const REASON_MAX = 160
 /** Leaves room for the longer advice within a problem's text. */
 const SHORT_REASON_MAX = 80
+/** The server's own words say what to repair, so they get the room of the position. */
+const LOGIN_REASON_MAX = 145
 /** The problem's text needs these words; the log line has them already. */
 const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
@@ -58,6 +60,8 @@ function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
   const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
   if (diskError)
     return `a disk error (${diskError}) keeps it from rejoining: ${because}. Check the disk and the kernel log`
+  if (hasDiverged && divergence.obstacle.startsWith('cannot log in'))
+    return `${CANNOT_FOLLOW}${inOneLine(divergence.obstacle, LOGIN_REASON_MAX)}. ${advice}`
   if (mayHoldRealData(verdict)) return `${CANNOT_FOLLOW}${because}. ${advice}`
   if (hasDiverged) {
     const where =

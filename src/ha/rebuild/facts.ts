@@ -96,8 +96,11 @@ export function otherCause(
   { end }: WalSearchRequest,
   wal: Exclude<WalSearch, RemovedWal>,
   data: DataVerdict | undefined,
+  rewindObstacle: string | null,
 ): string | null {
   if (end === null || wal.kind === 'archived') return null
+  if (rewindObstacle !== null && !mayHoldRealData(data))
+    return `it does not stream, because it has diverged and cannot be rewound: ${rewindObstacle}`
   const text =
     wal.kind === 'offered'
       ? `it does not stream although ${wal.by} has the WAL that it needs. Its PostgreSQL's log says why`

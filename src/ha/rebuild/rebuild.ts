@@ -96,7 +96,8 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   if (!found) return null
   const { wal } = found
   if (wal.kind !== 'removed') {
-    change(memory, { claim: null, text: otherCause(wanted, wal, judged) })
+    const rewindObstacle = memory.report.isLeftBehind ? memory.divergence.obstacle : null
+    change(memory, { claim: null, text: otherCause(wanted, wal, judged, rewindObstacle) })
     return null
   }
   const data = found.data ?? (await proveData(c, wanted, wal))
