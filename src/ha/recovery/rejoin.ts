@@ -67,15 +67,19 @@ export async function rejoin(c: RejoinScope, facts: RecoveryFacts): Promise<Cycl
  * @param mayAddWal asked first, as part of the long action
  */
 function beginCrashRecovery(
-  c: Pick<Ha, 'memory' | 'actions' | 'recovery'>,
+  c: Pick<Cycle, 'name' | 'view' | 'memory' | 'actions' | 'recovery'>,
   mayAddWal?: (signal: AbortSignal) => Promise<boolean>,
 ): CycleResult {
   noteCrashRecovery(c.memory, 'tried')
   const action = longAction('single-user-recovery')
   return beginOrBusy(c, action, result('single-user-recovery'), async (signal) => {
-    if (!mayAddWal || (await mayAddWal(signal))) return c.recovery.recoverAlone(signal)
-    noteCrashRecovery(c.memory, 'declined')
-    return 'done'
+    if (mayAddWal && !(await mayAddWal(signal))) {
+      noteCrashRecovery(c.memory, 'declined')
+      return 'done'
+    }
+    // A new copy may replace these data next. The lock holder keeps its data, and the cluster waits for it.
+    if (!holdsLock(c)) await c.recovery.archiveBacklog(signal)
+    return c.recovery.recoverAlone(signal)
   })
 }
 

@@ -2,7 +2,7 @@ import { withBudget } from '../../ports/clock.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { askMembers } from '../leadership/ask-members.ts'
 import { otherMembers } from '../leadership/known-members.ts'
-import type { Cycle } from '../world.ts'
+import { type Cycle, holdsLock } from '../world.ts'
 import { hasCrashed } from './recovery-plan.ts'
 import { noteWalOnDisk } from './start.ts'
 import { checkWal, isReliedOn, type PlannedStart } from './wal-check-plan.ts'
@@ -44,7 +44,7 @@ export async function checkWalBeforeStart(
   if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
   if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
-  // A standby may recycle segments that the archive lacks.
-  await recovery.archiveBacklog(signal)
+  // A standby may recycle segments that the archive lacks. The cluster waits for the lock holder, which copies them beside its start.
+  if (!holdsLock(c)) await recovery.archiveBacklog(signal)
   return { mayRecover: false, wal }
 }
