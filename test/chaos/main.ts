@@ -1,8 +1,10 @@
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { exitAfterOutput } from '../../src/system/exit.ts'
+import { LAYOUTS } from '../harness/layout.ts'
 import type { Timing } from '../harness/member.ts'
 import { patroniFolder } from '../harness/patroni.ts'
+import { Rng } from '../simulation/engine/random.ts'
 import { type Blow, type BlowResult, runCampaign } from './campaign.ts'
 import type { Mode } from './checker.ts'
 import { compare } from './comparison/compare.ts'
@@ -23,6 +25,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --minutes N         how long (default 2)
       --seed TEXT         decides which faults come when (default: a new one)
       --mode MODE         async (default), sync or quorum
+      --layout LAYOUT     plain, or debian: the configuration is outside the data directory (default: drawn from the seed)
       --ttl N             seconds of the lease (default 10)
       --only KIND,KIND    only these faults: ${FAULT_NAMES.join(', ')}
       --verdict           asks the page of every member twice a second whether clients can write, and compares
@@ -62,6 +65,7 @@ async function main(): Promise<number> {
       minutes: { type: 'string', default: '2' },
       seed: { type: 'string', default: String(Date.now() % 1_000_000) },
       mode: { type: 'string' },
+      layout: { type: 'string' },
       ttl: { type: 'string' },
       'quick-start': { type: 'string' },
       'against-patroni': { type: 'string' },
@@ -84,16 +88,19 @@ async function main(): Promise<number> {
   const withEtcd = isComparison ? AGAINST_PATRONI : WITH_ETCD
   const usual = quickStart === null ? withEtcd : QUICK_START
   const mode = usual.modes.find((name) => name === (values.mode ?? usual.modes[0]))
+  const wantedLayout = values.layout ?? new Rng(values.seed).fork('layout').pick(LAYOUTS)
+  const layout = LAYOUTS.find((name) => name === wantedLayout)
   const ttl = Number(values.ttl ?? usual.ttl)
   const wanted = values.only?.split(',') ?? usual.faults
   const kinds = usual.faults.filter((name) => wanted.includes(name))
   const numbers = [values.minutes, values.kills, values.freezes, values.stress, values.faults].map(Number)
   const fitsCluster = quickStart === null || ([3, 5].includes(quickStart) && numbers.slice(1).every((n) => n === 0))
+  const fitsLayout = !values.layout || (!isComparison && numbers.slice(1, 4).every((n) => n === 0))
   const isValid = ttl >= 5 && kinds.length >= wanted.length && numbers.every((n) => n >= 0) && fitsCluster
   const fitsComparison = isComparison
     ? quickStart === null && ttl >= usual.ttl && Object.values(rounds).every((n) => Number.isInteger(n) && n > 0)
     : !values['demanding-site']
-  if (values.help || !mode || !isValid || !fitsComparison) {
+  if (values.help || !mode || !layout || !fitsLayout || !isValid || !fitsComparison) {
     say(USAGE)
     return values.help ? 0 : 2
   }
@@ -114,7 +121,15 @@ async function main(): Promise<number> {
   if (blows.length > 0) return tellCampaign(await runCampaign({ ...common, blows }), blows.length)
   if (stress > 0) return tellStress(await runStress({ ...common, lengthMs: stress * 60_000 }))
   return attack(
-    { ...common, kinds, quickStart, keep: values.keep, singleFaults, verdict: values.verdict || singleFaults > 0 },
+    {
+      ...common,
+      layout,
+      kinds,
+      quickStart,
+      keep: values.keep,
+      singleFaults,
+      verdict: values.verdict || singleFaults > 0,
+    },
     { seed: values.seed, minutes: singleFaults > 0 ? singleFaults / FAULTS_A_MINUTE : minutes, only: values.only },
   )
 }
@@ -129,7 +144,7 @@ async function attack(
   const only = run.only === undefined ? '' : ` --only ${run.only}`
   const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
   const cluster = common.quickStart === null ? '' : `--quick-start ${common.quickStart} `
-  const again = `npm run chaos -- ${cluster}${length} --seed ${run.seed} --mode ${mode} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
+  const again = `npm run chaos -- ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)
   const result = await runChaos({ ...common, kinds, seed: run.seed, lengthMs: run.minutes * 60_000 })
   say(`\n${mode}, ttl ${timing.ttl}, seed ${run.seed}, load of the machine ${load()}`)

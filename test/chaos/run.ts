@@ -1,5 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Layout } from '../harness/layout.ts'
 import type { Timing } from '../harness/member.ts'
 import { asUser, serverUser } from '../harness/server-user.ts'
 import { until } from '../harness/wait.ts'
@@ -21,6 +22,7 @@ export interface RunOptions {
   readonly seed: string
   readonly lengthMs: number
   readonly mode: Mode
+  readonly layout: Layout
   readonly timing: Timing
   readonly kinds: readonly FaultName[]
   readonly machine: Machine
@@ -56,8 +58,8 @@ const CATCH_UP_LIMIT_MS = 30_000
 
 /** One run of the clients against faults, and what came of it. */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
-  const { mode, timing, machine, lengthMs, quickStart, say, signal } = options
-  const world = await World.create({ mode, timing, machine, lengthMs, quickStart, hasVolumes: quickStart !== null })
+  const { quickStart, say, signal } = options
+  const world = await World.create({ ...options, hasVolumes: quickStart !== null })
   let keep = true
   try {
     say(`everything is below ${world.cluster.folder}`)

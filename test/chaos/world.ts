@@ -7,6 +7,7 @@ import { Disk } from '../harness/disk.ts'
 import type { Etcd } from '../harness/etcd.ts'
 import type { Host } from '../harness/host.ts'
 import { signalHost } from '../harness/host-processes.ts'
+import type { Layout } from '../harness/layout.ts'
 import type { ConfigDocument, Member, Timing } from '../harness/member.ts'
 import { Network } from '../harness/network.ts'
 import { asUser, giveTo, serverUser } from '../harness/server-user.ts'
@@ -42,6 +43,8 @@ export interface WorldOptions {
   readonly mode: Mode
   readonly timing: Timing
   readonly machine: Machine
+  /** Default: `plain`. */
+  readonly layout?: Layout
   /** How long it will be used, as far as that is known. */
   readonly lengthMs?: number
   /** The dynamic configuration, in place of the one for `mode`. */
@@ -84,6 +87,7 @@ export class World {
         store: 'etcd3',
         timing,
         purpose: 'chaos',
+        layout: options.layout ?? 'plain',
         dcs: { maximum_lag_on_failover: MAXIMUM_LAG, ...(dcs ?? dynamicConfig(mode, timing)) },
         parameters: machine.disk === true ? { fsync: 'on' } : {},
         storeHosts: stores.map(host),
