@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { appendFile, readdir, readlink } from 'node:fs/promises'
+import { appendFile, readdir, readFile, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Clock } from '../ports/clock.ts'
 import { type CopyPlace, copySettings, signalCopy, startCopy } from './copy.ts'
@@ -14,6 +14,9 @@ const IDLE = {
 }
 /** The reason for a failure is read from the log. */
 const READABLE = { log_destination: 'stderr', lc_messages: 'C' }
+/** Recovery and pg_upgrade depend on these: limits, the content of the WAL, and libraries with their own settings. */
+const NEEDED =
+  /^\s*(max_(connections|prepared_transactions|locks_per_transaction|worker_processes|wal_senders|replication_slots|active_replication_origins)|wal_level|wal_log_hints|track_commit_timestamp|shared_preload_libraries|dynamic_library_path|\w+\.[\w.]+)[\s=]/i
 const QUESTION_MS = 60_000
 
 /**
@@ -38,6 +41,7 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
  */
 export async function startIsolated(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir } = place
+  await addOutsideSettings(dataDir)
   // The file can name the data directory of the cluster. PostgreSQL reads this setting from the main file only.
   await appendFile(join(dataDir, 'postgresql.conf'), `\n${printSettings({ data_directory: dataDir })}`)
   const settings = { ...copySettings(place), ...IDLE, ...READABLE, ...(await installedLibraries(place, signal)) }
@@ -50,6 +54,19 @@ export async function startIsolated(place: CopyPlace, clock: Clock, signal: Abor
   } finally {
     process.removeListener('exit', endToo)
   }
+}
+
+/**
+ * With `config_dir`, a backup has the cluster's settings only in the copies that the agent makes at each start. They cannot be used
+ * whole, because they include and name files of the running server.
+ */
+async function addOutsideSettings(dataDir: string): Promise<void> {
+  const read = (name: string): Promise<string> => readFile(join(dataDir, name), 'latin1').catch(() => '')
+  // The agent's file has such a line, and one that initdb left behind has none.
+  if (/^include '/m.test(await read('postgresql.conf'))) return
+  const texts = await Promise.all(['postgresql.base.conf.backup', 'postgresql.conf.backup'].map(read))
+  const lines = texts.flatMap((text) => text.split('\n')).filter((line) => NEEDED.test(line))
+  await appendFile(join(dataDir, 'postgresql.conf'), `\n${lines.join('\n')}\n`, 'latin1')
 }
 
 /** The server does not start without a library that the cluster has loaded, such as one for monitoring that this host lacks. */

@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { PostgresqlConfig } from '../../config/types.ts'
 import { dataDirectoryModes, errorCode, exists, fileModeFor, replaceFile } from '../files.ts'
@@ -44,6 +44,8 @@ export async function restoreConfiguration(files: ConfigurationFileSet, original
     if (await exists(path)) continue
     const backup = await readOrNull(join(dataDir, `${name}.backup`))
     const text = backup ?? (name === 'pg_ident.conf' ? '' : null)
+    // Debian's file includes `conf.d`, and PostgreSQL does not start without that directory.
+    if (/^include_dir = 'conf\.d'/m.test(String(text))) await mkdir(join(configDir, 'conf.d'), { recursive: true })
     if (text !== null) await replaceFile(path, text, await fileModeFor(path, dataDir, originalUmask))
   }
 }

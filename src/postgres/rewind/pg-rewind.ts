@@ -29,6 +29,7 @@ type RewindContext = Pick<Context, 'commands' | 'config' | 'log' | 'passwordFile
 
 /** More segments than this are no gap in the local WAL but a broken archive. */
 const FETCHED_SEGMENTS_MAX = 100_000
+const FETCHES_WAL = '--restore-target-wal'
 const LOOK_MS = 500
 /** How libpq of any version reports a connection that was refused or lost. */
 const NO_CONNECTION =
@@ -46,13 +47,13 @@ export async function runPgRewind(
   const { log, passwordFile } = context
   const config = context.config()
   const restoreCommand = await wantedRestoreCommand(context, version, signal)
-  const restore = restoreOptions(config, version, restoreCommand)
+  const options = serverOptions(config, version, restoreCommand)
   const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of own.problems) log.error(problem)
   // its report of progress names the moment when it begins to write
   const progress = own.args.includes('--progress') ? [] : ['--progress']
   const args = (conninfo: string): readonly string[] => [
-    ...restore,
+    ...options,
     '-D',
     config.postgresql.dataDir,
     '--source-server',
@@ -72,7 +73,7 @@ export async function runPgRewind(
       report(result, log)
       const said = (result.code !== 0 && lastLine(result)) || ''
       if (NO_CONNECTION.test(said)) return { outage: said, ...result }
-      const segment = result.code === 0 || restore.length > 0 ? null : missingSegment(result)
+      const segment = result.code === 0 || options.includes(FETCHES_WAL) ? null : missingSegment(result)
       if (!segment || !restoreCommand || segment === fetched || i >= FETCHED_SEGMENTS_MAX) return result
       const { code, failure } = await withBudget(context.clock, fetchLimitMs(context), signal, (budget) =>
         fetchSegment(context, restoreCommand, segment, budget.signal),
@@ -138,13 +139,15 @@ async function wantedRestoreCommand(
   return command ? unwrapped(command) : null
 }
 
-/** From 13 on pg_rewind can fetch for itself, if it finds the configuration: elsewhere than in the data directory from 15 on. */
-function restoreOptions(config: Config, version: ServerVersion, restoreCommand: string | null): string[] {
-  const { configDir, dataDir } = config.postgresql
-  const isElsewhere = configDir !== dataDir
-  const major = majorOf(version)
-  if (!restoreCommand || major < 130000 || (isElsewhere && major < 150000)) return []
-  return ['--restore-target-wal', ...(isElsewhere ? [`--config-file=${mainFilePath(config)}`] : [])]
+/**
+ * From 13 on pg_rewind runs `postgres`, to finish a crash recovery and to read `restore_command`. Only from 15 on can it be told of
+ * another configuration file than postgresql.conf in the data directory.
+ */
+function serverOptions(config: Config, version: ServerVersion, restoreCommand: string | null): string[] {
+  const file = mainFilePath(config)
+  const isElsewhere = file !== join(config.postgresql.dataDir, 'postgresql.conf')
+  if (majorOf(version) < (isElsewhere ? 150000 : 130000)) return []
+  return [...(restoreCommand ? [FETCHES_WAL] : []), ...(isElsewhere ? [`--config-file=${file}`] : [])]
 }
 
 function report(result: RunResult, log: Log): void {

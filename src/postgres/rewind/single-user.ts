@@ -1,8 +1,10 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { singleUserSettings } from '../../cluster/connections/session-settings.ts'
+import { mainFilePath } from '../configuration/main-file.ts'
 import type { Context } from '../context.ts'
 import { walDirectory } from '../data-directory.ts'
+import { exists } from '../files.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
 import { splitShellWords } from '../tools/shell-words.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
@@ -18,8 +20,10 @@ export async function singleUserRecovery(
   const restoreMarks = await clearArchiveStatus(dataDir)
   const text = await readFile(join(dataDir, 'postmaster.opts'), 'utf8').catch(() => '')
   const session = singleUserSettings(majorNumber(dataDirectoryVersion(dataDir)))
+  // Until the first start `config_dir` may be empty. PostgreSQL then reads the file in the data directory.
+  const file = (await exists(mainFilePath(config()))) ? { config_file: mainFilePath(config()) } : {}
   // With no segment marked as archived, the checkpoint recycles none: pg_rewind and the diverged commits need them.
-  const options = { ...parsePostmasterOptions(text), ...session, archive_mode: 'on', archive_command: 'false' }
+  const options = { ...parsePostmasterOptions(text), ...file, ...session, archive_mode: 'on', archive_command: 'false' }
   const settings = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))
   const args = ['--single', '-D', dataDir, ...settings.flatMap(([name, value]) => ['-c', `${name}=${value}`])]
   const { code, stdout, stderr } = await commands.tool('postgres', [...args, 'template1'], { signal })

@@ -70,7 +70,8 @@ export async function forTemporaryServer(
   const newer: Record<string, string> = {}
   for (const [name, value] of Object.entries({ [ORIGINS]: origins, [PLUGINS]: plugins })) {
     if (value === undefined) continue
-    const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir]
+    // The question is whether this version knows the name. The data directory need not have a postgresql.conf.
+    const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir, '--config-file=/dev/null']
     if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') newer[name] = value
   }
   const wanted = namesIn(settings[SHARED] ?? '')
