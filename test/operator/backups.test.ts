@@ -103,7 +103,6 @@ story('a deleted cluster comes back under its name from a Backup, and makes back
     ttl: 120,
     retry_timeout: 40,
     dynamicConfig: {
-      backup: { take_over: new Date().toISOString() },
       postgresql: { parameters: { archive_timeout: '20s' } },
     },
   }

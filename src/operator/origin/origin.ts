@@ -11,7 +11,7 @@ import { momentMs } from '../core/moments.ts'
 import { claimOf, labelsOf, secretOf } from '../core/names.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
-import { hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
+import { addressOf, hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { Store } from '../store.ts'
@@ -32,7 +32,13 @@ interface NewCluster {
  * @returns why the pods cannot be made yet
  */
 export async function prepareOrigin(
-  { api, budget, manifest, settings }: Pick<ReconcileScope, 'api' | 'budget' | 'manifest' | 'settings'>,
+  {
+    api,
+    budget,
+    clock,
+    manifest,
+    settings,
+  }: Pick<ReconcileScope, 'api' | 'budget' | 'clock' | 'manifest' | 'settings'>,
   { system }: Store,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
@@ -58,11 +64,29 @@ export async function prepareOrigin(
     if (typeof variables === 'string') return variables
     if (Object.keys(variables).some((key) => key.startsWith('CLONE_TARGET_') && variables[key] !== before[key]))
       await archiveWal(cluster, variables['CLONE_SCOPE'] ?? '')
-    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, variables)
+    // The time is set once: a former writer that goes on archiving after it must keep its repository.
+    const goneAt = before['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
+    const takeOver = (await isSuccessor(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
+    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, { ...variables, ...takeOver })
     return null
   } catch (error) {
     return errorText(error)
   }
+}
+
+/** The pods of a deleted cluster may still be archiving their last WAL. */
+const LAST_WAL_MS = 90_000
+
+/**
+ * Whether the Backup shows that this cluster's repository belonged to a cluster of the same namespace and name. That one was deleted,
+ * because this one has its name and no data.
+ */
+async function isSuccessor({ scope, manifest, settings }: NewCluster, clone: CloneSpec): Promise<boolean> {
+  if (clone.kind !== 'backup') return false
+  const former = await readData(scope, 'Secret', placeSecretOf(clone.backup))
+  if (former['SCOPE'] !== manifest.name) return false
+  const own = await readPlace(scope, mapAt(wantedSet(manifest, settings), 'spec', 'template'))
+  return addressOf(own) === addressOf(former)
 }
 
 /** A standby cluster has the roles of its source. Where that is a cluster of this namespace, it gets copies of their Secrets. */

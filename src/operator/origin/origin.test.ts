@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { budgetOf } from '../../ports/clock.ts'
+import { systemClock } from '../../system/clock.ts'
+import type { KubernetesApi } from '../api.ts'
+import { placeSecretOf } from '../core/backups/kinds.ts'
+import { mapAt, textAt } from '../core/fields.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
+import { parseManifest } from '../core/manifest/parse-manifest.ts'
+import { statefulSet } from '../core/objects/stateful-set.ts'
+import { originSecretOf } from '../core/origin/clone.ts'
+import { DEFAULT_SETTINGS as settings } from '../core/settings.ts'
+import type { Store } from '../store.ts'
+import { prepareOrigin } from './origin.ts'
+import { readData, readPlace, writeSecret } from './variables.ts'
+
+const NOON = '2030-05-01T12:00:00Z'
+const FROM_BACKUP = { clone: { backup: 'last' } }
+
+function manifestOf(name: string, path: string, more: JsonObject = {}): Manifest {
+  const backup = { s3: { bucket: 'b', region: 'eu-central-1' }, path }
+  const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, backup, ...more }
+  const parsed = parseManifest({ metadata: { name, namespace: 'a' }, spec })
+  assert.ok(parsed.kind === 'manifest', JSON.stringify(parsed))
+  return parsed.manifest
+}
+
+/** A namespace with a Backup of `shop`, whose path was `own`. @returns a reconcile, which gives the time of the takeover */
+async function afterDeletion(): Promise<(manifest: Manifest, now?: string) => Promise<string | undefined>> {
+  const objects = new Map<string, JsonObject>([['last', { status: { phase: 'Completed', label: 'F' } }]])
+  const api: Pick<KubernetesApi, 'get' | 'apply'> = {
+    async get({ name }) {
+      const object = objects.get(name)
+      return object ? { kind: 'done', object } : { kind: 'absent' }
+    },
+    async apply(object) {
+      objects.set(textAt(object, 'metadata', 'name'), object)
+      return { kind: 'done', object }
+    },
+  }
+  const budget = budgetOf(systemClock, 60_000, new AbortController().signal)
+  const scope = { api: api as KubernetesApi, namespace: 'a', budget }
+  const set = statefulSet(manifestOf('shop', 'own'), settings, { replicas: 2, firstConfiguration: '' })
+  await writeSecret(scope, { name: placeSecretOf('last') }, await readPlace(scope, mapAt(set, 'spec', 'template')))
+  return async (manifest, now = NOON) => {
+    const clock = { ...systemClock, wallMs: () => Date.parse(now) }
+    assert.equal(await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as Store), null)
+    return (await readData(scope, 'Secret', originSecretOf(manifest.name)))['BACKUP_TAKE_OVER']
+  }
+}
+
+test('a cluster that is restored from its own Backup takes over its repository, at a time that does not move', async () => {
+  const reconcile = await afterDeletion()
+  for (const now of [NOON, '2030-05-01T15:00:00Z'])
+    assert.equal(await reconcile(manifestOf('shop', 'own', FROM_BACKUP), now), '2030-05-01T12:01:30.000Z')
+})
+
+test('a clone with another name, another repository or no Backup takes nothing over', async () => {
+  const reconcile = await afterDeletion()
+  assert.equal(await reconcile(manifestOf('drill', 'own', FROM_BACKUP)), undefined)
+  assert.equal(await reconcile(manifestOf('shop', 'production', FROM_BACKUP)), undefined)
+  assert.equal(await reconcile(manifestOf('shop', 'own', { clone: { cluster: 'shop', timestamp: NOON } })), undefined)
+})
