@@ -134,6 +134,16 @@ test('the way back warns that backups end', async () => {
   assert.doesNotMatch(await told({ ttl: 30 }, 'patroni'), /Warning/)
 })
 
+test('the way back names the memory settings that only size_memory sets', async () => {
+  const told = async (postgresql: JsonObject) =>
+    (await world(keys([OURS, OURS, OURS], { config: { postgresql } })).run('migrate', '--to', 'patroni')).out
+  assert.match(
+    await told({ size_memory: true, parameters: { work_mem: '8MB' } }),
+    /^Warning: Patroni ignores postgresql.size_memory.*: SHOW shared_buffers; SHOW effective_cache_size; SHOW maintenance_work_mem;$/m,
+  )
+  assert.doesNotMatch(await told({ size_memory: 'off' }), /Warning/)
+})
+
 test('status, why and backups do not take a healthy Patroni for an agent that is down', async () => {
   const found = world(keys([PATRONI, PATRONI, PATRONI]))
   assert.match((await found.run('status')).out, /If it is Patroni, use matriarchctl list/)

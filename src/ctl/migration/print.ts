@@ -1,4 +1,6 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { parseBool } from '../../cluster/text/values.ts'
+import { memoryParameters } from '../../config/memory-parameters.ts'
 import {
   type Destination,
   differences,
@@ -89,7 +91,18 @@ const LOSSES = {
 
 /** What stops working on the way back to Patroni, a line each. */
 export function lossesText(config: JsonObject): string {
-  return Object.entries(LOSSES)
-    .map(([section, text]) => (config[section] == null ? '' : `Warning: ${text}\n`))
-    .join('')
+  const losses = Object.entries(LOSSES).flatMap(([section, text]) => (config[section] == null ? [] : [text]))
+  return [...losses, ...memoryLoss(config)].map((text) => `Warning: ${text}\n`).join('')
+}
+
+/** The values differ by host, so the user is sent to each server for them. */
+function memoryLoss({ postgresql }: JsonObject): readonly string[] {
+  if (!isObject(postgresql) || !parseBool(postgresql['size_memory'])) return []
+  const set = isObject(postgresql['parameters']) ? postgresql['parameters'] : {}
+  const names = Object.keys(memoryParameters(0)).filter((name) => set[name] == null)
+  if (names.length === 0) return []
+  const query = names.map((name) => `SHOW ${name};`).join(' ')
+  return [
+    `Patroni ignores postgresql.size_memory, so the memory settings return to their defaults. First copy each member's values into postgresql.parameters of its file: ${query}`,
+  ]
 }
