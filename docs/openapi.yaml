@@ -4029,16 +4029,37 @@ components:
             sentence: {type: string}
         problems:
           type: array
-          description: Problems and notices, worst first
+          description: All problems and notices, worst first
           items:
             type: object
             required: [severity, text, todo]
             properties:
+              code: {type: string}
               severity: {type: string, enum: [error, warning, note]}
               member: {type: [string, 'null']}
               text: {type: string}
               todo: {type: string}
               command: {type: [string, 'null']}
+              causedBy:
+                type: object
+                description: The item that this one follows from
+                required: [code, member]
+                properties:
+                  code: {type: string}
+                  member: {type: [string, 'null']}
+              consequences:
+                type: array
+                description: Short copies of the items that follow from this one
+                items:
+                  type: object
+                  required: [code, severity, text, todo]
+                  properties:
+                    code: {type: string}
+                    severity: {type: string, enum: [error, warning, note]}
+                    member: {type: [string, 'null']}
+                    text: {type: string}
+                    todo: {type: string}
+                    command: {type: [string, 'null']}
         ifLeaderIsLost: {type: [string, 'null']}
         forecasts:
           type: array
@@ -4073,6 +4094,14 @@ components:
               state: {type: string}
               answers: {type: boolean}
               isLeader: {type: boolean}
+              takeover:
+                type: [object, 'null']
+                required: [can, words]
+                properties:
+                  can: {type: boolean, description: It could become the leader}
+                  words: {type: string}
+                  onlyBySwitchover: {type: boolean, description: Writes would stop if the leader's host were lost}
+                  unknown: {type: string, description: Why `can` is only an estimate}
         lockOwner: {type: [string, 'null']}
         storeHeardMsAgo: {type: number}
         settings: {type: object}

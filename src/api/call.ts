@@ -36,6 +36,7 @@ interface DashboardQueries {
   readonly viewers: { answer(call: ReadingCall): ApiResponse }
   document(call: ReadingCall): Promise<string | null>
   successors(call: ReadingCall): number | null
+  isNoFailoverAccepted(call: ReadingCall): boolean
 }
 
 export type Handler<Control extends ReadingControl = AgentControl> = (

@@ -21,6 +21,7 @@ export interface Outlook {
   readonly certificates?: ReadonlyMap<string, number> | undefined
   /** Members that could take over from this one now; `null`: it does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
+  readonly isNoFailoverAccepted?: boolean
   /** `null`: it does not lead. */
   readonly leaseLeftMs: number | null
   readonly warmRatio?: number | null | undefined
@@ -242,6 +243,11 @@ export const METRICS: readonly Metric[] = [
     'matriarch_successors',
     'Members that could take over if this leader were lost now, by the rules of the election, strict mode and the built-in Raft.',
     ({ successors }) => successors,
+  ),
+  gauge(
+    'matriarch_no_failover_accepted',
+    '1 if this leader has a fit replica, the cluster is too small for a failover, and expect_redundancy is false.',
+    ({ successors, isNoFailoverAccepted }) => (successors === null ? null : Number(isNoFailoverAccepted ?? false)),
   ),
   gauge(
     'matriarch_lease_left_seconds',

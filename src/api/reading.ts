@@ -67,6 +67,7 @@ export const metrics: ReadingHandler = async (_request, call) => {
       certificates: call.control.certificates?.expiries,
       leaseLeftMs: call.status.holdsLock ? insight.leaseLeftMs() : null,
       successors: call.status.holdsLock ? call.dashboard.successors(call) : null,
+      isNoFailoverAccepted: call.dashboard.isNoFailoverAccepted(call),
     }),
   }
 }

@@ -314,13 +314,28 @@ export interface ClusterState {
       | 'not-known'
     readonly sentence: string
   }
-  /** Problems and notices, worst first */
+  /** All problems and notices, worst first */
   readonly problems: ReadonlyArray<{
+    readonly code?: string
     readonly severity: 'error' | 'warning' | 'note'
     readonly member?: string | null
     readonly text: string
     readonly todo: string
     readonly command?: string | null
+    /** The item that this one follows from */
+    readonly causedBy?: {
+      readonly code: string
+      readonly member: string | null
+    }
+    /** Short copies of the items that follow from this one */
+    readonly consequences?: ReadonlyArray<{
+      readonly code: string
+      readonly severity: 'error' | 'warning' | 'note'
+      readonly member?: string | null
+      readonly text: string
+      readonly todo: string
+      readonly command?: string | null
+    }>
   }>
   readonly ifLeaderIsLost?: string | null
   /** What the loss of each member and witness would mean now */
@@ -348,6 +363,15 @@ export interface ClusterState {
     readonly state: string
     readonly answers: boolean
     readonly isLeader: boolean
+    readonly takeover?: {
+      /** It could become the leader */
+      readonly can: boolean
+      readonly words: string
+      /** Writes would stop if the leader's host were lost */
+      readonly onlyBySwitchover?: boolean
+      /** Why `can` is only an estimate */
+      readonly unknown?: string
+    } | null
   }>
   readonly lockOwner?: string | null
   readonly storeHeardMsAgo: number

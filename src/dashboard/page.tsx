@@ -1,4 +1,4 @@
-import type { Problem } from '../cluster/reports/problem.ts'
+import { type Problem, rootCauses } from '../cluster/reports/problem.ts'
 import { spanText } from '../cluster/text/quantities.ts'
 import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
@@ -121,7 +121,7 @@ function ToDo({ state }: { readonly state: ClusterState }) {
     <section aria-labelledby="todo">
       <h2 id="todo">To do</h2>
       {problems.length === 0 && <p>Nothing.</p>}
-      <Problems problems={problems} />
+      <Problems problems={rootCauses(problems)} />
       {ifLeaderIsLost !== null && <p>{ifLeaderIsLost}</p>}
       {otherLosses(state).map((text) => (
         <p key={text}>{text}</p>

@@ -48,7 +48,7 @@ export class ClaimKeeper {
       const askedAt = now()
       const answer = await member.rest('GET', '/dashboard/state', undefined, ANSWER_LIMIT_MS)
       const state = answer?.json as {
-        readonly problems: readonly (Claim['problems'][number] & { readonly consequences?: Claim['problems'] })[]
+        readonly problems: Claim['problems']
         readonly verdict?: Pick<Claim, 'code' | 'sentence'>
       } | null
       if (state?.verdict)
@@ -57,7 +57,7 @@ export class ClaimKeeper {
           askedAt,
           answeredAt: now(),
           ...state.verdict,
-          problems: state.problems.flatMap((one) => [one, ...(one.consequences ?? [])]),
+          problems: state.problems,
         })
       await sleep(Math.max(1, ASK_EVERY_MS - (now() - askedAt)))
     }

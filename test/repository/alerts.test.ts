@@ -108,6 +108,18 @@ const CASES: readonly (readonly [
     16,
     ['NobodyCouldTakeOver', 'ReplicaNotStreaming'],
   ],
+  [
+    'a cluster that is meant to be small loses its replica',
+    { n1: { matriarch_successors: always(0), matriarch_no_failover_accepted: then(1, 0) } },
+    16,
+    ['NobodyCouldTakeOver'],
+  ],
+  [
+    'a cluster is meant to be small',
+    { n1: { matriarch_successors: always(0), matriarch_no_failover_accepted: always(1) } },
+    16,
+    [],
+  ],
   ['the lease is nearly lost', { n1: { matriarch_lease_left_seconds: '25x19 3x2 25x458' } }, 8, ['LeaseAlmostLost']],
   ['cycles take long', { n2: { matriarch_cycle_seconds_total: '0+8x480' } }, 20, ['AgentSlow']],
   ['the disk is full', { n1: { 'matriarch_problem{code="disk_full"}': '_x19 1x460' } }, 7, ['DiskFull']],

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
@@ -93,6 +94,27 @@ describe('GET /dashboard/state', () => {
 })
 
 describe('GET /metrics', () => {
+  test('a strict cluster of two has no successor, which expect_redundancy accepts while the replica is fit', async () => {
+    const gauges = async (config: JsonObject, verdict: 'fit' | 'not-allowed') => {
+      const { 'members/n3': _, ...keys } = HEALTHY_KEYS
+      const settings = clusterSettings(
+        { synchronous_mode: true, synchronous_mode_strict: true, ...config },
+        DEFAULT_TIMING,
+      )
+      const agent = fakeAgent(statusOf({ view: viewOf(keys), dcsLastSeen: NOW_S, settings }), primarySeen(), {
+        ask: async () => answered(REPLICA),
+        successors: () => [{ member: 'n2', verdict }],
+      })
+      const site = { agent, clock: new ManualClock(), dashboard: new Dashboard() }
+      await ask('GET /dashboard/state', undefined, site)
+      const { body } = await ask('GET /metrics', undefined, site)
+      return body.match(/(?<=^matriarch_(successors|no_failover_accepted)\S+ )\d+$/gm)
+    }
+    assert.deepEqual(await gauges({}, 'fit'), ['0', '0'])
+    assert.deepEqual(await gauges({ expect_redundancy: false }, 'fit'), ['0', '1'])
+    assert.deepEqual(await gauges({ expect_redundancy: false }, 'not-allowed'), ['0', '0'])
+  })
+
   test('tells how many could take over, by the look that the question before has begun', async () => {
     const fit = ['n2', 'n3'].map((member) => ({ member, verdict: 'fit' as const }))
     const agent = agentWith({ ask: async () => answered(REPLICA), successors: () => fit })

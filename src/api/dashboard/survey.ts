@@ -45,7 +45,7 @@ export class Dashboard {
   readonly #heardAt = new Map<string, Instant>()
   readonly #silences = new Map<string, Silence>()
   readonly viewers = new Viewers()
-  #seen: { readonly at: Instant; readonly members: readonly MemberState[] } | null = null
+  #seen: { readonly at: Instant; readonly members: readonly MemberState[]; readonly hosts: number } | null = null
   #shared: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
 
   /** The state of the cluster as JSON. @returns `null`: this member has not read the store yet */
@@ -68,15 +68,27 @@ export class Dashboard {
     const seen = this.#seen
     this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
     if (!seen || elapsedMs(seen.at, call.clock.now()) > LATELY_MS || seen.members.length < 2) return null
-    const able = seen.members.filter(({ takeover }) => takeover?.can).length
+    const able = seen.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
     return able === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : able
+  }
+
+  /** The replica is fit, and only the size that the user has accepted rules out a failover. As in `status`, three hosts are not small. */
+  isNoFailoverAccepted({ status }: ReadingCall): boolean {
+    const seen = this.#seen
+    if (status.settings.expectsRedundancy !== false || !seen || seen.hosts >= 3) return false
+    return seen.members.some(({ takeover }) => takeover?.onlyBySwitchover)
   }
 
   async #look(call: ReadingCall): Promise<ClusterState | null> {
     const first = await this.#ask(call)
     // A switchover between two answers looks like two primaries: this is said only if it is so twice.
     const state = first?.verdict.code === 'two-primaries' ? await this.#ask(call) : first
-    if (state) this.#seen = { at: call.clock.now(), members: state.members }
+    if (state)
+      this.#seen = {
+        at: call.clock.now(),
+        members: state.members,
+        hosts: state.members.length + state.witnesses.length,
+      }
     return state
   }
 

@@ -13,8 +13,15 @@ export interface Problem<Code extends string = string, Level extends string = Se
   readonly todo: string
   /** A command that does it; `null`: there is none, or the text says it. */
   readonly command: string | null
-  /** What follows from it. Absent: nothing. */
+  /** Copies of the items that follow from it, without the advice that cannot work yet. Absent: nothing follows. */
   readonly consequences?: readonly Problem[]
+  /** The item of the same list that has this one among its consequences. */
+  readonly causedBy?: { readonly code: string; readonly member: string | null }
+}
+
+/** The items that a screen lists. It shows the others beneath these. */
+export function rootCauses(problems: readonly Problem[]): readonly Problem[] {
+  return problems.filter(({ causedBy }) => !causedBy)
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Problem } from '../../cluster/reports/problem.ts'
+import { type Problem, rootCauses } from '../../cluster/reports/problem.ts'
 import { progressText } from '../../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { storyTitle } from '../../diagnostics/incidents/print.ts'
@@ -18,7 +18,7 @@ const SIGNS = { error: '!', warning: '!', note: '-' } as const
 export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
   const { scope, verdict, members, ifLeaderIsLost, planned, lockOwner } = state
   // An older agent lists no problem beside a bad verdict.
-  const problems = withVerdict(state.problems, verdict)
+  const problems = withVerdict(rootCauses(state.problems), verdict)
   const wrapped = (text: string, indent: string): string[] => wrap(text, Math.max(40, width) - indent.length, indent)
   return `${[
     ...wrap(`${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}`, Math.max(40, width), ''),

@@ -11,7 +11,7 @@ import type { ClusterState, MemberState } from '../status/state.ts'
 const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
 
 /** Its code is stable, for scripts: a problem code, one of docs/doctor.md, or `status`. Its `todo` includes the command. */
-export type Finding = Omit<Problem<string, (typeof SEVERITIES)[number]>, 'command' | 'consequences'>
+export type Finding = Omit<Problem<string, (typeof SEVERITIES)[number]>, 'command' | 'consequences' | 'causedBy'>
 
 export interface DoctorFacts {
   readonly state: Pick<ClusterState, 'problems' | 'settings'> & {
@@ -63,9 +63,7 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   }
   const isTold = ({ member, text }: Problem): boolean =>
     state.members.some(({ name, answers }) => name === member && !answers) || found.some((one) => one.text === text)
-  // A member's consequences say nothing new here. Those for the cluster, such as the lack of a successor, do.
-  const listed = state.problems.flatMap((one) => [one, ...(one.consequences ?? []).filter(({ member }) => !member)])
-  return [...found, ...listed.filter((one) => !isTold(one)).map(fromStatus)].sort(
+  return [...found, ...state.problems.filter((one) => !isTold(one)).map(fromStatus)].sort(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
   )
 }
@@ -97,8 +95,9 @@ function reported(member: string, { code: told, text }: Checkup['problems'][numb
   return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
 }
 
-function fromStatus({ severity, member, text, todo, command }: Problem): Finding {
-  const remedy = `${todo || 'See matriarchctl status.'}${command === null ? '' : ` Run: ${command}`}`
+function fromStatus({ severity, member, text, todo, command, causedBy }: Problem): Finding {
+  const first = causedBy ? 'It follows from another problem, so repair that one first. ' : ''
+  const remedy = `${first}${todo || 'See matriarchctl status.'}${command === null ? '' : ` Run: ${command}`}`
   return { code: text.startsWith(SINGLE_LOSS) ? 'no_redundancy' : 'status', severity, member, text, todo: remedy }
 }
 

@@ -70,7 +70,7 @@ export function memberActions(state: ClusterState, member: MemberState): readonl
   const actions: Action[] = []
   // With a quorum a standby that is no voter can win a race, but a switchover to it is refused.
   const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
-  if ((member.takeover?.can || member.takeover?.onlyBySwitchover) && leader && isVoter)
+  if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',
       label: `Switch over to ${name}`,

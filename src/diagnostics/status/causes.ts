@@ -1,6 +1,6 @@
 /*
- * Lists each problem beneath the one that it follows from. Invariant: every problem stays in the list exactly once, and a top-level
- * item is as severe as its worst consequence, so grouping never changes the exit code of `status`.
+ * Links each problem to the one that it follows from. Invariant: every problem is an item of the list exactly once, because scripts
+ * filter that list. A cause is as severe as its worst consequence, so a screen that lists only causes agrees with the exit code.
  */
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import type { Problem, Severity } from '../../cluster/reports/problem.ts'
@@ -110,16 +110,31 @@ const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note']
 
 type Listed = Problem<StatusCode>
 
-/** @returns the causes, worst first; among equals those first that have consequences */
 export function byCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
   const trees = treesOf(
     all,
     (one) => one,
     (one) => causeOf(one, all, leader),
   )
-  const rank = ({ severity, consequences }: Problem): number =>
-    2 * SEVERITIES.indexOf(severity) + (consequences ? 0 : 1)
-  return trees.flatMap((tree) => grouped(tree.map(({ item }) => item))).sort((a, b) => rank(a) - rank(b))
+  return worstFirst(trees.flatMap((tree) => grouped(tree.map(({ item }) => item))))
+}
+
+/** An agent of release 5.2 lists a consequence only beneath its cause. */
+export function withConsequencesListed(problems: readonly Problem[]): readonly Problem[] {
+  const nested = problems.flatMap((cause) => markedWith(cause, cause.consequences ?? []))
+  const isComplete = nested.length === 0 || problems.some(({ causedBy }) => causedBy)
+  return isComplete ? problems : worstFirst([...problems, ...nested])
+}
+
+/** Among equals, causes come first and consequences last. */
+function worstFirst(problems: readonly Problem[]): readonly Problem[] {
+  const rank = ({ severity, consequences, causedBy }: Problem): number =>
+    3 * SEVERITIES.indexOf(severity) + (consequences ? 0 : causedBy ? 2 : 1)
+  return problems.toSorted((a, b) => rank(a) - rank(b))
+}
+
+function markedWith({ code, member }: Problem, consequences: readonly Problem[]): readonly Problem[] {
+  return consequences.map((one) => ({ ...one, causedBy: { code, member } }))
 }
 
 function causeOf({ code, member }: Listed, all: readonly Listed[], leader: string | null): Listed | null {
@@ -138,5 +153,5 @@ function grouped([cause, ...rest]: readonly Listed[]): readonly Problem[] {
   if (!cause || rest.length === 0) return cause ? [cause] : []
   const severity = SEVERITIES.find((worst) => [cause, ...rest].some((one) => one.severity === worst)) ?? cause.severity
   const consequences = rest.map((one) => (WAYS_OUT.includes(one.code) ? one : withoutAdvice(one)))
-  return [{ ...cause, severity, consequences }]
+  return [{ ...cause, severity, consequences }, ...markedWith(cause, rest)]
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { version } from '../../cluster/keys/stored.ts'
 import { viewFromKeys } from '../../cluster/keys/view.ts'
-import type { Problem } from '../../cluster/reports/problem.ts'
+import { type Problem, rootCauses } from '../../cluster/reports/problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { findingsOf } from '../doctor/findings.ts'
@@ -367,7 +367,9 @@ describe('can clients write', () => {
 
 /** Member and text of each problem. */
 function told(scene: Scene): string[] {
-  return stateOf(factsOf(scene)).problems.map(({ severity, member, text }) => `${severity} ${member ?? '-'}: ${text}`)
+  return rootCauses(stateOf(factsOf(scene)).problems).map(
+    ({ severity, member, text }) => `${severity} ${member ?? '-'}: ${text}`,
+  )
 }
 
 describe('what is to be done', () => {
@@ -743,7 +745,7 @@ describe('one fault is listed once', () => {
       n2: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'disk_full', 'wal_retained') }, full),
       n3: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'wal_not_archived') }),
     }
-    const [first, ...others] = stateOf(factsOf({ members })).problems
+    const [first, ...others] = rootCauses(stateOf(factsOf({ members })).problems)
     assert.deepEqual(outline(first), [
       'n1 archive_fails',
       'n1 wal_not_archived',
@@ -767,6 +769,18 @@ describe('one fault is listed once', () => {
     assert.deepEqual(readState(JSON.parse(JSON.stringify(state)))?.problems, state.problems)
   })
 
+  test('a script and doctor find a consequence at the top level, also if the agent only nests it', () => {
+    const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
+    const config = { synchronous_mode: true, synchronous_mode_strict: true }
+    const state = stateOf(factsOf({ members: { n1, n2: null }, config }))
+    const waiting = state.problems.find(({ member }) => member === 'n1')
+    assert.deepEqual([waiting?.code, waiting?.causedBy], ['no_standby', { code: 'member_silent', member: 'n2' }])
+    const findings = findingsOf({ state, checkups: new Map(), expected: [], memberSlots: [] })
+    assert.equal(findings.filter(({ text }) => text === waiting?.text).length, 1)
+    const nested = JSON.stringify({ ...state, problems: rootCauses(state.problems) })
+    assert.deepEqual(readState(JSON.parse(nested))?.problems, state.problems)
+  })
+
   test('commits that wait for a lost standby keep their way out, which fits the platform', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
@@ -785,7 +799,7 @@ describe('one fault is listed once', () => {
   test('half-rewound data that cannot be moved have their command, also where a long path cuts the text', () => {
     const text = `PostgreSQL cannot be started: /data is half rewound, and cannot be moved aside: EBUSY ${'/x'.repeat(200)}`
     const n3 = replica({ state: 'stopped', xlog: null, problems: [{ code: 'cannot_start', text }] })
-    const [first, ...others] = stateOf(factsOf({ members: { n3 } })).problems
+    const [first, ...others] = rootCauses(stateOf(factsOf({ members: { n3 } })).problems)
     assert.deepEqual([first?.command, others], ['matriarchctl reinit orders n3', []])
   })
 
@@ -908,7 +922,9 @@ test('strict mode promises no failover to a successor that would have no standby
   const { problems, ifLeaderIsLost, members } = withServers(2, true)
   assert.match(ifLeaderIsLost ?? '', /n2 would lead but take no writes/)
   assert.match(problems[0]?.text ?? '', /without n1 or n2, no standby would be left/)
-  assert.equal(members[1]?.takeover?.can, false)
+  const standby = members[1] ?? assert.fail()
+  assert.deepEqual([standby.takeover?.can, standby.takeover?.onlyBySwitchover], [true, true])
+  assert.equal(takeoverCell(standby), 'no: no standby would be left for synchronous_mode_strict')
   assert.deepEqual([withServers(3, true).problems, withServers(2, false).problems], [[], []])
 })
 

@@ -1,3 +1,4 @@
+import { rootCauses } from '../../cluster/reports/problem.ts'
 import type { Json } from '../../cluster/text/json.ts'
 import { Fields } from './fields.ts'
 import type { ClusterState } from './state.ts'
@@ -16,7 +17,7 @@ export interface ClusterSummary {
 export function summaryOf(scope: string, state: ClusterState | null, failed: readonly string[]): ClusterSummary {
   if (!state)
     return { scope, code: 'not-known', sentence: `No member could be asked: ${failed.join('; ')}`, problems: [] }
-  const problems = state.problems.flatMap(({ severity, member, text }) =>
+  const problems = rootCauses(state.problems).flatMap(({ severity, member, text }) =>
     severity === 'note' ? [] : [`${member === null ? '' : `${member}: `}${text}`],
   )
   return { scope, code: state.verdict.code, sentence: state.verdict.sentence, problems }

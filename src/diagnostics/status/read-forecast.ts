@@ -19,7 +19,8 @@ export function readTakeover(fields: Fields): Takeover | null {
   const [words, unknown] = [fields.text('words'), fields.text('unknown')]
   if (words === null) return null
   return {
-    can: fields.flag('can'),
+    // An agent of release 5.2 says false beside onlyBySwitchover.
+    can: fields.flag('can') || fields.flag('onlyBySwitchover'),
     words,
     ...(fields.flag('onlyBySwitchover') ? { onlyBySwitchover: true } : {}),
     ...(unknown === null ? {} : { unknown }),

@@ -1,6 +1,7 @@
 import type { Problem, Severity } from '../../cluster/reports/problem.ts'
 import type { RunningWork } from '../../cluster/reports/work-progress.ts'
 import type { Json } from '../../cluster/text/json.ts'
+import { withConsequencesListed } from './causes.ts'
 import { Fields } from './fields.ts'
 import { readForecast, readTakeover, readWitness } from './read-forecast.ts'
 import type { ClusterState, MemberState } from './state.ts'
@@ -21,7 +22,7 @@ export function readState(document: Json | undefined): ClusterState | null {
     teller,
     scope,
     verdict: { code: verdictCode(all.in('verdict').text('code')), sentence },
-    problems: all.list('problems', readCause),
+    problems: withConsequencesListed(all.list('problems', readCause)),
     ifLeaderIsLost: all.text('ifLeaderIsLost'),
     forecasts: all.list('forecasts', readForecast),
     members: all.list('members', readMember),
@@ -54,6 +55,8 @@ function readProblem(fields: Fields): Problem | null {
   const text = fields.text('text')
   if (text === null) return null
   const severity = (['error', 'warning', 'note'] as const).find((one) => one === fields.text('severity'))
+  const cause = fields.in('causedBy')
+  const causeCode = cause.text('code')
   return {
     code: fields.text('code') ?? 'status',
     severity: severity ?? ('error' satisfies Severity),
@@ -61,6 +64,7 @@ function readProblem(fields: Fields): Problem | null {
     text,
     todo: fields.text('todo') ?? '',
     command: fields.text('command'),
+    ...(causeCode === null ? {} : { causedBy: { code: causeCode, member: cause.text('member') } }),
   }
 }
 

@@ -3,10 +3,14 @@ import { namesText } from '../../cluster/text/quantities.ts'
 import type { Witness } from './raft-group.ts'
 import type { ClusterState, MemberState } from './state.ts'
 
+/** An older matriarchctl prints "yes" for such a member, followed by these words from the comma on. */
+export const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
+
 /** The answer under "Could take over". A yes keeps its reservation, such as a missing logical slot. */
 export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeover' | 'warmRatio'>): string {
   if (takeover === null) return ''
   if (takeover.unknown !== undefined) return `unknown: ${takeover.unknown}`
+  if (takeover.onlyBySwitchover) return `no: ${takeover.words.replace(ONLY_BY_SWITCHOVER, '')}`
   const warm = warmRatio === null ? '' : ` (${Math.floor(warmRatio * 100)} % warm)`
   return takeover.can ? `yes${warm}${/, but .*/.exec(takeover.words)?.[0] ?? ''}` : `no: ${takeover.words}`
 }

@@ -8,8 +8,9 @@ import { verdictWords } from '../incidents/step-words.ts'
 import { type ClusterFacts, dcsObstacle, heardMembers, hearsStore, leaderOf, slotWords, successors } from './facts.ts'
 import { OBSTACLES, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
+import { ONLY_BY_SWITCHOVER } from './takeover-cell.ts'
 
-/** Whether writes would go on under this member if the leader's host were lost. */
+/** Whether this member could become the leader. Scripts read `can` before a switchover. */
 export interface Takeover {
   readonly can: boolean
   readonly words: string
@@ -24,7 +25,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   const layout = layoutOf(facts)
   const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
   const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
-  if (obstacle !== null) return { can: false, words: OBSTACLES[obstacle], onlyBySwitchover: true }
+  if (obstacle !== null) return { can, words: ONLY_BY_SWITCHOVER + OBSTACLES[obstacle], onlyBySwitchover: true }
   const unknown = whyUnknown(facts, candidate) ?? (can ? whoLacksDcs(facts, member) : null)
   return { can, words: candidateWords(facts, candidate), ...(unknown === null ? {} : { unknown }) }
 }

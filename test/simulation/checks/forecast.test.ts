@@ -128,7 +128,7 @@ function mistakes(
   const isGreen = state.verdict.code === 'writable' && state.problems.length === 0
   const green = mustSurvive && isGreen && !seen.writes ? ['status was green'] : []
   if (told.writes === 'unknown') return green
-  const able = state.members.filter(({ takeover }) => takeover?.can || takeover?.onlyBySwitchover)
+  const able = state.members.filter(({ takeover }) => takeover?.can)
   const leaders =
     isStill || told.leaders.length === 0 ? told.leaders : [...told.leaders, ...able.map(({ name }) => name)]
   // A DCS without a quorum expires no key.
