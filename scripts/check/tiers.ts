@@ -157,6 +157,7 @@ export const TABLE: readonly Row[] = [
     dcs: 'chosen',
   },
   { suite: 'release', tier: 'servers', files: ['test/release/*'], needs: MACHINE },
+  { suite: 'release', tier: 'long', files: ['test/release/long/mixed-modes'], needs: [...MACHINE, 'Patroni'] },
   { suite: 'release', tier: 'long', files: ['test/release/long/**'], needs: MACHINE },
   {
     suite: 'packages',

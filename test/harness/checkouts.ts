@@ -5,8 +5,9 @@ import { promisify } from 'node:util'
 
 const LIMIT_MS = 10 * 60_000
 
-/** The commit of the last release, 5.1.0. */
-export const PREVIOUS_RELEASE = '8b1bd0d3'
+/** The commit of the last release, 5.2.0. */
+export const PREVIOUS_RELEASE = 'ea989bc5'
+export const RELEASE_5_1 = '8b1bd0d3'
 
 /** A reason to skip a test in a shallow clone. */
 export function lacksCommit(commit: string): string | false {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../harness/checkouts.ts'
+import { buildRelease, lacksCommit, PREVIOUS_RELEASE, RELEASE_5_1 } from '../harness/checkouts.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { run } from '../harness/ctl.ts'
 import type { Member } from '../harness/member.ts'
@@ -130,7 +130,7 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<
   assertNoBug(cluster)
 }
 
-for (const commit of [FIRST_RELEASE, PREVIOUS_RELEASE])
+for (const commit of [FIRST_RELEASE, RELEASE_5_1, PREVIOUS_RELEASE])
   test(`a Raft cluster of release ${commit} is upgraded under writes, and keeps its data and its interface`, {
     skip: lacksCommit(commit),
   }, async (t) => {
