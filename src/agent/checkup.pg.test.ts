@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { leaveRoot, newCluster, type TestCluster } from '../../test/support/postgres.ts'
@@ -69,7 +69,7 @@ test('a checkup finds a file that the next start could not load, and none that o
   }
 })
 
-test('rules that a reload has refused are reported without a checkup, until the file is corrected', async () => {
+test('refused rules and a misspelled parameter are reported without a checkup, until the file is corrected', async () => {
   const watch = checkups()
   const cyclesUntil = (expected: RegExp): Promise<unknown> =>
     until(String(expected), 30_000, async () => {
@@ -85,5 +85,13 @@ test('rules that a reload has refused are reported without a checkup, until the 
   await cluster.sql('SELECT pg_reload_conf()')
   await cyclesUntil(/^file_unloadable: .*"turst"/)
   await writeFile(path, 'local all all trust\n')
+  await cyclesUntil(/^$/)
+  await mkdir(join(cluster.dataDir, 'conf.d'))
+  await appendFile(join(cluster.dataDir, 'postgresql.conf'), "include_dir 'conf.d'\n")
+  await watch.checkup()
+  await writeFile(join(cluster.dataDir, 'conf.d/site.conf'), 'wrok_mem = 1MB\n')
+  await cyclesUntil(/^file_unloadable: .*site.conf line 1: wrok_mem/)
+  assert.match(reported(), /ignores reloads/)
+  await writeFile(join(cluster.dataDir, 'conf.d/site.conf'), 'work_mem = 1MB\n')
   await cyclesUntil(/^$/)
 })

@@ -1,6 +1,6 @@
 import { repositoryAccess } from '../backup/access.ts'
 import { backupTool } from '../backup/tools/choose.ts'
-import { NEVER_MS, TASKS } from '../cluster/background-tasks.ts'
+import { TASKS } from '../cluster/background-tasks.ts'
 import type { ProblemCode } from '../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -9,14 +9,19 @@ import type { Config } from '../config/types.ts'
 import type { Ha } from '../ha/world.ts'
 import type { Checkup, ServerCheckup } from '../ports/checkup.ts'
 import { type Job, type RunTask, type TaskOutcome } from '../ports/scheduler.ts'
+import { withIncludes } from '../postgres/configuration/included-files.ts'
+import { autoConfPath, mainFilePath } from '../postgres/configuration/main-file.ts'
+import { stampOf } from '../postgres/configuration/managed-files.ts'
+import { askOnce } from '../postgres/connection/sql.ts'
 import { checkServer } from '../postgres/monitoring/checkup.ts'
-import { accessFileFaults } from '../postgres/monitoring/unloadable-files.ts'
+import { accessFileFaults, parameterFileFaults } from '../postgres/monitoring/unloadable-files.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 import { hasGuard } from './guard.ts'
 import { Host } from './host.ts'
 
 /** A login costs the agent some 10 ms of CPU, so this keeps it near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
+const ASK_MS = 10_000
 
 interface Parts {
   readonly ha: Pick<Ha, 'clock' | 'problems' | 'memory' | 'log'>
@@ -31,9 +36,8 @@ interface Parts {
 /** Checks this member for `matriarchctl doctor`, and repeats what decides its fitness as background tasks. */
 export class Checkups {
   readonly #parts: Parts
-  #loadedAt: string | null = null
-  /** Of postgresql.conf and its includes. After a reload, `parameter_refused` reports them. */
-  #parameterFaults: readonly string[] = []
+  /** The parameter files at the last check, if that found no fault. */
+  #faultless: { readonly paths: readonly string[]; readonly mark: string } | null = null
   /** The result of the last checkup, or why it failed. */
   #found: ServerCheckup | string = 'it has not been checked'
   #isPending = true
@@ -57,30 +61,47 @@ export class Checkups {
     run: (signal) => this.#checkServer(signal),
   }
 
-  /** The access files are checked after each reload, and then for as long as they have a fault. */
+  /**
+   * The files are checked after each reload, and for as long as they have a fault. A reload that PostgreSQL ignores because of a
+   * misspelled parameter does not change pg_conf_load_time(), so a change of a parameter file starts the check too.
+   */
   readonly accessFilesJob: Job = {
     key: () => {
       const { postgres, sql } = this.#parts.server.ports
       if (postgres.state !== 'running') return null
-      const loadedAt = sql.lastObserved?.configurationLoadedAt ?? null
-      if (loadedAt !== this.#loadedAt) this.#parameterFaults = []
-      this.#loadedAt = loadedAt
-      return sql.heartbeat.isOpen ? String(loadedAt) : null
+      return sql.heartbeat.isOpen ? String(sql.lastObserved?.configurationLoadedAt) : null
     },
     run: (signal) => this.#checkFiles(signal),
   }
 
   async #checkFiles(signal: AbortSignal): Promise<TaskOutcome> {
-    const { ha, server } = this.#parts
+    const { ha, config, server } = this.#parts
     const { sql } = server.ports
+    const markOf = async (paths: readonly string[]): Promise<string> =>
+      [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(stampOf)))].join(' ')
+    const last = this.#faultless
+    if (last && last.mark === (await markOf(last.paths)) && last === this.#faultless) return {}
+    const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
+    const mark = await markOf(paths)
     const found = await accessFileFaults((text) => sql.query(text, [], signal), sql.serverVersion)
     if (found === null) return { failed: true }
+    const parameterFaults = await parameterFileFaults((text) =>
+      askOnce(
+        { connector: sql.connector, clock: ha.clock },
+        sql.superuserKeywords,
+        { sql: text, limitMs: ASK_MS },
+        signal,
+      ),
+    )
+    this.#faultless = found.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
     const isReported = (fault: string): boolean =>
       ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
-    const faults = [...found, ...this.#parameterFaults.filter((fault) => !isReported(fault))]
+    const faults = [...found, ...(parameterFaults ?? []).filter((fault) => !isReported(fault))]
+    const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
+    const effect = ignoresReloads ? '. It also ignores reloads, which a failover needs' : ''
     const problem =
-      faults.length === 0 ? null : `PostgreSQL could not load this at its next start: ${faults.join('; ')}`
-    return found.length === 0 ? { problem, nextMs: NEVER_MS } : { problem }
+      faults.length === 0 ? null : `PostgreSQL could not load this at its next start: ${faults.join('; ')}${effect}`
+    return { problem, failed: parameterFaults === null && found.length === 0 }
   }
 
   async checkup(): Promise<Checkup> {
@@ -108,7 +129,7 @@ export class Checkups {
     this.#found = typeof outcome === 'string' ? outcome : outcome.found
     if (typeof outcome === 'string') return { failed: true }
     const before = problems.list
-    this.#parameterFaults = outcome.fileFaults
+    this.#faultless = null
     await runTask('accessFiles')
     for (const { code, text } of defectsIn(outcome.found))
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)

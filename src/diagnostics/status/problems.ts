@@ -65,6 +65,14 @@ function notRunning({ name, report }: HeardMember, facts: ClusterFacts): Found |
   const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
   const isDown = FAILED_STATES.includes(state) || (['stopped', 'crashed'].includes(state) && isIdle)
   if (!isDown || problems.some(({ code }) => code === 'bootstrap_waits')) return null
+  if (name === stoppedLastLeader(facts))
+    return {
+      code: 'not_running',
+      severity: 'error',
+      text: `PostgreSQL is not running: ${state}`,
+      todo: 'It was the last leader, and may have commits that the others lack. Unless you are working on its data or have promoted another server, start it before you resume.',
+      command: commandLine`matriarchctl restart ${facts.scope} ${name}`,
+    }
   return {
     code: 'not_running',
     severity: 'error',
@@ -74,6 +82,31 @@ function notRunning({ name, report }: HeardMember, facts: ClusterFacts): Found |
       : 'The agent starts it again by itself. If that goes on, the log of PostgreSQL says why it ends.',
     command: facts.settings.paused ? null : logCommand(facts, name),
   }
+}
+
+function inManualRecovery({ members }: ClusterFacts): string | undefined {
+  return members.find(({ report }) => report?.problems.some(({ code }) => code === 'manual_recovery'))?.name
+}
+
+/** The last leader of a paused cluster, if it is down and no other member has taken its place or is being restored. */
+function stoppedLastLeader(facts: ClusterFacts): string | undefined {
+  const { settings, view, members } = facts
+  const last = members.find(({ name }) => name === view.status.leader?.name)
+  if (!settings.paused || !last?.report || (lockOwner(view) ?? last.name) !== last.name) return undefined
+  const hasPrimary = members.some(({ report }) => report?.state === 'running' && report.inRecovery === false)
+  if (hasPrimary || inManualRecovery(facts)) return undefined
+  const { state, role } = last.report
+  return role !== 'uninitialized' && ['stopped', 'crashed'].includes(state) ? last.name : undefined
+}
+
+function pause(facts: ClusterFacts): Found | null {
+  if (!facts.settings.paused) return null
+  const found = { severity: 'warning', text: 'automatic failover is off: the cluster is paused' } as const
+  const [restored, stopped] = [inManualRecovery(facts), stoppedLastLeader(facts)]
+  if (restored) return { ...found, todo: `Resume when ${restored} has finished its recovery.` }
+  if (stopped) return { ...found, todo: `Start ${stopped} before you resume, or a failover may lose its last commits.` }
+  const command = commandLine`matriarchctl resume ${facts.scope}`
+  return { ...found, todo: 'Turn it on again when the maintenance is over.', command }
 }
 
 function problem(
@@ -136,15 +169,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
     const todo = 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.'
     return text === null ? null : { severity: 'note', text, todo }
   },
-  ({ settings, scope }) =>
-    settings.paused
-      ? {
-          severity: 'warning',
-          text: 'automatic failover is off: the cluster is paused',
-          todo: 'Turn it on again when the maintenance is over.',
-          command: commandLine`matriarchctl resume ${scope}`,
-        }
-      : null,
+  pause,
 ]
 
 const SLOT_HELD_MOST = 10 ** 10

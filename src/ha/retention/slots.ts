@@ -21,6 +21,8 @@ export async function syncSlotsAndFirstCallback(
     if (!promoting && !(await isPrimary(c))) await requestDivergenceCheck(c, c.signal)
     callbacks.fire('on_start', postgres.role)
   }
+  // A copy restarts the server.
+  if (settings.paused) return outcome
   const leader = leaderMember(c.view)
   if (promoting || missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return outcome
   const begun = actions.begin(longAction('copy_logical_slots'), (signal) => slots.copyLogical(missing, leader, signal))

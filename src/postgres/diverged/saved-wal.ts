@@ -37,7 +37,7 @@ export function saveLimit(maxBytes: number, freeBytes: number): { readonly bytes
 
 /** The directory `diverged_wal.dir`: one directory for each divergence, with its WAL segments and a report. */
 export class SavedWal {
-  readonly #context: Pick<Context, 'config' | 'clock' | 'log'>
+  readonly #context: Pick<Context, 'config' | 'clock' | 'log' | 'settings'>
   #onDisk: readonly DivergedWal[] = []
   /** Reports that could not be written, by their directory. They are shown as long as this agent runs. */
   readonly #unwritten = new Map<string, DivergedWal>()
@@ -51,7 +51,7 @@ export class SavedWal {
   /** Of the last refresh, so that it is logged once. */
   #failure: string | null = null
 
-  constructor(context: Pick<Context, 'config' | 'clock' | 'log'>) {
+  constructor(context: Pick<Context, 'config' | 'clock' | 'log' | 'settings'>) {
     this.#context = context
   }
 
@@ -73,7 +73,7 @@ export class SavedWal {
     this.#isRefreshing = true
     try {
       for (const report of await this.#read()) {
-        if (!this.#isExpired(report)) continue
+        if (!this.#isExpired(report) || this.#context.settings().paused) continue
         await rm(report.directory, { recursive: true, force: true })
         log.info(`Removed ${report.directory}: it is older than diverged_wal.retention_days`)
       }

@@ -3,7 +3,6 @@ import type { Clock } from '../../ports/clock.ts'
 import { MISSING_LIBRARIES } from '../configuration/preload-libraries.ts'
 import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
-import { parameterFileFaults } from './unloadable-files.ts'
 
 const LIMIT_MS = 15_000
 const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
@@ -62,9 +61,7 @@ export async function checkServer(
   clock: Clock,
   signal: AbortSignal,
   plugins: readonly string[] = [],
-): Promise<
-  { readonly found: ServerCheckup; readonly databases: number; readonly fileFaults: readonly string[] } | string
-> {
+): Promise<{ readonly found: ServerCheckup; readonly databases: number } | string> {
   const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
   const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
     askOnce(
@@ -93,7 +90,7 @@ export async function checkServer(
     physical_slots: texts(server, 'slots'),
     unchecked,
   }
-  return { found, databases: databases.length, fileFaults: await parameterFileFaults(ask) }
+  return { found, databases: databases.length }
 }
 
 async function readDatabases(

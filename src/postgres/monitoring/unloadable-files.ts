@@ -37,8 +37,9 @@ FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
 WHERE f.error NOT LIKE '%without restarting the server' AND s.pending_restart IS NOT TRUE ORDER BY f.seqno LIMIT 2`
 
 /** @param ask on a session that is not used afterwards */
-export async function parameterFileFaults(ask: Ask): Promise<readonly string[]> {
-  return faultsIn(await ask(REFUSED_LINES))
+export async function parameterFileFaults(ask: Ask): Promise<readonly string[] | null> {
+  const outcome = await ask(REFUSED_LINES)
+  return outcome.kind === 'rows' ? faultsIn(outcome) : null
 }
 
 function faultsIn(outcome: SqlOutcome): readonly string[] {
