@@ -30,7 +30,7 @@ async function startByHand({ config, dataDir, root, postgres }: TestMember): Pro
   postgres.becomes('replica')
 }
 
-/** A cold backup, and an archive with four rows. Its third segment arrives only once the file `go` exists. */
+/** A cold backup, and an archive with 20 rows. Its third segment arrives only once the file `go` exists. */
 async function restored(signalFile: string, settings: string): Promise<TestMember> {
   const member = await herd.primary('node-1', { dynamic, bootstrap: { initdb: ['no-sync', { 'wal-segsize': '1' }] } })
   const { root, dataDir } = member
@@ -38,18 +38,19 @@ async function restored(signalFile: string, settings: string): Promise<TestMembe
   await stop(member)
   await cp(dataDir, `${root}/backup`, { recursive: true })
   await member.lifecycle.startAsPrimary({ timeoutMs: null }, never)
-  let last = ''
-  for (let i = 0; i < 4; i++) {
-    await member.ask('INSERT INTO public.t DEFAULT VALUES')
+  let held = ''
+  for (let i = 0; i < 20; i++) {
+    // PostgreSQL reads small records far ahead, and handles no reload meanwhile.
+    await member.ask("INSERT INTO public.t SELECT FROM pg_logical_emit_message(true, 'filler', repeat('x', 300000))")
     const segment = await member.ask('SELECT pg_walfile_name(pg_switch_wal())')
-    if (i === 2) last = String(segment)
+    if (i === 2) held = String(segment)
   }
   await member.ask("SELECT pg_create_restore_point('end')")
   await stop(member)
   await rename(`${dataDir}/pg_wal`, `${root}/archive`)
   await rm(dataDir, { recursive: true })
   await rename(`${root}/backup`, dataDir)
-  const command = `until [ %f != ${last} -o -e ${root}/go ]; do sleep 0.1; done; cp ${root}/archive/%f %p`
+  const command = `until [ %f != ${held} -o -e ${root}/go ]; do sleep 0.1; done; cp ${root}/archive/%f %p`
   await appendFile(`${dataDir}/postgresql.auto.conf`, `restore_command = '${command}'\n${settings}\n`)
   await writeFile(`${dataDir}/${signalFile}`, '')
   return member
@@ -72,7 +73,7 @@ for (const [signalFile, settings] of [
     const reported = member.problems.list.map(({ code }) => code)
     await writeFile(`${member.root}/go`, '')
     await until(async () => (await member.ask('SELECT pg_is_in_recovery()')) === false, 'it opens', LIMIT_MS)
-    assert.equal(await member.ask('SELECT count(*)::int FROM public.t'), 4)
+    assert.equal(await member.ask('SELECT count(*)::int FROM public.t'), 20)
     assert.deepEqual(reported, ['manual_recovery'])
     member.postgres.becomes('primary')
     const isApplied = async (): Promise<boolean> => (await member.ask('SHOW work_mem')) === '7MB'
@@ -87,7 +88,7 @@ test('a requested start runs a prepared PITR, which the agent gets back at its t
   assert.equal(await member.lifecycle.restart({ timeoutMs: null }, never), 'running')
   await until(() => cycle(member).then(() => member.sql.lastObserved?.replayPaused === true), 'target', LIMIT_MS)
   await cycle(member)
-  assert.equal(await member.ask('SELECT count(*)::int FROM public.t'), 4)
+  assert.equal(await member.ask('SELECT count(*)::int FROM public.t'), 20)
   assert.equal(await member.configuration.isInManualRecovery(), true)
   member.change({ dynamic: {} })
   assert.equal(await member.configuration.isInManualRecovery(), false)
