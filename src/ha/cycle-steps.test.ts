@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type HistoryRecord, printHistory } from '../cluster/keys/history.ts'
 import { longAction } from '../cluster/reports/long-action.ts'
-import { type JsonObject, printJson } from '../cluster/text/json.ts'
+import { printJson } from '../cluster/text/json.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { receiveFailsafe } from './lock/failsafe.ts'
@@ -227,37 +227,12 @@ test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /checkpoint_after_promote/)
 })
 
-test('a slow promotion holds its cycle up for 250 ms, after the member key is written', async () => {
+test('a slow promotion does not hold up its cycle', async () => {
   const s = new Scene().leader(null)
   Object.assign(s.ha.lifecycle, { promote: () => new Promise(() => {}) })
-  const { dcs } = s.ha
-  const before = s.nowMs
-  const written: number[] = []
-  Object.assign(s.ha, { dcs: { ...dcs, touchMember: async () => (written.push(s.nowMs - before), { kind: 'done' }) } })
-  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-  assert.deepEqual([written, s.nowMs - before], [[0], 250])
-})
-
-test('settings for the primary alone do not wait for the end of the promotion', async () => {
-  const s = new Scene().leader(null)
-  Object.assign(s.ha.lifecycle, { promote: () => new Promise(() => {}) })
-  Object.assign(s.ha.configuration, { differsAsPrimary: true })
   const before = s.nowMs
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   assert.equal(s.nowMs, before)
-})
-
-test('a standby that turns to a new leader pauses only while that is not promoted', async () => {
-  for (const [role, pauseMs] of [
-    ['replica', 400],
-    ['primary', 0],
-  ] as const) {
-    const s = new Scene().leader('b').member('b', { role })
-    s.server.difference = 'reload'
-    const before = s.nowMs
-    assert.equal((await s.cycle()).rule, 'following-leader')
-    assert.equal(s.nowMs - before, pauseMs)
-  }
 })
 
 test('the waits of a race begin again when the DCS was not read for ttl', async () => {

@@ -11,7 +11,7 @@ import { forgetFailsafe } from './lock/failsafe.ts'
 import { isLeader } from './lock/lease.ts'
 import { storeOutage } from './lock/store-outage.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
-import { type CycleResult, isWonRace, result } from './messages.ts'
+import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, watchProgress } from './progress/watch.ts'
 import { race } from './race.ts'
 import { rebuildIfWalIsGone } from './rebuild/rebuild.ts'
@@ -26,7 +26,6 @@ import { scheduledRestart } from './requests/scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './retention/slots.ts'
 import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle, reloadView, type StoreReader, takeResumed } from './view-loading.ts'
-import { awaitOwnPromotion } from './waiting.ts'
 import { whileBusy } from './while-busy.ts'
 import { type Cycle, type Ha, holdsLock, inStore } from './world.ts'
 
@@ -79,8 +78,6 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   // Whoever has just adopted a server can pause the cluster at once: there is a configuration to write that into.
   if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
   if (!c.storeFailed) await endOfCycle(c)
-  // After the member key: on Kubernetes its label moves the Service, which takes time too.
-  if (isWonRace(outcome)) await awaitOwnPromotion(c, signal)
   if (!c.storeFailed) await watchProgress(c)
   return outcome
 }

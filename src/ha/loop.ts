@@ -6,7 +6,7 @@ import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lock/lease.ts'
-import { type CycleResult, isHeartbeat, isWonRace } from './messages.ts'
+import { type CycleResult, isHeartbeat } from './messages.ts'
 import { watchDiskBetweenCycles } from './progress/quick-stall.ts'
 import { raceBackoffLeftMs } from './race.ts'
 import { archiveFacts } from './retention/archive-need.ts'
@@ -61,9 +61,7 @@ export class Loop {
         log.info(result.text)
         if (result.exit !== undefined) return result.exit
         const published = ha.problems.list
-        // The next cycle follows at once, and the first commits may need it.
-        const isJustPromoted = isWonRace(result) && postgres.role === 'primary' && !ha.configuration.differsAsPrimary
-        if (!isJustPromoted) await attempt(ha, () => hooks.afterCycle(result))
+        await attempt(ha, () => hooks.afterCycle(result))
         this.#publishSoon(ha.problems.list !== published)
         await this.#wait(ha, result, signal)
       }

@@ -153,8 +153,3 @@ export function isHeartbeat(rule: RuleId): boolean {
     'no-action',
   ].includes(rule)
 }
-
-/** Not `promote-with-lock`: the edit that promotes a standby cluster may bring settings that are not applied yet. */
-export function isWonRace({ rule }: CycleResult): boolean {
-  return rule === 'promote-by-acquiring'
-}

@@ -1,14 +1,11 @@
-import { isLocked, leaderMember } from '../cluster/keys/view.ts'
+import { isLocked } from '../cluster/keys/view.ts'
 import { syncMode } from '../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
-import { pollUntil } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
-import { type Cycle, type Ha, inStore } from './world.ts'
+import { type Ha, inStore } from './world.ts'
 
 /** From taking the lock to the first write, on most hosts. */
 const PROMOTION_MS = 250
-/** A synchronous standby then streams the last WAL segment again, from its start, before it confirms a commit. */
-const FIRST_COMMIT_MS = 400
 
 /** A wait inside of a cycle takes at most half of `loop_wait`: the next cycle is not to be late for it. */
 export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
@@ -42,28 +39,6 @@ export async function awaitPromotion(
   await awaitNextLeader(ha, limitMs, signal)
   const leftMs = elapsedMs(clock.now(), deadline)
   if (leftMs > 0 && !mayCommitsNeedIt) await clock.sleep(Math.min(leftMs, PROMOTION_MS), signal)
-}
-
-/**
- * Nobody can write during a promotion, and the next cycles and the reload of the configuration would compete
- * with it. A slow promotion goes on beside the loop.
- */
-export async function awaitOwnPromotion(
-  ha: Pick<Ha, 'clock' | 'memory' | 'actions' | 'configuration'>,
-  signal: AbortSignal,
-): Promise<void> {
-  // Then that reload should come as early as it can.
-  if (ha.configuration.differsAsPrimary) return
-  const polling = { everyMs: 10, limitMs: insideCycleMs(ha, PROMOTION_MS), signal }
-  await pollUntil(ha.clock, polling, () => ha.actions.running === null)
-}
-
-/** For a standby that has just turned to the winner of a race, which needs its answers and its WAL receiver now, and nothing else. */
-export async function standByForPromotion(
-  c: Pick<Cycle, 'view' | 'settings' | 'clock' | 'memory' | 'signal'>,
-): Promise<void> {
-  const isPromoting = !c.settings.standbyCluster && leaderMember(c.view)?.data.role === 'replica'
-  if (isPromoting) await c.clock.sleep(insideCycleMs(c, FIRST_COMMIT_MS), c.signal)
 }
 
 /** Waits for one of these events in the store, at most `limitMs`. */

@@ -11,7 +11,6 @@ import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
-import { standByForPromotion } from '../waiting.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { repairIsPending, requestDivergenceCheck } from './divergence.ts'
 import { type FollowFacts, planFollowing } from './follow-plan.ts'
@@ -96,7 +95,6 @@ async function pointAt(
       })
     case 'reload':
       await lifecycle.follow({ upstream, role, timeoutMs: null, reload: true }, c.signal)
-      await standByForPromotion(c)
       await requestDivergenceCheck(c, c.signal)
       return following
     case 'become standby leader':
