@@ -17,7 +17,6 @@ type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journ
 
 /** A voter needs one cycle and a reload. There is no primary meanwhile. */
 const FIRST_POLL_MS = 4
-const CHEAP_ROUNDS_MS = 100
 const FIRST_ANSWER_MS = 200
 const IN_CYCLE_MS = 1000
 const STANDBYS_ALONE_MS = 3000
@@ -34,12 +33,10 @@ export async function collectPromises(c: Scope): Promise<Promises> {
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
   const until = later(clock.now(), insideCycleMs(c, IN_CYCLE_MS))
-  const position = hasEndedEarlier(c) ? null : await ownPosition(c)
-  const ask = async (): Promise<Promises> => (await askStandbys(c, since, position)) ?? askVoters(c, since)
-  let verdict = await ask()
+  let verdict = await askVoters(c, since)
   for (let ms = FIRST_POLL_MS; verdict.kind === 'wait' && clock.now() < until && !c.signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, c.signal)
-    verdict = await ask()
+    verdict = await askVoters(c, since)
   }
   if (verdict.kind === 'wait' && elapsedMs(since, clock.now()) < settings.ttlMs) {
     c.alarm.set(clock.now())
@@ -47,25 +44,6 @@ export async function collectPromises(c: Scope): Promise<Promises> {
   }
   endPromiseWait(memory)
   return verdict.kind === 'wait' ? { ...verdict, kind: 'give up' } : verdict
-}
-
-/**
- * A cheap round for the time in which voters usually turn to the winner. It leaves out the old primary, and judges by an earlier
- * position of this member. That is enough to promote, because its WAL only grows.
- * @returns `null`: it takes a full round
- */
-async function askStandbys(c: Scope, since: Instant, position: WalPosition | null): Promise<Promises | null> {
-  if (position === null || elapsedMs(since, c.clock.now()) >= CHEAP_ROUNDS_MS) return null
-  const standbys = votersToAsk(c).filter(({ name }) => !isSyncLeader(c.view.sync, name))
-  const judge = judgeBy(c, position)
-  const answers = await withBudget(c.clock, CHEAP_ROUNDS_MS, c.signal, ({ signal }) =>
-    askMembersUntil({ ...c, signal }, standbys, (said) => judge(said).kind === 'promote'),
-  )
-  const verdict = judge(answers)
-  if (verdict.kind === 'give up' || countReachable(answers) < votesNeeded(c.view.sync, c.name)) return null
-  // The next steps need this member's position as it is now.
-  c.sql.forgetObservation()
-  return { ...verdict, answers }
 }
 
 async function askVoters(c: Scope, since: Instant): Promise<Promises> {
@@ -90,8 +68,14 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   const answers = await withBudget(c.clock, limitMs, c.signal, ({ signal }) =>
     askMembersUntil({ ...c, signal }, voters, isEnough),
   )
+  let verdict = judge(answers)
+  if (verdict.kind === 'give up') {
+    // A voter may seem to be ahead only because both members have received WAL since this one read its position.
+    c.sql.forgetObservation()
+    verdict = judgeBy(c, (await ownPosition(c)) ?? position)(answers)
+  }
   if (hasOldPrimaryEnded(view, answers)) noteOldPrimaryEnded(memory)
-  return { ...judge(answers), answers }
+  return { ...verdict, answers }
 }
 
 function hasEndedEarlier({ memory }: Scope): boolean {

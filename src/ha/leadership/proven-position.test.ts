@@ -140,13 +140,16 @@ function askedMembers(s: Scene, answer: (times: number) => void): string[] {
   return asked
 }
 
-test('the winner waits for a voter, and leaves the lost primary alone', async () => {
+test('the winner waits for a voter, but not for the answer of the lost primary', async () => {
   const s = quorum().peer('c', { follows: null })
+  const statuses = s.ha.peers.statuses.bind(s.ha.peers)
+  s.ha.peers.statuses = (members, budget) =>
+    s.did('acquire') && members.some(({ name }) => name === 'b') ? new Promise(() => {}) : statuses(members, budget)
   const asked = askedMembers(s, (times) => {
     if (times === 3) s.peer('c', { follows: 'a' })
   })
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-  assert.deepEqual(asked, ['c', 'c', 'c'])
+  assert.deepEqual(asked, ['b', 'c', 'b', 'c', 'b', 'c'])
 })
 
 test('the winner keeps the lock when it has received the same further WAL as its voter', async () => {
