@@ -119,6 +119,7 @@ test('3.3 a replica goes on with what it does', async () => {
 
 test('3.3 and 9 a promotion whose lock is lost before its script ended does not happen', async () => {
   const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
   let release = (): void => {}
   Object.assign(s.ha.lifecycle, { prePromote: () => new Promise((end) => (release = () => end(true))) })
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')

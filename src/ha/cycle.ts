@@ -1,35 +1,31 @@
-import { EMPTY_VIEW, isLocked, isSystemIdentifier, memberNamed } from '../cluster/keys/view.ts'
-import { endCatchUp } from './admission/catch-up.ts'
-import { continueBootstrap, yieldToEarlierCluster } from './bootstrap/bootstrap.ts'
-import { foreignData, missingData } from './bootstrap/directory.ts'
-import { waitForKilledProcesses } from './killed-server.ts'
-import { locked } from './leader.ts'
-import { forgetFreeLock } from './leadership/free-lock.ts'
-import { reportOutdatedDcs } from './leadership/take-lock.ts'
+/**
+ * One HA cycle. The agent reads the DCS, gathers the facts, names its situation, and carries out that situation's duty; see `situation/`.
+ * Afterwards it does the upkeep that no election depends on, and publishes its member key.
+ */
+import { EMPTY_VIEW, isSystemIdentifier, memberNamed } from '../cluster/keys/view.ts'
 import { beginCycle } from './local-server.ts'
-import { forgetFailsafe } from './lock/failsafe.ts'
-import { isLeader } from './lock/lease.ts'
-import { storeOutage } from './lock/store-outage.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
+import { restartForLostMemory } from './progress/lost-memory.ts'
 import { beginProgressWatch, watchProgress } from './progress/watch.ts'
-import { race } from './race.ts'
 import { rebuildIfWalIsGone } from './rebuild/rebuild.ts'
 import { reconnectAfterRestart } from './reconnect.ts'
 import { forgetDivergence } from './recovery/divergence.ts'
-import { notRunning } from './recovery/recover.ts'
-import { learnWalOnDisk, settleWalOnDisk } from './recovery/start.ts'
-import { stillStarting, verifyStart } from './recovery/starting.ts'
-import { endWaitToFollow } from './recovery/starting-standby.ts'
-import { settleDoubt } from './recovery/wal-doubt.ts'
+import { settleWalOnDisk } from './recovery/start.ts'
 import { scheduledRestart } from './requests/scheduled-restart.ts'
 import { syncSlotsAndFirstCallback } from './retention/slots.ts'
+import { DUTIES } from './situation/duties.ts'
+import { endExpiredState } from './situation/lifetimes.ts'
+import { type Facts, situationOf } from './situation/situation.ts'
+import { type Survey, survey } from './situation/survey.ts'
 import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle, reloadView, type StoreReader, takeResumed } from './view-loading.ts'
-import { whileBusy } from './while-busy.ts'
 import { type Cycle, type Ha, holdsLock, inStore } from './world.ts'
 
-/** One cycle: reads the cluster, decides, acts (spec ha.md 3). Runs under the mutex; never throws. */
+/** Without the DCS no other fact changes the situation, and gathering them would use up the rest of the lease. */
+const NO_DCS: Facts = { lock: 'unknown', server: 'running', role: 'standby', isPaused: false, isStandbyCluster: false }
+
+/** Runs under the mutex, and never throws. */
 export function runCycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   return ha.mutex.run(async () => {
     const { journal, clock } = ha
@@ -61,60 +57,51 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   sql.forgetObservation()
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
+  const c = newCycle(ha, view ?? EMPTY_VIEW, signal)
   if (!view) {
-    const outcome = await storeOutage(newCycle(ha, EMPTY_VIEW, signal))
+    const outcome = await doDuty(c, NO_DCS)
     await watchProgress({ ...ha, signal })
     return outcome
   }
-  if (isLocked(view)) {
-    forgetFreeLock(memory)
-    reportOutdatedDcs(ha, null)
-  }
-  const c = newCycle(ha, view, signal)
-  // Whatever went wrong: a member whose key ends is gone for the others, and with it its slots and its vote.
   const hadLock = holdsLock(c)
-  const outcome = await guarded(ha, () => decideAndAct(c))
+  // The member key is published even after an exception. If it expired, this member would lose its slots and its vote.
+  const outcome = await guarded(ha, async () => {
+    await prepare(c)
+    const facts = await survey(c)
+    const done = await doDuty(c, facts)
+    return c.storeFailed ? done : upkeep(c, facts, done)
+  })
   settleWalOnDisk(memory)
-  // Whoever has just adopted a server can pause the cluster at once: there is a configuration to write that into.
-  if (!hadLock && !c.storeFailed) await guarded(ha, async () => completeStore(c).then(() => outcome))
-  if (!c.storeFailed) await endOfCycle(c)
-  if (!c.storeFailed) await watchProgress(c)
+  if (c.storeFailed) return outcome
+  // A DBA who has just adopted a server can pause the cluster at once, because the `config` key exists.
+  if (!hadLock) await guarded(ha, async () => completeStore(c).then(() => outcome))
+  await resumeStrictMode(c)
+  await publishMember(c, signal)
+  await watchProgress(c)
   return outcome
 }
 
-async function decideAndAct(c: Cycle): Promise<CycleResult> {
-  await prepare(c)
-  const decided = await decide(c)
-  if (!decided.rule.startsWith('promotion-postponed')) endCatchUp(c)
-  const outcome = (c.storeFailed ? null : await rebuildIfWalIsGone(c)) ?? decided
-  return c.storeFailed ? outcome : syncSlotsAndFirstCallback(c, outcome)
+async function doDuty(c: Cycle, facts: Survey): Promise<CycleResult> {
+  const situation = situationOf(facts)
+  endExpiredState(c, facts, situation)
+  const { unless = [], does } = DUTIES[situation]
+  for (const check of unless) {
+    const outcome = await check(c, facts)
+    if (outcome) return outcome
+  }
+  return does(c, facts)
 }
 
-/** The branches, in order (spec ha.md 3.3 to 3.10); the first that has something to say ends the decision. */
-async function decide(c: Cycle): Promise<CycleResult> {
-  const { actions, memory, postgres } = c
-  if (postgres.hasKilledProcesses) return waitForKilledProcesses(c)
-  const yielded = await yieldToEarlierCluster(c)
-  if (yielded) return yielded
-  if (actions.running) await endWaitToFollow(c)
-  if (actions.running) return whileBusy(c, actions.running)
-  const unusable =
-    (await stillStarting(c)) ??
-    (memory.bootstrap.active ? await continueBootstrap(c) : null) ??
-    (await verifyStart(c)) ??
-    (await missingData(c)) ??
-    (await foreignData(c))
-  if (unusable) return unusable
-  await learnWalOnDisk(c)
-  await settleDoubt(c)
-  if (!postgres.isAlive()) return notRunning(c)
-  if (!isLocked(c.view)) return race(c)
-  const decided = await locked(c)
-  if (decided.rule === 'following-leader') await reconnectAfterRestart(c)
-  return (c.storeFailed ? null : await scheduledRestart(c)) ?? decided
+/** Upkeep that begins a long action gives the cycle its result. */
+async function upkeep(c: Cycle, { server, lock }: Facts, done: CycleResult): Promise<CycleResult> {
+  if (done.rule === 'following-leader') await reconnectAfterRestart(c)
+  // A restart during an election would take a candidate or a voter away.
+  const mayRestart = server === 'running' && (lock === 'renewed' || lock === 'held by another')
+  const restart = mayRestart ? (restartForLostMemory(c) ?? (await scheduledRestart(c))) : null
+  return syncSlotsAndFirstCallback(c, (await rebuildIfWalIsGone(c)) ?? restart ?? done)
 }
 
-/** Spec ha.md 3.2. */
+/** In a pause the DBA may stop the agent, so the fence is off. Afterwards the data may be other data, so nothing known about them counts. */
 async function prepare(
   c: OwnMember & StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'slots' | 'dataDirectory' | 'fence'>,
 ): Promise<void> {
@@ -143,10 +130,4 @@ async function completeStore(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'd
     await inStore(c, (budget) => dcs.writeConfig(memory.store.dynamicConfig, null, budget))
     await reloadView(c)
   }
-}
-
-async function endOfCycle(c: OwnMember & Pick<Cycle, 'view' | 'dcs' | 'signal'>): Promise<void> {
-  if (isLeader(c)) forgetFailsafe(c)
-  await resumeStrictMode(c)
-  await publishMember(c, c.signal)
 }

@@ -1,18 +1,15 @@
 import { isFailoverPossible } from './leadership/successors.ts'
-import { releaseLock, renewLock } from './lock/lock.ts'
-import { storeOutage } from './lock/store-outage.ts'
+import { releaseLock } from './lock/lock.ts'
 import { type CycleResult, result } from './messages.ts'
-import { type Cycle, holdsLock, logLockOwner } from './world.ts'
+import { type Facts, leads } from './situation/situation.ts'
+import type { Cycle } from './world.ts'
 
 /**
  * Killed processes hang in I/O. Until they exit the cycle keeps away from the data directory: it would hang there too, and their
  * last writes could land in a rewound or restarted server. A leader cannot come back meanwhile, so it fails over if it can.
  */
-export async function waitForKilledProcesses(c: Cycle): Promise<CycleResult> {
-  logLockOwner(c)
-  const lock = holdsLock(c) ? await renewLock(c) : 'refused'
-  if (lock === 'unknown') return storeOutage(c)
-  if (lock === 'done' && (c.settings.paused || (await isFailoverPossible(c)))) {
+export async function waitForKilledProcesses(c: Cycle, facts: Facts): Promise<CycleResult> {
+  if (leads(facts) && (c.settings.paused || (await isFailoverPossible(c)))) {
     c.actions.abort()
     c.postgres.becomes('demoted')
     await c.fence.disable()

@@ -1,77 +1,74 @@
+/** The duties of the member that has the lock, apart from the promotion. */
 import { pending } from '../cluster/keys/failover-request.ts'
-import { lockOwner } from '../cluster/keys/view.ts'
+import { elapsedMs } from '../cluster/time.ts'
 import { endIdlePrimary } from './demotion/idle-primary.ts'
 import { stepDown } from './demotion/step-down.ts'
-import { isPrimary, isPrimaryOrPromoting } from './local-server.ts'
-import { deleteLock, renewLockWithStatus } from './lock/lock.ts'
-import { storeOutage } from './lock/store-outage.ts'
+import { failOverIfFaster } from './fast-failover/crash-failover.ts'
+import { isFailoverPossible } from './leadership/successors.ts'
+import { armFence } from './lock/lease.ts'
+import { deleteLock } from './lock/lock.ts'
 import { type CycleResult, result } from './messages.ts'
-import { restartForLostMemory } from './progress/lost-memory.ts'
+import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion/first-checkpoint.ts'
-import { enforcePrimary } from './promotion/primary-role.ts'
-import { enforceStandbyLeader } from './promotion/standby-leader.ts'
-import { follow } from './recovery/follow.ts'
-import { handleRequestAsLeader, hurryForFailover } from './requests/failover-request.ts'
-import { type Cycle, holdsLock, logLockOwner } from './world.ts'
+import { maintainHistory } from './promotion/history.ts'
+import { finishSlowPromotion } from './promotion/stuck-promotion.ts'
+import { handleRequestAsLeader, interruptForFailover, manualFailover } from './requests/failover-request.ts'
+import { notePrimaryRecord } from './retention/archive-need.ts'
+import type { Facts } from './situation/situation.ts'
+import type { Survey } from './situation/survey.ts'
+import { syncStep } from './sync/step.ts'
+import type { Cycle } from './world.ts'
 
-/** Somebody has the lock (spec ha.md 7.1). */
-export async function locked(c: Cycle): Promise<CycleResult> {
-  logLockOwner(c)
-  const outcome = await (holdsLock(c) ? withLock(c) : withoutLock(c))
-  return (c.storeFailed ? null : restartForLostMemory(c)) ?? outcome
+/** A leader passes the lock on when its server is of no use to clients, or on request. A manual failover goes first, because it names the successor. */
+export async function handOverIfDue(c: Cycle, { lock }: Facts): Promise<CycleResult | null> {
+  if (lock === 'won') return null
+  const unfit = manualFailover(c) ? null : ((await endStalledPrimary(c)) ?? (await endIdlePrimary(c)))
+  return unfit ?? handleRequestAsLeader(c)
 }
 
-async function withLock(c: Cycle): Promise<CycleResult> {
-  const { settings, view, name } = c
-  const isOrderedAway = await hurryForFailover(c)
-  // A pause ends the wait for standbys: without the lock, no member would be promoted until the cluster is resumed.
-  if (settings.paused && c.memory.sync.catchUp === null && !(await isPrimary(c))) {
-    if (pending(view.failover)?.candidate === name) return result('waiting-to-become-primary')
-    if (!settings.standbyCluster) {
-      await deleteLock(c, c.signal, null)
-      return result('paused-lock-removed-not-primary')
-    }
-  }
-  const answer = await renewLockWithStatus(c)
-  if (answer === 'unknown') return storeOutage(c)
-  if (answer === 'refused') return renewalRefused(c)
-  if (isOrderedAway) return asLockOwner(c)
-  return (await endStalledPrimary(c)) ?? (await endIdlePrimary(c)) ?? asLockOwner(c)
+/** Without the fence, this server would go on taking writes beside its successor if the agent hung. */
+export async function keepFenced(c: Cycle): Promise<CycleResult | null> {
+  if (await armFence(c)) return null
+  await stepDown(c, 'fence cannot be activated')
+  return result('demote-fence')
 }
 
-/** The store says that the lock is somebody else's, or gone for good: this server must not be a primary any more. */
-async function renewalRefused(c: Cycle): Promise<CycleResult> {
-  c.log.error('failed to update leader lock')
-  if (!(await isPrimaryOrPromoting(c))) return result('not-promoting-renewal-refused')
-  if (c.settings.paused) return result('paused-keep-primary-without-renewal')
-  await stepDown(c, 'renewal refused')
-  return result('demoted-renewal-refused')
-}
-
-/** Spec ha.md 7.2. */
-async function asLockOwner(c: Cycle): Promise<CycleResult> {
-  const requested = await handleRequestAsLeader(c)
-  if (requested) return requested
+export async function serveAsPrimary(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+  notePrimaryRecord(c, true)
+  c.postgres.becomes('primary')
+  finishSlowPromotion(c)
+  c.coordinator.announcePrimary()
   await checkpointAfterPromotion(c)
-  const { name, postgres } = c
-  if (c.settings.standbyCluster) {
-    const settled = postgres.role === 'standby_leader'
-    return enforceStandbyLeader(
-      c,
-      settled ? result('standby-leader-with-lock', name) : result('standby-leader-had-lock'),
-    )
-  }
-  return enforcePrimary(c, { already: result('leader-with-lock', name), promoting: result('promote-with-lock') })
+  const ended = await unlessDiskHangs(c, async (signal) => {
+    const step = { ...c, signal }
+    await syncStep(step)
+    await maintainHistory(step)
+    return step.view
+  })
+  if (!ended) return result('waiting-for-disk')
+  c.view = ended.value
+  return lock === 'won' ? result('acquired-lock') : result('leader-with-lock', c.name)
 }
 
-function withoutLock(c: Cycle): Promise<CycleResult> {
-  const owner = lockOwner(c.view) ?? ''
-  const { name } = c
-  return c.settings.standbyCluster
-    ? follow(c, {
-        demoting: result('not-primary-in-standby-cluster'),
-        following: result('following-standby-leader', name, owner),
-      })
-    : follow(c, { demoting: result('demote-no-lock'), following: result('following-leader', name, owner) })
+/** The cycle renews the lock for as long as an action takes, so an action that hangs would block every failover. */
+export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult | null> {
+  // An in-place upgrade has steps of its own for a primary that fails.
+  if (!action || action.kind === 'upgrade') return null
+  const isStart = action.kind === 'start-primary'
+  const failedOver = (await endStalledPrimary(c)) ?? (isStart ? await failOverIfFaster(c, c.actions.since) : null)
+  if (failedOver) return failedOver
+  const { since } = c.actions
+  const isRecovering = action.kind === 'single-user-recovery' || (isStart && c.postgres.state === 'crashed')
+  const isOverdue = since !== null && elapsedMs(since, c.clock.now()) >= c.settings.primaryStartTimeoutMs
+  if (!isRecovering || !isOverdue || !(await isFailoverPossible(c))) return interruptForFailover(c, action)
+  await stepDown(c, 'crash recovery too slow')
+  return result('crash-recovery-too-slow')
+}
+
+/** A request that names this member means that its promotion is under way. */
+export async function giveUpIdleLock(c: Cycle): Promise<CycleResult> {
+  if (pending(c.view.failover)?.candidate === c.name) return result('waiting-to-become-primary')
+  await deleteLock(c, c.signal, null)
+  return result('paused-lock-removed-not-primary')
 }

@@ -47,13 +47,13 @@ export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] 
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     return verdict.because
   }
+  c.problems.report('clients_not_admitted', null)
   const gaveUp = verdict?.kind === 'give up'
   if (verdict) log[gaveUp ? 'warning' : 'info'](`The wait for standbys ends after ${waitedMs} ms: ${verdict.because}`)
   noteAwaited(memory, gaveUp ? null : clock.now())
   return null
 }
 
-/** For a new lock, and for every cycle that does not postpone a promotion. */
 export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problems'>): void {
   if (memory.sync.catchUp === null) return
   noteCatchUp(memory, null)

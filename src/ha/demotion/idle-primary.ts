@@ -9,6 +9,10 @@ import { stepDown } from './step-down.ts'
 
 export const NOT_IDLE: Idleness = { since: null }
 
+export function endIdleness({ memory }: Pick<Cycle, 'memory'>): void {
+  memory.idleness = NOT_IDLE
+}
+
 /**
  * A lock holder whose server never becomes a primary must not keep the lock for ever. It gets as long as a start may take, and
  * gives up only where another member can take over. For a primary that stalls see progress/stalled-primary.ts.
@@ -18,7 +22,7 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   const isExempt = settings.paused || settings.standbyCluster !== null || isStarting(postgres.state)
   // The wait for standbys has limits of its own, and a successor would lack WAL.
   if (isExempt || memory.sync.catchUp !== null || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
-    memory.idleness = NOT_IDLE
+    endIdleness(c)
     return null
   }
   const now = clock.now()
@@ -26,7 +30,6 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
   memory.idleness = { since }
   if (elapsedMs(since, now) < Math.max(settings.primaryStartTimeoutMs, settings.ttlMs)) return null
   if (!(await isFailoverPossible(c))) return null
-  memory.idleness = NOT_IDLE
   await stepDown(c, 'serves no clients')
   return result('stopped-idle-primary')
 }

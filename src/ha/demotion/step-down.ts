@@ -53,7 +53,6 @@ const REASONS = {
   'disk hangs': { mode: 'immediate', ends: 'any', seemsHung: true },
   'fence cannot be activated': { mode: 'immediate' },
   'lock not held': { mode: 'immediate-nolock' },
-  'renewal refused': { mode: 'immediate-nolock' },
   'lock lost while starting': {
     mode: 'immediate-nolock',
     says: ['info', 'Lost lock while starting up. Demoting self.'],

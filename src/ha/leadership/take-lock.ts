@@ -2,7 +2,7 @@ import { type Cycle, considered, decided } from '../world.ts'
 import { bestCopy } from './best-copy.ts'
 import { contestOf, elect } from './contests.ts'
 import { formerLeader, type OwnFacts } from './facts.ts'
-import { noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
+import { forgetFreeLock, noteCatchUp, noteOldPrimaryEnded, noteWin } from './free-lock.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { otherAddresses } from './known-members.ts'
 import { cleanRequest } from './operator-request.ts'
@@ -61,8 +61,13 @@ async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Ver
   return verdict.rule === unknownToSuspendedPrimary.name ? decide(rules, await gatherRaceFacts(c, own)) : verdict
 }
 
+export function endVacancy(c: Pick<Cycle, 'memory' | 'problems'>): void {
+  forgetFreeLock(c.memory)
+  c.problems.report('dcs_outdated', null)
+}
+
 /** This wait may need an operator, so `status` shows it. */
-export function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdict['objection']): void {
+function reportOutdatedDcs(c: Pick<Cycle, 'problems' | 'log'>, objection: Verdict['objection']): void {
   const text = objection?.rule === outdatedDcs.name ? objection.because : null
   if (c.problems.report('dcs_outdated', text)) c.log.error(`Not taking the lock: ${text}`)
 }

@@ -1,7 +1,7 @@
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Memory } from '../memory.ts'
 import type { OwnLease } from '../state/own-lease.ts'
-import type { Ha } from '../world.ts'
+import type { Cycle, Ha } from '../world.ts'
 
 export const NO_LEASE: OwnLease = { until: LONG_AGO, termMs: 0, taken: false }
 
@@ -19,6 +19,15 @@ export function extendLease(memory: Known, until: Instant, termMs: number): void
 /** Tells the fence until when this server may write. */
 export function guardLease({ memory, fence }: Pick<Ha, 'memory' | 'fence'>): Promise<void> {
   return fence.keepAlive(memory.lease.until, memory.lease.termMs)
+}
+
+/** @returns whether the server may take writes: the fence runs, or the cluster is paused and the DBA is in charge */
+export async function armFence({
+  memory,
+  settings,
+  fence,
+}: Pick<Cycle, 'memory' | 'settings' | 'fence'>): Promise<boolean> {
+  return settings.paused || fence.isRunning || fence.activate(memory.lease.until, memory.lease.termMs)
 }
 
 export function noteLockTaken(memory: Known): void {

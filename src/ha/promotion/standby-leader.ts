@@ -4,19 +4,24 @@ import { observation } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { requestDivergenceCheck } from '../recovery/divergence.ts'
 import { follow } from '../recovery/follow.ts'
+import type { Facts } from '../situation/situation.ts'
 import { forgetPromises } from '../sync/step.ts'
 import { remoteMember } from '../upstream.ts'
+import { reloadView } from '../view-loading.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 
 /** How long the remote primary may take to say on which timeline it is. */
 const REMOTE_ANSWER_MS = 5000
 
-/** The lock owner of a standby cluster follows the remote primary and never promotes (spec ha.md 7.5). */
-export async function enforceStandbyLeader(c: Cycle, following: CycleResult): Promise<CycleResult> {
-  if (c.postgres.role === 'standby_leader') await forgetPromises(c)
+/** The leader of a standby cluster is never promoted, because the remote primary takes the writes. */
+export async function followRemotePrimary(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+  const isSettled = c.postgres.role === 'standby_leader'
+  if (isSettled) await forgetPromises(c)
   if (await remoteIsOnNewerTimeline(c)) await requestDivergenceCheck(c, c.signal)
-  return follow(c, { demoting: result('not-primary-following-remote'), following, refresh: true })
+  await reloadView(c)
+  if (lock === 'won') return follow(c, result('standby-leader-by-acquiring'))
+  return follow(c, isSettled ? result('standby-leader-with-lock', c.name) : result('standby-leader-had-lock'))
 }
 
 /**

@@ -6,19 +6,28 @@ import { noteGivenBack } from '../leadership/free-lock.ts'
 import { type SuccessorSearch, successorHas } from '../leadership/successors.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
+import type { Facts } from '../situation/situation.ts'
 import { nameCaughtUpStandbys } from '../sync/handover.ts'
 import type { SyncScope } from '../sync/scope.ts'
+import { syncStep } from '../sync/step.ts'
 import { type Cycle, did, saw } from '../world.ts'
-import { noteHandover, noteReplay } from './promotion.ts'
+import { noteHandover, noteReplay } from './attempt.ts'
 
 /** No client can write meanwhile, so a query that blocks replay gets no longer than this. */
 const BLOCKED_MS = 1000
+
+export async function watchPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+  await syncStep(c)
+  return (
+    (await freeStuckPromotion(c)) ?? (lock === 'won' ? result('acquired-lock') : result('leader-with-lock', c.name))
+  )
+}
 
 /**
  * A promotion ends only after all received WAL is replayed. If replay stands still, this terminates the sessions that block it;
  * if that does not help, it hands the lock to a member that has the same WAL. @returns `null`: this member keeps the lock
  */
-export async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
+async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, clock } = c
   const seen = await observation(c)
   if (!seen?.inRecovery || settings.paused) return null

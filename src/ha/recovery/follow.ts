@@ -1,36 +1,35 @@
 import { isStarting } from '../../cluster/instance.ts'
-import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import { isLocked, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
-import { demoteCluster } from '../demotion/demotion.ts'
-import { stepDown } from '../demotion/step-down.ts'
 import { livingPrimary } from '../leadership/free-lock.ts'
-import { isPrimary, isPrimaryOrPromoting, observation, streamedTimeline } from '../local-server.ts'
+import { observation, streamedTimeline } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
+import type { Facts } from '../situation/situation.ts'
 import { chooseUpstream } from '../upstream.ts'
-import { reloadView } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { repairIsPending, requestDivergenceCheck } from './divergence.ts'
 import { type FollowFacts, planFollowing } from './follow-plan.ts'
 import { type RepairScope, repairDivergence } from './rejoin.ts'
 import { startsOnAnotherTimeline } from './starting-standby.ts'
 
-export interface FollowReasons {
-  /** The result when this server was a primary and has been demoted. */
-  readonly demoting: CycleResult
-  readonly following: CycleResult
-  /** Read the view again first. */
-  readonly refresh?: boolean
+export function followLeader(c: Cycle, { lock, isStandbyCluster }: Facts): Promise<CycleResult> {
+  if (lock === 'beaten') return follow(c, result('follow-race-lost'))
+  if (lock === 'stood back')
+    return follow(c, result(isNofailover(c.identity().tags) ? 'follow-not-allowed' : 'follow-not-healthiest'))
+  return follow(
+    c,
+    result(isStandbyCluster ? 'following-standby-leader' : 'following-leader', c.name, lockOwner(c.view) ?? ''),
+  )
 }
 
-/** Makes this server follow whom it should (spec ha.md 7.4). */
-export async function follow(c: Cycle, reasons: FollowReasons): Promise<CycleResult> {
+/** Points a standby at its upstream. @param following the result if that needs no repair */
+export async function follow(c: Cycle, following: CycleResult): Promise<CycleResult> {
   const { settings, postgres } = c
-  if (reasons.refresh) await reloadView(c)
   const upstream = chooseUpstream(c)
-  if (await isPrimaryOrPromoting(c)) return settings.paused ? keepPrimaryInPause(c) : demotePrimary(c, reasons.demoting)
   if (settings.paused && (!isLocked(c.view) || !(await repairIsPending(c, c.signal)))) {
     if (postgres.role !== 'standby_leader') postgres.becomes('replica')
     if (!upstream) return result('no-action', c.name)
@@ -40,26 +39,7 @@ export async function follow(c: Cycle, reasons: FollowReasons): Promise<CycleRes
   const repair = await repairDivergence(c)
   if (repair) return repair
   await resumeReplay(c)
-  return pointAt(c, upstream, reasons.following)
-}
-
-/** Pause: a primary without the lock goes on. Nobody ends one of two; whoever is on duty has to know (spec ha.md 24.21). */
-async function keepPrimaryInPause(
-  c: Pick<Cycle, 'name' | 'view' | 'memory' | 'signal' | 'log' | 'postgres' | 'sql'>,
-): Promise<CycleResult> {
-  const { view, name, log, postgres } = c
-  const leader = leaderMember(view)
-  if (leader?.data.role === 'primary' && leader.name !== name)
-    log.warning(`${leader.name} has the lock and is a primary too: what is written here, it does not have`)
-  if (postgres.role !== 'promoted' || (await isPrimary(c))) postgres.becomes('primary')
-  return result('paused-primary-without-lock')
-}
-
-async function demotePrimary(c: Cycle, reason: CycleResult): Promise<CycleResult> {
-  if (c.settings.standbyCluster)
-    return beginOrBusy(c, longAction('demote-cluster'), reason, (signal) => demoteCluster(c, signal))
-  await stepDown(c, 'lock not held')
-  return reason
+  return pointAt(c, upstream, following)
 }
 
 /** Standby cluster: somebody promoted this server by hand; its next timeline exists here but not in the source. */

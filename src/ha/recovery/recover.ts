@@ -8,61 +8,31 @@ import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { whyNotStartOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { isFailoverPossible, type SuccessorSearch } from '../leadership/successors.ts'
 import type { ServerScope } from '../local-server.ts'
-import { deleteLock, renewLock, stepAside } from '../lock/lock.ts'
-import { storeOutage } from '../lock/store-outage.ts'
+import { deleteLock, stepAside } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { forgetFailedPromotion } from '../promotion/promotion.ts'
-import { type Cycle, holdsLock, logLockOwner, saw } from '../world.ts'
+import { type Facts, leads } from '../situation/situation.ts'
+import { type Cycle, holdsLock } from '../world.ts'
 import { repairIsPending } from './divergence.ts'
 import { planRecovery, type RecoveryFacts } from './recovery-plan.ts'
 import { rejoin } from './rejoin.ts'
 import { noteStartOrdered, permissionToLaunch } from './start.ts'
 import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
-/** No PostgreSQL runs here (spec ha.md 3.9). */
-export async function notRunning(c: Cycle): Promise<CycleResult> {
-  c.log.warning('Postgresql is not running.')
-  const { role, state } = c.postgres
-  saw(c, 'PostgreSQL is not running', { role, state, holdsLock: holdsLock(c) })
-  return (await leftStopped(c)) ?? recover(c)
-}
-
-/** In pause a stopped server stays stopped, unless it waits for a rewind (spec ha.md 3.9). `null`: it is to be started. */
-async function leftStopped(
-  c: Pick<
-    Cycle,
-    'name' | 'view' | 'settings' | 'signal' | 'memory' | 'clock' | 'dcs' | 'journal' | 'log' | 'postgres' | 'recovery'
-  >,
-): Promise<CycleResult | null> {
-  const { memory, settings, postgres } = c
-  if (!settings.paused) {
-    postgres.settle('crashed')
-    return null
-  }
-  logLockOwner(c)
+/** The DBA may be working on the files. Only a server that this agent has stopped for a rewind is started again. */
+export async function leaveStopped(c: Cycle, known: Facts): Promise<CycleResult> {
   if (holdsLock(c)) {
-    postgres.settle('stopped')
     await deleteLock(c, c.signal, null)
     return result('paused-lock-removed-not-running')
   }
-  const { state } = memory.divergence
-  if (state === 'failed' || (state !== 'done' && !(await repairIsPending(c, c.signal)))) {
-    postgres.settle('stopped')
-    return result('paused-not-running')
-  }
-  postgres.settle('stopped')
-  return null
+  const isRewinding = c.memory.divergence.state === 'done' || (await repairIsPending(c, c.signal))
+  return isRewinding ? recover(c, known) : result('paused-not-running')
 }
 
-/** PostgreSQL is not running although it should (spec ha.md 5.1). */
-async function recover(c: Cycle): Promise<CycleResult> {
-  logLockOwner(c)
-  const lock = holdsLock(c) ? await renewLock(c) : 'refused'
-  if (lock === 'unknown') return storeOutage(c)
-  const failedOver = lock === 'done' ? await failOverIfFaster(c, null) : null
+export async function recover(c: Cycle, known: Facts): Promise<CycleResult> {
+  const failedOver = leads(known) ? await failOverIfFaster(c, null) : null
   if (failedOver) return failedOver
-  const facts = await recoveryFacts(c, lock === 'done')
+  const facts = await recoveryFacts(c, leads(known))
   const step = planRecovery(facts)
   if (step !== 'start in place') await c.fence.disable()
   switch (step) {
@@ -70,7 +40,6 @@ async function recover(c: Cycle): Promise<CycleResult> {
       await stepDown(c, 'crashed')
       return result('crashed-fail-over')
     case 'pass the lock on':
-      forgetFailedPromotion(c.memory)
       await stepAside(c, 'promotion')
       return result('lock-released-promotion')
     case 'wait for room':

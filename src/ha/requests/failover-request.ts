@@ -51,16 +51,15 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   return accept(c, request, await observation(c))
 }
 
-function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverRequest | null {
+export function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverRequest | null {
   const request = pending(view.failover)
   return request?.leader === null && request.scheduledAt === null && request.candidate !== name ? request : null
 }
 
-/** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. @returns whether one is */
-export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<boolean> {
-  if (!manualFailover(c)) return false
+/** Where a manual failover is pending, this cycle's one query gets little time: PostgreSQL may hang. */
+export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<void> {
+  if (!manualFailover(c)) return
   await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
-  return true
 }
 
 /** A manual failover does not queue behind a restart, a switchover or a disk that hangs. `null`: the action goes on. */

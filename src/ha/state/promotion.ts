@@ -2,10 +2,10 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 
-/** The way from the lock to a primary. Written only by promotion.ts. */
+/** The way from the lock to a primary. Written only by promotion/attempt.ts. */
 export interface Promotion {
   /** What the `pre_promote` script says about the lock that this member has now. */
-  readonly prePromote: 'none' | 'running' | 'cancelled' | 'passed' | 'failed'
+  readonly prePromote: 'none' | 'running' | 'passed' | 'failed'
   /** The last promotion did not succeed. */
   readonly failed: boolean
   /** The number that this agent reserved for it: a view of the store may not show it yet, or not any more. */

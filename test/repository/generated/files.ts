@@ -8,6 +8,7 @@ import { metricsReference } from './metrics-reference.ts'
 import { problemsReference } from './problems-reference.ts'
 import { restReference } from './rest-reference.ts'
 import { rulesReference } from './rules-reference.ts'
+import { situationsReference } from './situations-reference.ts'
 
 /** A committed file that is made, wholly or in part, from the sources. */
 interface GeneratedFile {
@@ -39,6 +40,7 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
     make: (current) => `${current.split(MARK)[0]}${MARK}\n${configurationReference()}`,
   },
   page('docs/rules.md', rulesReference),
+  page('docs/development/situations.md', situationsReference),
   page('docs/cli.md', cliReference),
   page('docs/rest-api.md', restReference),
   page('docs/metrics.md', metricsReference),

@@ -25,11 +25,11 @@ export const frozenInPromotion: Scenario = {
   filters: {
     postgres: (ports, host) => ({
       ...ports,
-      lifecycle: overriding(ports.lifecycle, {
-        // A script before the promotion makes the moment long enough to be hit.
-        prePromote: async (signal) => {
-          if (host.agent && host.incarnations > 0) await host.agent.ha.clock.sleep(2000, signal)
-          return true
+      configuration: overriding(ports.configuration, {
+        // The last step before the promotion is slow, which makes the moment long enough to be hit.
+        setSynchronousStandbyNames: async (...request) => {
+          await ports.configuration.setSynchronousStandbyNames(...request)
+          if (ports.postgres.role === 'replica') await host.agent?.ha.clock.sleep(2000, new AbortController().signal)
         },
       }),
     }),

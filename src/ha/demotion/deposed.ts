@@ -1,0 +1,57 @@
+/** What happens to a server that takes writes although it should not. */
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import { leaderMember } from '../../cluster/keys/view.ts'
+import { longAction } from '../../cluster/reports/long-action.ts'
+import { beginOrBusy } from '../long-action.ts'
+import { type CycleResult, result } from '../messages.ts'
+import type { Facts } from '../situation/situation.ts'
+import type { Survey } from '../situation/survey.ts'
+import type { Cycle } from '../world.ts'
+import { demoteCluster } from './demotion.ts'
+import { stepDown } from './step-down.ts'
+
+export async function endWrites(c: Cycle, { server, lock, action }: Survey): Promise<CycleResult> {
+  // Only the `pre_promote` script runs so far, and the server can stay up as a standby.
+  if (c.memory.promotion.prePromote === 'running') {
+    c.actions.abort()
+    return result('promotion-cancelled-lock-lost')
+  }
+  if (action) {
+    c.log.info(`Demoting primary during ${action.text}`)
+    await stepDown(c, 'lock lost during a long action')
+    return result('lock-lost-during-action', action.text)
+  }
+  if (server === 'opening') {
+    await stepDown(c, 'lock lost while starting')
+    return result('lock-lost-while-starting')
+  }
+  const outcome = whyDeposed(c, lock)
+  if (c.settings.standbyCluster && lock !== 'lost') return beginClusterDemotion(c, outcome)
+  await stepDown(c, 'lock not held')
+  return outcome
+}
+
+function whyDeposed(c: Pick<Cycle, 'identity' | 'settings'>, lock: Facts['lock']): CycleResult {
+  if (lock === 'lost') return result('demoted-renewal-refused')
+  if (lock === 'beaten') return result('demoted-race-lost')
+  if (lock === 'stood back')
+    return result(isNofailover(c.identity().tags) ? 'demote-not-allowed' : 'demote-not-healthiest')
+  return result(c.settings.standbyCluster ? 'not-primary-in-standby-cluster' : 'demote-no-lock')
+}
+
+export function demoteToStandbyLeader(c: Cycle, facts: Facts): CycleResult {
+  return facts.isPaused ? toleratePrimary(c, facts) : beginClusterDemotion(c, result('not-primary-following-remote'))
+}
+
+function beginClusterDemotion(c: Cycle, outcome: CycleResult): CycleResult {
+  return beginOrBusy(c, longAction('demote-cluster'), outcome, (signal) => demoteCluster(c, signal))
+}
+
+/** In a pause the DBA decides which of two primaries stays, and has to know that there are two. */
+export function toleratePrimary(c: Pick<Cycle, 'name' | 'view' | 'log' | 'postgres'>, { role }: Facts): CycleResult {
+  const leader = leaderMember(c.view)
+  if (leader?.data.role === 'primary' && leader.name !== c.name)
+    c.log.warning(`${leader.name} has the lock and is a primary too: what is written here, it does not have`)
+  if (role === 'primary') c.postgres.becomes('primary')
+  return result('paused-primary-without-lock')
+}

@@ -1,0 +1,84 @@
+import { pending } from '../../cluster/keys/failover-request.ts'
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { isPrimary, isReceiving, observation } from '../local-server.ts'
+import { hasPromised } from '../lock/failsafe.ts'
+import { isLeader } from '../lock/lease.ts'
+import { acquireLock, releaseLock } from '../lock/lock.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { isDiskStalled } from '../progress/watch.ts'
+import { requestDivergenceCheck } from '../recovery/divergence.ts'
+import type { Facts } from '../situation/situation.ts'
+import { reloadView } from '../view-loading.ts'
+import { awaitNextLeader, awaitPromotion, insideCycleMs } from '../waiting.ts'
+import { type Cycle, holdsLock } from '../world.ts'
+import { noteFreeLock } from './free-lock.ts'
+import { settleRequest } from './operator-request.ts'
+import { judgeCandidacy } from './take-lock.ts'
+
+/** A member that may not lead waits so long for another member to take the lock, before it chooses its upstream. */
+const ANOTHER_LEADER_MS = 2000
+
+/**
+ * A replica that stands back for a better candidate waits so long for that candidate to take the lock. Otherwise the replica would
+ * clear `primary_conninfo` and then set it again, and the new leader would wait for both reloads before its promotion.
+ */
+const RIVAL_MS = 250
+
+/** An election changes only the lock. What then happens to the server follows from the member's situation. */
+export async function runForLock(c: Cycle): Promise<Facts['lock'] | 'own key'> {
+  if (await mayPrimaryReturn(c)) return 'deferred'
+  // A promotion would hang on this disk, so an equally good member goes first.
+  if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, ANOTHER_LEADER_MS, c.signal)
+  const candidacy = await judgeCandidacy(c)
+  if (candidacy !== 'lead') {
+    await awaitWinner(c, candidacy === 'yield')
+    return 'stood back'
+  }
+  const answer = await acquireLock(c)
+  if (answer === 'unknown') return 'unknown'
+  // While the request was on its way, this member may have promised a primary in failsafe mode that it would not lead.
+  if (answer === 'done' && hasPromised(c)) {
+    await releaseLock(c, c.signal)
+    return 'beaten'
+  }
+  if (answer === 'done') await settleRequest(c)
+  await reloadView(c)
+  if (answer === 'refused') return holdsLock(c) ? 'own key' : 'beaten'
+  return isLeader(c) ? 'won' : 'unconfirmed'
+}
+
+async function awaitWinner(c: Cycle, hasBetterRival: boolean): Promise<void> {
+  // The winner then need not have the most WAL, so this member may have to be rewound.
+  if (pending(c.view.failover)?.candidate || (isNofailover(c.identity().tags) && !c.settings.paused)) {
+    await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
+    await requestDivergenceCheck(c, c.signal)
+  } else if (hasBetterRival) await awaitNextLeader(c, insideCycleMs(c, RIVAL_MS), c.signal)
+  await reloadView(c)
+}
+
+/** A primary that still sends WAL may only have lost the DCS. It takes one `loop_wait` to see whether WAL arrives. */
+async function mayPrimaryReturn(c: Cycle): Promise<boolean> {
+  const { settings, memory, clock } = c
+  const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
+  if (!isWanted || pending(c.view.failover)?.candidate || memory.position.previousLsn === null) return false
+  if (await isPrimary(c)) return false
+  const freeMs = elapsedMs(noteFreeLock(memory, clock.now()), clock.now())
+  if (freeMs < settings.loopWaitMs) return true
+  return freeMs < settings.primaryRaceBackoffMs && isReceiving(memory, await observation(c))
+}
+
+/** How much longer the election is put off; `null`: it is not. */
+export function raceBackoffLeftMs(c: Pick<Cycle, 'memory' | 'clock'>): number | null {
+  const { since } = c.memory.freeLock
+  if (since === null) return null
+  const leftMs = c.memory.settings.primaryRaceBackoffMs - elapsedMs(since, c.clock.now())
+  return leftMs > 0 ? leftMs : null
+}
+
+/** The view is outdated or the election is still to come, so it is too early to choose an upstream. */
+export function waitForNextCycle(c: Pick<Cycle, 'name' | 'memory' | 'clock'>, { lock, role }: Facts): CycleResult {
+  if (lock === 'deferred') return result('race-backoff', c.name, Math.round((raceBackoffLeftMs(c) ?? 0) / 1000))
+  if (lock === 'unconfirmed') return result('follow-race-lost')
+  return result(role === 'standby' ? 'not-promoting-renewal-refused' : 'paused-keep-primary-without-renewal')
+}

@@ -1,0 +1,48 @@
+import type { Instant } from '../../cluster/time.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
+import type { Memory } from '../memory.ts'
+import type { Promotion, PromotionReplay } from '../state/promotion.ts'
+
+export const NO_PROMOTION: Promotion = {
+  prePromote: 'none',
+  failed: false,
+  reserved: null,
+  begun: false,
+  replay: null,
+  handedOverAt: null,
+}
+
+type Known = Pick<Memory, 'promotion'>
+
+function change(memory: Known, changes: Partial<Promotion>): void {
+  memory.promotion = { ...memory.promotion, ...changes }
+}
+
+/** The answer of `pre_promote` and a failure count only for the lock that this member had then. A script that still runs has to be cancelled first. */
+export function endAttempt({ memory }: { readonly memory: Known }): void {
+  if (memory.promotion.prePromote !== 'running') change(memory, { prePromote: 'none', failed: false })
+}
+
+export function notePrePromote(memory: Known, prePromote: Promotion['prePromote']): void {
+  change(memory, { prePromote })
+}
+
+export function noteReserved(memory: Known, reserved: Timeline): void {
+  change(memory, { reserved, begun: false })
+}
+
+export function noteBegun(memory: Known): void {
+  change(memory, { prePromote: 'none', begun: true, replay: null })
+}
+
+export function noteOutcome(memory: Known, failed: boolean): void {
+  change(memory, { failed })
+}
+
+export function noteReplay(memory: Known, replay: PromotionReplay | null): void {
+  change(memory, { replay })
+}
+
+export function noteHandover(memory: Known, handedOverAt: Instant): void {
+  change(memory, { replay: null, handedOverAt })
+}

@@ -1,0 +1,72 @@
+import { clusterTimeline } from '../../cluster/keys/history.ts'
+import { withSlotRecords } from '../../cluster/keys/status.ts'
+import { backlogAt } from '../../cluster/wal/archiving.ts'
+import { maxLsn } from '../../cluster/wal/lsn.ts'
+import { highestCredible, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { lastLsnAfterElection } from '../leadership/own-position.ts'
+import { observation, type ServerScope, walPosition } from '../local-server.ts'
+import { asLastLeader, currentSlotRecords } from '../status.ts'
+import { type Cycle, did, inStore } from '../world.ts'
+import { noteReserved } from './attempt.ts'
+
+/**
+ * Takes the number of the timeline that the coming promotion will begin, and says so in the store before PostgreSQL is
+ * promoted. PostgreSQL only knows the numbers in its own files: a member that was promoted and lost, and one that
+ * never heard of it, would both call their history by the same number, and neither PostgreSQL nor a comparison of
+ * numbers could tell them apart later: one would replay the other's WAL.
+ * @returns `null` when the number could not be taken: then nobody is promoted now
+ */
+export async function reserveTimeline(
+  c: Pick<
+    Cycle,
+    'name' | 'identity' | 'view' | 'memory' | 'sql' | 'dcs' | 'signal' | 'clock' | 'journal' | 'settings' | 'slots'
+  > &
+    ServerScope &
+    Pick<Cycle, 'archiveWatch'>,
+): Promise<Timeline | null> {
+  const { view, memory, sql, dcs } = c
+  const { reserved, begun } = memory.promotion
+  // Taken in a cycle before, for a promotion that was postponed.
+  if (reserved !== null && !begun && view.status.timeline === reserved) return reserved
+  const own = await sql.identifyTimeline(c.signal)
+  if (own === null) return null
+  // The write below replaces the last primary's record.
+  await inheritBacklog(c, own)
+  const told = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
+  const seenBefore = timeline(Math.max(own, memory.store.trust.timeline))
+  const archived = c.archiveWatch?.newestTimeline()
+  const used = highestCredible(own, [
+    clusterTimeline(view.history),
+    view.status.timeline,
+    seenBefore,
+    archived,
+    ...told,
+  ])
+  const next = timeline(used + 1)
+  const status = {
+    ...view.status,
+    ...withSlotRecords(currentSlotRecords(c, null)),
+    lastLsn: await lastLsnAfterElection(c),
+    timeline: next,
+    leader: asLastLeader(c, true),
+  }
+  const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
+  did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
+  if (written.kind !== 'done') return null
+  noteReserved(memory, next)
+  return next
+}
+
+/** In a switchover the former primary archives its WAL itself. A record of another timeline is left over from an earlier leader. */
+async function inheritBacklog(
+  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'archiveWatch'>,
+  own: Timeline,
+): Promise<void> {
+  const { leader, lastLsn } = c.view.status
+  const oldest = leader?.unarchived
+  if (!oldest?.startsWith(timelineHex(own)) || leader?.name === c.name || c.view.failover?.leader) return
+  const seen = await observation(c)
+  if (!seen?.archiver) return
+  const at = { primary: lastLsn, own: maxLsn(walPosition(seen), c.memory.position.proof?.end) }
+  c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
+}

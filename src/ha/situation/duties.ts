@@ -1,0 +1,117 @@
+import { continueBootstrap } from '../bootstrap/bootstrap.ts'
+import { demoteToStandbyLeader, endWrites, toleratePrimary } from '../demotion/deposed.ts'
+import { waitForKilledProcesses } from '../killed-server.ts'
+import { giveUpIdleLock, handOverIfDue, keepFenced, serveAsPrimary, watchLongAction } from '../leader.ts'
+import { waitForNextCycle } from '../leadership/election.ts'
+import { storeOutage } from '../lock/store-outage.ts'
+import { type CycleResult, result } from '../messages.ts'
+import { seekPromotion } from '../promotion/promotion.ts'
+import { followRemotePrimary } from '../promotion/standby-leader.ts'
+import { watchPromotion } from '../promotion/stuck-promotion.ts'
+import { followLeader } from '../recovery/follow.ts'
+import { leaveStopped, recover } from '../recovery/recover.ts'
+import { giveUpStart, watchStart } from '../recovery/starting.ts'
+import type { Cycle } from '../world.ts'
+import type { Situation } from './situation.ts'
+import type { Survey } from './survey.ts'
+
+interface Duty {
+  /** The situation and the duty in words, for the manual. */
+  readonly says: string
+  /** These may end the situation. The first that returns a result takes the place of `does`. */
+  readonly unless?: readonly ((c: Cycle, facts: Survey) => Promise<CycleResult | null>)[]
+  readonly does: (c: Cycle, facts: Survey) => Promise<CycleResult> | CycleResult
+}
+
+/** What the agent does in each situation. */
+export const DUTIES: Readonly<Record<Situation, Duty>> = {
+  primary: {
+    says: 'The member has the lock and its server takes writes. The agent reconciles synchronous replication and the `history` key.',
+    unless: [handOverIfDue, keepFenced],
+    does: serveAsPrimary,
+  },
+  following: {
+    says: 'The server is a standby without the lock. The agent points it at its upstream, and rewinds it if it has diverged.',
+    does: followLeader,
+  },
+  elected: {
+    says: 'The member has the lock and its server is still a standby. The agent promotes it as soon as that is safe.',
+    unless: [handOverIfDue],
+    does: seekPromotion,
+  },
+  promoting: {
+    says: 'The server was told to promote and still replays WAL. The agent ends the sessions that block the replay.',
+    unless: [handOverIfDue, keepFenced],
+    does: watchPromotion,
+  },
+  deposed: {
+    says: 'The server takes writes, or is about to, without the lock. The agent stops it, which prevents split-brain.',
+    does: endWrites,
+  },
+  'cut off': {
+    says: 'The DCS does not answer. The agent demotes a primary before its lease ends, unless failsafe mode or a pause keeps it.',
+    does: storeOutage,
+  },
+  undecided: {
+    says: 'The election is put off, or the lock has changed hands during this cycle. The agent waits for the next cycle.',
+    does: waitForNextCycle,
+  },
+  'busy leader': {
+    says: 'A long action runs on the member with the lock. The agent ends it only for a failover.',
+    unless: [watchLongAction],
+    does: (_, { action }) => result('kept-lock-during-action', action?.text ?? ''),
+  },
+  busy: {
+    says: 'A long action runs on a member without the lock. The member takes no part in an election until it ends.',
+    does: (c, { action, lock }) => {
+      if (lock === 'free') c.log.info('not healthy enough for leader race')
+      return result('action-in-progress', action?.text ?? '')
+    },
+  },
+  stopped: {
+    says: 'The server is down. The agent starts it as the primary, fails over, or rejoins it as a standby.',
+    does: recover,
+  },
+  'starting leader': {
+    says: 'The member has the lock and its server is starting. The agent fails over after `primary_start_timeout`.',
+    does: watchStart,
+  },
+  'failed to start': {
+    says: 'The server is down again after a start. The agent releases the lock, and tries again in a later cycle.',
+    does: giveUpStart,
+  },
+  unkillable: {
+    says: 'Killed processes hang in I/O. The agent keeps away from the data directory, and releases the lock if another member can lead.',
+    does: waitForKilledProcesses,
+  },
+  'without data': {
+    says: 'The data directory is empty, unreadable or foreign. The agent fills an empty one, and leaves any other as it is.',
+    does: (_, { obstacle }) => obstacle ?? result('unexpected'),
+  },
+  bootstrapping: {
+    says: 'The member is creating a new cluster. The agent takes the next step, or gives way to an existing cluster.',
+    does: continueBootstrap,
+  },
+  'standby leader': {
+    says: 'The member has the lock of a standby cluster. The agent points its server at the remote primary.',
+    unless: [handOverIfDue],
+    does: followRemotePrimary,
+  },
+  'misplaced primary': {
+    says: 'The member has the lock of a standby cluster, but its server takes writes. Outside a pause the agent demotes it.',
+    unless: [handOverIfDue],
+    does: demoteToStandbyLeader,
+  },
+  'stopped in a pause': {
+    says: 'The server is down in a pause. The agent releases the lock, and leaves the server stopped.',
+    does: leaveStopped,
+  },
+  'idle lock': {
+    says: 'The member has the lock in a pause, but its server is a standby. The agent releases the lock, unless a request names this member.',
+    does: giveUpIdleLock,
+  },
+  'unlocked primary': {
+    says: 'The server takes writes without the lock in a pause. The agent leaves it running, and warns if the leader is a primary too.',
+    does: toleratePrimary,
+  },
+}

@@ -1,0 +1,41 @@
+/**
+ * The agent remembers some things only for as long as a situation lasts. This table ends them, so that no way out of a situation has to.
+ * A wait that outlived its situation would count as elapsed the next time, and a permission would count for a lock that it was not given for.
+ */
+import { isLocked } from '../../cluster/keys/view.ts'
+import { endCatchUp } from '../admission/catch-up.ts'
+import { endIdleness } from '../demotion/idle-primary.ts'
+import { endVacancy } from '../leadership/take-lock.ts'
+import { forgetFailsafe } from '../lock/failsafe.ts'
+import { endAttempt } from '../promotion/attempt.ts'
+import type { Cycle } from '../world.ts'
+import { type Facts, leads, type Situation } from './situation.ts'
+
+type Scope = Pick<Cycle, 'view' | 'memory' | 'problems'>
+
+interface Now extends Facts {
+  readonly situation: Situation
+  readonly hasLeader: boolean
+}
+
+interface Lifetime {
+  readonly lastsWhile: (now: Now) => boolean
+  readonly ends: readonly ((c: Scope) => void)[]
+}
+
+/** A term lasts from one election to the loss of that lock. A silent DCS does not end it. */
+const isSameTerm = ({ lock }: Now): boolean => lock === 'renewed' || lock === 'idle' || lock === 'unknown'
+
+const LIFETIMES: readonly Lifetime[] = [
+  // A winner may have to release the lock at once, and the waits of the election then go on.
+  { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endVacancy] },
+  { lastsWhile: isSameTerm, ends: [endAttempt, endIdleness] },
+  { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
+  // The members' consent stands in for the DCS only until the DCS confirms the lock again.
+  { lastsWhile: (now) => !leads(now), ends: [forgetFailsafe] },
+]
+
+export function endExpiredState(c: Scope, facts: Facts, situation: Situation): void {
+  const now = { ...facts, situation, hasLeader: isLocked(c.view) }
+  for (const { lastsWhile, ends } of LIFETIMES) if (!lastsWhile(now)) for (const end of ends) end(c)
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Scene } from '../testing/scene.ts'
+import { DUTIES } from './duties.ts'
+import { type Facts, LOCK_STANDINGS, SERVER_CONDITIONS, SERVER_ROLES, situationOf } from './situation.ts'
+
+const ALL = SERVER_CONDITIONS.flatMap((server) =>
+  LOCK_STANDINGS.flatMap((lock) =>
+    SERVER_ROLES.flatMap((role) =>
+      [false, true].flatMap((isPaused) =>
+        [false, true].map((isStandbyCluster): Facts => ({ server, lock, role, isPaused, isStandbyCluster })),
+      ),
+    ),
+  ),
+)
+const situations = (where: (facts: Facts) => boolean) => new Set(ALL.filter(where).map(situationOf))
+
+test('each situation of the table can arise', () => {
+  assert.deepEqual(
+    situations(() => true),
+    new Set(Object.keys(DUTIES)),
+  )
+})
+
+test('outside a pause, a server that may take writes is deposed unless the DCS has granted it the lock', () => {
+  const mayWrite = (f: Facts) =>
+    f.server === 'opening' || (['running', 'busy'].includes(f.server) && f.role !== 'standby')
+  const isRefused = (f: Facts) => !['renewed', 'won', 'unconfirmed', 'unknown'].includes(f.lock)
+  assert.deepEqual(
+    situations((f) => !f.isPaused && mayWrite(f) && isRefused(f)),
+    new Set(['deposed']),
+  )
+})
+
+test('a pause deposes no server and recovers none', () => {
+  const paused = situations((f) => f.isPaused)
+  assert.ok(!paused.has('deposed') && !paused.has('stopped'))
+})
+
+test('only a running standby with a confirmed lock is promoted, and never in a standby cluster', () => {
+  const elected = ALL.filter((f) => situationOf(f) === 'elected')
+  assert.deepEqual(
+    new Set(elected.map((f) => `${f.server} ${f.role} ${f.lock} ${f.isStandbyCluster}`)),
+    new Set(['running standby renewed false', 'running standby won false']),
+  )
+})
+
+test('the time that a leader served no clients does not count in its next term', async () => {
+  const s = new Scene().leader(null).peer('b', { tags: { failover_priority: 1 } })
+  s.tags = { failover_priority: 2 }
+  Object.assign(s.ha.sql, { identifyTimeline: async () => null })
+  for (const term of ['first', 'second']) {
+    s.leader(null)
+    await s.cycle()
+    assert.equal((await s.cycle()).rule, 'promotion-postponed-timeline', term)
+    await s.leader('b').cycle()
+    s.nowMs += 3_600_000
+    await s.cycle()
+  }
+})
+
+test('the consent of pre_promote does not count for a later lock', async () => {
+  const s = new Scene().leader(null)
+  s.server.prePromoteScript = 'passes'
+  await s.cycle()
+  await s.leader('b').cycle()
+  await s.leader(null).cycle()
+  assert.deepEqual(
+    s.calls.filter((call) => call.includes('promote')),
+    ['pre_promote', 'pre_promote'],
+  )
+})

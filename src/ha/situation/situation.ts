@@ -1,0 +1,97 @@
+/**
+ * In each cycle a member is in exactly one situation. It follows from the facts below and from nothing else, so an agent that has just
+ * started acts like one that has run for a year.
+ *
+ * Invariant: outside a pause, a server that takes writes, or is about to, is left running only while the DCS confirms this member's
+ * lock. Every other such server is `deposed` or `cut off`. Without this rule two primaries could accept commits (split-brain).
+ */
+
+/** What the agent finds on its host. It needs no SQL for this, because a server that hangs must not delay the renewal of the lock. */
+export const SERVER_CONDITIONS = [
+  /** Killed processes hang in I/O and have not exited. */
+  'unkillable',
+  /** A long action runs, such as a start, a rewind or a promotion. */
+  'busy',
+  /** This member is creating a new cluster. */
+  'bootstrapping',
+  /** The server is starting, and it either belongs to the lock's owner or will take writes when it is up. */
+  'opening',
+  /** The agent has ordered a start, and the server is down again. */
+  'failed to start',
+  /** The data directory is empty, unreadable or another cluster's. */
+  'unusable',
+  'stopped',
+  /** This includes a standby that is still starting, because it may need a new upstream before it can open. */
+  'running',
+] as const
+
+/** Where this member stands with the leader lock, after it has renewed the lock or run for it. */
+export const LOCK_STANDINGS = [
+  /** The DCS did not answer. */
+  'unknown',
+  'renewed',
+  'won',
+  /** The key has this member's name, but the member has no server that could lead, and did not renew it. */
+  'idle',
+  /** The DCS refused the renewal. */
+  'lost',
+  'held by another',
+  /** No member has the lock, and this member's server is in no condition to run for it. */
+  'free',
+  /** `primary_race_backoff` has put the election off. */
+  'deferred',
+  /** The rules of the election prefer another member, or none. */
+  'stood back',
+  /** Another member took the lock first. */
+  'beaten',
+  /** This member took the lock, but the next read of the DCS did not show that. */
+  'unconfirmed',
+] as const
+
+/** A promotion cannot be taken back, so a `promoting` server is as dangerous as a primary. */
+export const SERVER_ROLES = ['standby', 'promoting', 'primary'] as const
+
+export interface Facts {
+  readonly server: (typeof SERVER_CONDITIONS)[number]
+  readonly lock: (typeof LOCK_STANDINGS)[number]
+  readonly role: (typeof SERVER_ROLES)[number]
+  readonly isPaused: boolean
+  readonly isStandbyCluster: boolean
+}
+
+export function leads({ lock }: Pick<Facts, 'lock'>): boolean {
+  return lock === 'renewed' || lock === 'won'
+}
+
+function mayWrite({ server, role }: Facts): boolean {
+  return server === 'opening' || role !== 'standby'
+}
+
+/** The first rule that applies names the situation. */
+const RULES = [
+  ['cut off', (f) => f.lock === 'unknown'],
+  ['unkillable', (f) => f.server === 'unkillable'],
+  ['bootstrapping', (f) => f.server === 'bootstrapping'],
+  ['without data', (f) => f.server === 'unusable'],
+  ['failed to start', (f) => f.server === 'failed to start'],
+  ['stopped in a pause', (f) => f.server === 'stopped' && f.isPaused],
+  ['stopped', (f) => f.server === 'stopped'],
+  ['deposed', (f) => mayWrite(f) && !leads(f) && f.lock !== 'unconfirmed' && !f.isPaused],
+  ['busy leader', (f) => f.server === 'busy' && leads(f)],
+  ['busy', (f) => f.server === 'busy'],
+  ['starting leader', (f) => f.server === 'opening' && leads(f)],
+  ['idle lock', (f) => f.lock === 'idle'],
+  ['undecided', (f) => f.lock === 'deferred' || f.lock === 'unconfirmed' || f.lock === 'lost'],
+  ['unlocked primary', (f) => mayWrite(f) && !leads(f)],
+  ['following', (f) => !leads(f)],
+  ['misplaced primary', (f) => f.isStandbyCluster && mayWrite(f)],
+  ['standby leader', (f) => f.isStandbyCluster],
+  ['elected', (f) => f.role === 'standby'],
+  ['promoting', (f) => f.role === 'promoting'],
+] as const satisfies readonly (readonly [string, (facts: Facts) => boolean])[]
+
+export type Situation = (typeof RULES)[number][0] | 'primary'
+
+export function situationOf(facts: Facts): Situation {
+  return RULES.find(([, applies]) => applies(facts))?.[0] ?? 'primary'
+}

@@ -1,0 +1,108 @@
+/**
+ * Gathers the facts of a cycle: first the server's condition, then the lock, then the server's role. The order protects the lease. The
+ * condition says whether this member has any use for the lock, and only the role needs a query, which can hang.
+ */
+import { isStarting, roleClass } from '../../cluster/instance.ts'
+import { pending } from '../../cluster/keys/failover-request.ts'
+import { isLocked } from '../../cluster/keys/view.ts'
+import type { LongAction } from '../../cluster/reports/long-action.ts'
+import { yieldToEarlierCluster } from '../bootstrap/bootstrap.ts'
+import { foreignData, missingData } from '../bootstrap/directory.ts'
+import { runForLock } from '../leadership/election.ts'
+import { isPrimary } from '../local-server.ts'
+import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
+import type { CycleResult } from '../messages.ts'
+import { learnWalOnDisk } from '../recovery/start.ts'
+import { hasStartFailed, isOpening } from '../recovery/starting.ts'
+import { endWaitToFollow } from '../recovery/starting-standby.ts'
+import { settleDoubt } from '../recovery/wal-doubt.ts'
+import { hurryForFailover } from '../requests/failover-request.ts'
+import { type Cycle, holdsLock, logLockOwner, saw } from '../world.ts'
+import { type Facts, leads } from './situation.ts'
+
+/** The facts, and the details that some duties need. */
+export interface Survey extends Facts {
+  /** The long action of a `busy` server. It may have ended during the renewal. */
+  readonly action?: LongAction
+  /** What is wrong with `unusable` data. */
+  readonly obstacle?: CycleResult
+}
+
+const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as const
+
+export async function survey(c: Cycle): Promise<Survey> {
+  const { settings, postgres } = c
+  const found = await examineServer(c)
+  const lock = await settleLock(c, found.server)
+  // To a new agent, a server that fast failover has suspended seems to be starting. The renewal has waited until it resumed.
+  if (found.server === 'opening' && lock === 'renewed' && settings.peerLeaseMs !== null) {
+    await c.lifecycle.resolveStarting(c.signal)
+    if (postgres.state === 'running') return survey(c)
+  }
+  const role = await roleOf(c, { ...found, lock })
+  return { ...found, lock, role, isPaused: settings.paused, isStandbyCluster: settings.standbyCluster !== null }
+}
+
+async function examineServer(c: Cycle): Promise<Pick<Survey, 'server' | 'action' | 'obstacle'>> {
+  const { postgres, actions } = c
+  if (postgres.hasKilledProcesses) return { server: 'unkillable' }
+  const yielded = await yieldToEarlierCluster(c)
+  if (yielded) return { server: 'unusable', obstacle: yielded }
+  if (actions.running) await endWaitToFollow(c)
+  if (actions.running) return { server: 'busy', action: actions.running }
+  if (await isOpening(c)) return { server: 'opening' }
+  if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
+  if (c.memory.bootstrap.active) return { server: 'bootstrapping' }
+  if (hasStartFailed(c)) return { server: 'failed to start' }
+  const obstacle = (await missingData(c)) ?? (await foreignData(c))
+  if (obstacle) return { server: 'unusable', obstacle }
+  await learnWalOnDisk(c)
+  await settleDoubt(c)
+  if (postgres.isAlive()) return { server: 'running' }
+  c.log.warning('Postgresql is not running.')
+  saw(c, 'PostgreSQL is not running', { role: postgres.role, state: postgres.state, holdsLock: holdsLock(c) })
+  postgres.settle(c.settings.paused ? 'stopped' : 'crashed')
+  return { server: 'stopped' }
+}
+
+/** This is the only place where a cycle renews the lock or runs for it, so no duty can forget to. */
+async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['lock']> {
+  const isRunning = server === 'running'
+  if (isRunning && !isLocked(c.view)) {
+    const standing = await runForLock(c)
+    // The first read may have been outdated. A primary whose own key is there after all has lost nothing.
+    if (standing !== 'own key') return standing
+  }
+  logLockOwner(c)
+  if (!holdsLock(c)) return isLocked(c.view) ? 'held by another' : 'free'
+  if (isRunning) await hurryForFailover(c)
+  if (!(await hasUseForLock(c, server))) return 'idle'
+  const answer = await (isRunning ? renewLockWithStatus(c) : renewLock(c))
+  if (answer === 'refused') c.log.error('failed to update leader lock')
+  return RENEWALS[answer]
+}
+
+/** A paused agent neither starts nor promotes a server unasked, so it must not keep the lock from a member that the DBA promotes. */
+async function hasUseForLock(c: Cycle, server: Facts['server']): Promise<boolean> {
+  const { settings } = c
+  if (server === 'bootstrapping' || server === 'unusable' || server === 'failed to start') return false
+  if (!settings.paused || server === 'busy' || server === 'unkillable') return true
+  if (server === 'stopped') return false
+  // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.
+  if (c.memory.sync.catchUp !== null || (await isPrimary(c))) return true
+  return settings.standbyCluster !== null && pending(c.view.failover)?.candidate !== c.name
+}
+
+async function roleOf(c: Cycle, known: Pick<Facts, 'server' | 'lock'>): Promise<Facts['role']> {
+  const { postgres, memory } = c
+  // A new cluster has no lock yet, and acknowledges no commit until it has.
+  if (known.server === 'busy' && !memory.bootstrap.active) {
+    if (memory.promotion.prePromote === 'running') return 'promoting'
+    return roleClass(postgres.role) === 'primary' ? 'primary' : 'standby'
+  }
+  if (known.server !== 'running' || known.lock === 'unknown') return 'standby'
+  if (await isPrimary(c)) return 'primary'
+  // The control file shows the end of a promotion a moment before sessions do.
+  const isAlmostPrimary = postgres.role === 'primary' && leads(known) && !c.settings.standbyCluster
+  return postgres.role === 'promoted' || isAlmostPrimary ? 'promoting' : 'standby'
+}
