@@ -17,7 +17,7 @@ import { unattendedServer } from './unattended-server.ts'
 /** `yield`: this standby stands back for a rival that has just answered, and that is about to take the lock. */
 export type Candidacy = 'lead' | 'yield' | 'stand back'
 
-/** Whether this member should try to take the lock that nobody has (spec ha.md 6.2). */
+/** Whether this member should try to take the lock that nobody has. */
 export async function judgeCandidacy(
   c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>,
 ): Promise<Candidacy> {
