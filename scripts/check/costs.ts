@@ -33,6 +33,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     { lane: 'machine', cpus: 0.8 },
   ],
   [['acceptance:**/backups', 'release:**/rolling-upgrade'], { seconds: 240 }],
+  [['release:**/mixed-modes'], { seconds: 700 }],
+  [['release:**/meanings'], { seconds: 120, cpus: 1.5 }],
   [['packages:packaging/repositories/*'], { seconds: 10 }],
   [['operator:**/chart', 'installation:**/image-backups'], { seconds: 1 }],
   [
