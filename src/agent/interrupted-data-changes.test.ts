@@ -108,7 +108,7 @@ function agent(postgresql: Partial<PostgresqlConfig> = {}) {
     backlog: { beforeRewind: nothing },
   } as unknown as RecoveryParts
   const dataDirectory = new LocalDataDirectory(base, base.server, async () => {})
-  const parts = { ...base, dataDirectory, guard: new StartGuard(base) }
+  const parts = { ...base, dataDirectory, guard: new StartGuard(base, base.server) }
   const recovery = new ServerRecovery(parts)
   recovery.suspectFile = nothing
   recovery.rewindSource = async () =>
@@ -128,7 +128,8 @@ async function started(): Promise<string> {
 }
 
 async function copyIfEmpty(): Promise<void> {
-  const { copies, dataDirectory, log } = agent()
+  const { copies, dataDirectory, guard, log } = agent()
+  await guard.settle('leader')
   if ((await dataDirectory.look()).kind === 'empty')
     assert.ok(await copies.make({ source }, never), JSON.stringify(log))
 }

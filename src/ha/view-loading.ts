@@ -30,6 +30,11 @@ export function forgetView(memory: Known): void {
   change(memory, { view: null })
 }
 
+/** The timelines and the leader that this agent has seen were those of another database. */
+export function forgetDatabase(memory: Known): void {
+  change(memory, { lockedView: null, trust: NO_TRUST })
+}
+
 /** The timelines of a standby cluster are those of its source, and say nothing about the DCS. */
 export function noteTimelines(memory: Known & Pick<Memory, 'settings'>, answers: readonly PeerStatus[]): void {
   if (!memory.settings.standbyCluster) change(memory, { trust: trustAfterAnswers(memory.store.trust, answers) })

@@ -25,6 +25,8 @@ export interface Recovery {
   suspectFile(signal: AbortSignal): Promise<string | null>
   /** A rewind was interrupted, and no second one can finish it. Absent where such data are always moved aside. */
   isRewindLost?(): Promise<boolean>
+  /** Absent where no work is ever cut off. */
+  readonly unfinished?: UnfinishedData
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last record of a stopped primary that is more than its own bookkeeping; `null`: cannot be known. */
@@ -108,3 +110,19 @@ export type RewindOutcome =
   /** Not tried now: the source is not ready, PostgreSQL still runs. Try again next cycle. */
   | { readonly kind: 'postponed'; readonly reason: string }
   | { readonly kind: 'failed'; readonly reason: string; readonly sourceHealthy: boolean }
+
+/**
+ * Where this member could get new data now. `leader`: a leader of the same database answers. `backup`: a replica method needs no
+ * leader. `hands off`: nothing may be replaced, as in a pause.
+ */
+export type Replacements = 'leader' | 'backup' | 'none' | 'hands off'
+
+/** The marker of a copy, a bootstrap or a rewind that was cut off. */
+export interface UnfinishedData {
+  isMarked(): Promise<boolean>
+  /**
+   * Removes a marker that does not describe the data, or data that `replacements` make dispensable.
+   * @returns the work whose marker keeps this member down; `null`: the cycle may go on
+   */
+  settle(replacements: Replacements): Promise<'copy' | 'rewind' | null>
+}

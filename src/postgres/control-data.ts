@@ -75,13 +75,19 @@ export async function peekSystemIdentifier(dataDir: string): Promise<string | nu
   return words ? String(new BigUint64Array(words.buffer, 0, 1)[0]) : null
 }
 
+/** When PostgreSQL last updated the control file, in seconds since 1970. Unlike the file's own time, it survives a copy. */
+export async function peekUpdateTime(dataDir: string): Promise<number | null> {
+  const words = await peekControlFile(dataDir, 8)
+  return words ? Number(new BigInt64Array(words.buffer, 24, 1)[0]) : null
+}
+
 const PEEKED_WORDS = 6
 
-async function peekControlFile(dataDir: string): Promise<Uint32Array<ArrayBuffer> | null> {
+async function peekControlFile(dataDir: string, count = PEEKED_WORDS): Promise<Uint32Array<ArrayBuffer> | null> {
   try {
     const file = await open(join(dataDir, 'global', 'pg_control'), 'r')
     try {
-      const words = new Uint32Array(PEEKED_WORDS)
+      const words = new Uint32Array(count)
       const { bytesRead } = await file.read(new Uint8Array(words.buffer), 0, words.byteLength, 0)
       return bytesRead === words.byteLength ? words : null
     } finally {

@@ -40,8 +40,7 @@ export interface LocalPostgres {
 /** Nothing is touched before `adopt`. */
 export function createPostgres(surroundings: Surroundings): LocalPostgres {
   const context = createContext(surroundings)
-  const guard = new StartGuard(context)
-  const ports = createPorts(context, guard)
+  const ports = createPorts(context)
   const { postgres, sql, lifecycle, dataDirectory, configuration } = ports
   return {
     ports,
@@ -50,7 +49,8 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {
-        if (!postgres.isAlive()) await guard.tidyUp().then(() => settleWalMove(dataDirectory.path))
+        if (!postgres.isAlive())
+          await ports.recovery.unfinished.clearBootstrap().then(() => settleWalMove(dataDirectory.path))
       } catch (error) {
         context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
@@ -68,8 +68,9 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
 }
 
 /** Each part is given those that were made before it. Its calls to later ones are all written out here. */
-function createPorts(context: Context, guard: StartGuard) {
+function createPorts(context: Context) {
   const server: WatchedServer = new WatchedServer(context, () => sql.serverGone())
+  const guard = new StartGuard(context, server)
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
     onObserved: (seen, signal) => configuration.observed(seen, signal),

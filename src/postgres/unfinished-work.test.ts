@@ -12,6 +12,7 @@ import type { Config } from '../config/types.ts'
 import type { Clock } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
 import { exists } from './files.ts'
+import { underMarker } from './marked-data.ts'
 import { StartGuard } from './rewind/start-guard.ts'
 import { dataFingerprint, orphanedTools, rewindWork, WorkNote } from './unfinished-work.ts'
 
@@ -134,7 +135,7 @@ function guardAt(now: { value: number }) {
   const clock: Clock = { ...systemClock, now: () => now.value as Instant }
   const config = () => ({ postgresql: { dataDir } }) as Config
   const problems = new MemberProblems()
-  return { guard: new StartGuard({ config, note, clock, log, problems }), log, problems }
+  return { guard: new StartGuard({ config, note, clock, log, problems }, { isAlive: () => false }), log, problems }
 }
 
 test('without a note a server may start', async () => {
@@ -158,6 +159,36 @@ test('a copy that was never finished is removed, and not started', async () => {
   assert.equal(await exists(dataDir), false)
   assert.equal(await exists(`${dataDir}.failed`), false)
   assert.equal(await note().read(), null)
+})
+
+test('without a leader neither data nor tablespaces are moved, and the problem names the marker', async () => {
+  const table = join(root, 'space', 'PG_15_1')
+  await mkdir(table, { recursive: true })
+  await note().write({ kind: 'copy', places: [join(root, 'space')] })
+  const { guard, problems } = guardAt({ value: 0 })
+  assert.ok(await guard.startForbidden(false))
+  assert.deepEqual([await exists(dataDir), await exists(table)], [true, true])
+  for (const replacements of ['none', 'backup', 'hands off'] as const)
+    assert.equal(await guard.settle(replacements), 'copy')
+  await rm(join(dataDir, 'global', 'pg_control'))
+  assert.equal(await guard.settle('none'), 'copy', 'a restore may be under way')
+  assert.deepEqual([await exists(dataDir), await exists(table)], [true, true])
+  await rm(problems.list[0]?.text.split('run: rm ')[1] ?? assert.fail())
+  assert.deepEqual([await guard.isMarked(), problems.list], [false, []])
+})
+
+test('the remains of a bootstrap make room for the next attempt, but other data in their place do not', async () => {
+  const context = { clock: systemClock, config: () => ({ postgresql: { dataDir } }) as Config, note }
+  const control = join(dataDir, 'global', 'pg_control')
+  const replace = (): Promise<void> => writeFile(`${control}.new`, 'x').then(() => rename(`${control}.new`, control))
+  const { guard } = guardAt({ value: 0 })
+  await underMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
+  await replace()
+  assert.equal(await guard.settle('none'), 'copy')
+  await underMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
+  assert.equal(await guard.settle('hands off'), 'copy')
+  assert.equal(await guard.settle('none'), null)
+  assert.deepEqual(await readdir(root), ['data.failed'])
 })
 
 test('a rewind that was cut off before it wrote anything is forgotten', async () => {
@@ -205,7 +236,9 @@ test('tools that an earlier agent left working on the directory are found and en
     await note().write({ kind: 'copy' })
     const ended = Promise.all([rewind, copy].map((one) => once(one, 'exit')))
     const { guard, log } = guardAt({ value: 0 })
-    await guard.tidyUp()
+    assert.equal(await guard.settle('hands off'), 'copy')
+    assert.equal(orphanedTools(dataDir).length, 2, 'in a pause they may be those of a DBA')
+    await guard.settle('leader')
     await ended
     assert.ok(log.lines.some((line) => line.includes(`Ending process ${copy.pid}`)))
     assert.equal(await exists(dataDir), false)

@@ -20,17 +20,30 @@ import { argumentsOf, executableOf, processIds } from './processes/process-table
  * Invariant: the note is on disk before the first change, and goes only when the data are whole and synced, or out of the way.
  * Only a program's exit status shows that it has finished: its last files can reach the disk before the others.
  *
- * A note is an order to delete. It is believed only where no other user can have written it: a file of our own, in a folder
+ * A note can have data deleted. It is believed only where no other user can have written it: a file of our own, in a folder
  * that only we and root can change, or in one of our own below it.
  */
-export type UnfinishedWork =
-  /** Whatever lies there is no data of anybody yet, or any more: it is removed. */
-  | {
-      readonly kind: 'copy'
-      /** Outside of the data directory, and free before the copy began: what lies there now is removed with it. */
-      readonly places?: readonly string[]
-    }
-  | RewindWork
+export type UnfinishedWork = CopyWork | RewindWork
+
+/** Data are being made or removed. The optional fields tell them from data that a DBA puts in their place: see marked-data.ts. */
+export interface CopyWork {
+  readonly kind: 'copy'
+  /** Outside of the data directory, and free before the copy began. */
+  readonly places?: readonly string[]
+  readonly by?: 'replica method' | 'bootstrap'
+  /** The backup label of this run of pg_basebackup, which no other backup has. */
+  readonly label?: string
+  /** Identifies the control file that the work has made. */
+  readonly control?: string
+}
+
+export interface Marker {
+  readonly work: UnfinishedWork
+  readonly paths: readonly string[]
+  readonly isInside: boolean
+  /** By the wall clock. */
+  readonly writtenMs: number
+}
 
 export interface RewindWork {
   readonly kind: 'rewind'
@@ -74,9 +87,20 @@ export class WorkNote {
     return (await this.#present())[0]?.work ?? null
   }
 
+  async marker(): Promise<Marker | null> {
+    const found = await this.#present()
+    const [first] = found
+    if (!first) return null
+    const paths = [...new Set(found.map(({ path }) => path))]
+    const document = parseJson(first.text)
+    const at = isObject(document) ? document['at'] : null
+    const writtenMs = typeof at === 'number' ? at : (await stat(first.path)).mtimeMs
+    return { work: first.work, paths, isInside: paths.includes(this.#inside), writtenMs }
+  }
+
   /** On disk when it returns. @throws where it can be written nowhere: then the work must not begin */
   async write(work: UnfinishedWork): Promise<void> {
-    const text = JSON.stringify({ ...work, data_dir: this.#dataDir })
+    const text = JSON.stringify({ ...work, data_dir: this.#dataDir, at: Date.now() })
     if (Buffer.byteLength(text) > BYTES_MAX) throw new Error('the copy would write to too many places')
     if (work.kind === 'rewind') {
       await putFile(this.#inside, text, 0o600)
@@ -157,7 +181,15 @@ function parseWork(text: string, dataDir: string, isTravelling: boolean): Unfini
   if (kind === 'rewind' && typeof fingerprint === 'string' && typeof timeline === 'number')
     return { kind, fingerprint, timeline, ...(typeof boot === 'string' ? { boot } : {}) }
   const places = isTravelling ? [] : parsePlaces(document['places'])
-  return places.length === 0 ? { kind: 'copy' } : { kind: 'copy', places }
+  // Up to release 5.2 a note did not name its writer, but only that of a replica had places.
+  const { by = 'places' in document ? 'replica method' : null, label, control } = document
+  return {
+    kind: 'copy',
+    ...(places.length > 0 ? { places } : {}),
+    ...(by === 'replica method' || by === 'bootstrap' ? { by } : {}),
+    ...(typeof label === 'string' ? { label } : {}),
+    ...(typeof control === 'string' ? { control } : {}),
+  }
 }
 
 function parsePlaces(value: Json | undefined): readonly string[] {

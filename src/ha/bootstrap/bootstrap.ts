@@ -27,6 +27,7 @@ import { writeSync } from '../sync/key.ts'
 import { setNames } from '../sync/names.ts'
 import { freshCycle, reloadView, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock, inStore, saw } from '../world.ts'
+import { type AttemptFacts, chooseSource, nextStep, rivalOf, stageOf } from './bootstrap-plan.ts'
 import { type BootstrapObstacle, bootstrapObstacle } from './earlier-data.ts'
 
 export const NO_BOOTSTRAP: Bootstrapping = {
@@ -49,25 +50,33 @@ export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
   change(memory, { joinAborted: true })
 }
 
-/** Nothing in the data directory: make a new cluster, or copy one (spec ha.md 4.1). */
+/** Begins a new cluster or a copy, as bootstrap-plan.ts decides. */
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
-  const { view, settings, bootstrap, copies, identity } = c
-  const nofailover = isNofailover(identity().tags)
+  const { view, settings } = c
   if (view.initialize !== null) change(c.memory, { missingSince: null })
-  if (!isLocked(view) && view.initialize === null && !nofailover && bootstrap.isConfigured())
-    return mustWaitForData(c) ? result('wait-for-leader') : ((await raceForInitialize(c)) ?? storeOutage(c))
   if (isPromotionAhead(c)) return result('wait-for-leader')
-  const source = isLocked(view) ? chooseCloneSource(c) : copyOfRemote(c)
-  if (source) {
-    return beginOrBusy(c, longAction('clone', source.text), result('clone', source.text), (signal) =>
-      cloneAndFollow(c, source.source, signal),
-    )
+  const copies = {
+    member: isLocked(view) ? chooseCloneSource(c) : null,
+    remote: copyOfRemote(c),
+    backup: c.copies.areMadeWithoutSource(settings) ? { source: null, text: '(without leader)' } : null,
   }
-  if (copies.areMadeWithoutSource(settings) && view.initialize !== '') {
-    const text = '(without leader)'
-    return beginOrBusy(c, longAction('clone', text), result('clone', text), (signal) => cloneAndFollow(c, null, signal))
-  }
-  return settings.standbyCluster ? result('wait-for-standby-leader') : result('wait-for-leader')
+  const chosen = chooseSource(stageOf(view), {
+    'new cluster': mayCreateCluster(c),
+    member: copies.member !== null,
+    remote: copies.remote !== null,
+    backup: copies.backup !== null,
+  })
+  if (chosen === 'new cluster')
+    return mustWaitForData(c) ? result('wait-for-leader') : ((await raceForInitialize(c)) ?? storeOutage(c))
+  const copy = chosen && copies[chosen]
+  if (!copy) return result(settings.standbyCluster ? 'wait-for-standby-leader' : 'wait-for-leader')
+  return beginOrBusy(c, longAction('clone', copy.text), result('clone', copy.text), (signal) =>
+    cloneAndFollow(c, copy.source, signal),
+  )
+}
+
+function mayCreateCluster({ bootstrap, identity }: Pick<Ha, 'bootstrap' | 'identity'>): boolean {
+  return bootstrap.isConfigured() && !isNofailover(identity().tags)
 }
 
 /**
@@ -121,36 +130,25 @@ export function bootstrapOnRequest(
 async function refusalOfRequest(
   c: DataLook & Pick<Cycle, 'settings' | 'identity' | 'actions' | 'dataDirectory'>,
 ): Promise<string | null> {
-  if (isLocked(c.view) || c.view.initialize !== null) return 'the cluster exists, or is being created'
+  if (stageOf(c.view) !== 'absent') return 'the cluster exists, or is being created'
   if (c.settings.paused) return 'the cluster is paused'
-  if (!c.bootstrap.isConfigured() || isNofailover(c.identity().tags))
-    return `${c.name} has no section bootstrap, or has the tag nofailover`
+  if (!mayCreateCluster(c)) return `${c.name} has no section bootstrap, or has the tag nofailover`
   if (c.actions.running) return `${c.actions.running.text} is in progress`
   if ((await c.dataDirectory.look()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
   const obstacle = obstacleIn(c)
   return obstacle?.kind === 'data' ? obstacle.text : null
 }
 
-/**
- * Until it has the lock a new cluster holds nothing of value, so it gives way to any sign of an earlier one, in the middle
- * of a step too. `null`: there is none.
- */
-export async function yieldToEarlierCluster(
-  c: DataLook & Undoing & Pick<Cycle, 'problems' | 'actions'>,
-): Promise<CycleResult | null> {
-  const { view, memory } = c
-  const isInitialized = isSystemIdentifier(view.initialize)
-  if (isInitialized || isLocked(view)) c.problems.report('bootstrap_waits', null)
+/** Whether a bootstrap has to end in the middle of a step. Each cycle asks, so this also ends the report of a wait for one. */
+export function mustYieldBootstrap(c: DataLook & Pick<Cycle, 'memory' | 'settings'>): boolean {
+  if (isSystemIdentifier(c.view.initialize) || isLocked(c.view)) c.problems.report('bootstrap_waits', null)
+  return c.memory.bootstrap.active && !holdsLock(c) && !c.settings.standbyCluster && findRival(c) !== null
+}
+
+function findRival(c: DataLook & Pick<Cycle, 'memory' | 'settings'>): string | null {
   // The members of a standby cluster all copy the same remote data.
-  if (!memory.bootstrap.active || c.settings.standbyCluster || holdsLock(c)) return null
-  const obstacle = isInitialized ? null : obstacleIn(c)
-  if (isLocked(view) || (isInitialized && view.initialize !== memory.bootstrap.systemIdentifier))
-    c.log.error('Another member has initialized the cluster meanwhile')
-  else if (obstacle?.kind === 'data') c.log.error(`Cancelling bootstrap: ${obstacle.text}`)
-  else return null
-  await c.lifecycle.cancelStart()
-  await c.actions.cancel()
-  return cancelBootstrap(c)
+  const earlierData = c.settings.standbyCluster ? null : obstacleIn(c)
+  return rivalOf({ view: c.view, holdsLock: holdsLock(c), system: c.memory.bootstrap.systemIdentifier, earlierData })
 }
 
 type Founder = Pick<
@@ -195,48 +193,56 @@ async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>
   })
 }
 
-/** The initialization under way, between its steps (spec ha.md 4.3). */
+/** Takes the next step of this member's bootstrap. */
 export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
-  const { memory, postgres, bootstrap, fence, log, clock } = c
-  if (!postgres.isAlive() || memory.bootstrap.result === false) return cancelBootstrap(c)
-  if (memory.bootstrap.result === null) {
-    if (!(await isPrimary(c))) return result('bootstrap-recovering')
-    postgres.becomes('primary')
-    return beginOrBusy(c, longAction('post_bootstrap'), result('post-bootstrap'), async (signal) => {
-      change(memory, { result: await bootstrap.finish(signal) })
-    })
+  const facts = await attemptFacts(c)
+  switch (nextStep(facts)) {
+    case 'give up':
+      return giveUp(c, facts.rival)
+    case 'await recovery':
+      return result('bootstrap-recovering')
+    case 'set up':
+      c.postgres.becomes('primary')
+      return beginOrBusy(c, longAction('post_bootstrap'), result('post-bootstrap'), async (signal) => {
+        change(c.memory, { result: await c.bootstrap.finish(signal) })
+      })
+    case 'publish':
+      return publish(c, c.memory.bootstrap.systemIdentifier ?? '')
   }
-  // There is no lease yet, and nobody else can have one: the key is still ours to take.
-  if (!(await fence.activate(later(clock.now(), c.settings.ttlMs), c.settings.ttlMs))) {
-    log.error('Cancelling bootstrap because watchdog activation failed')
-    return cancelBootstrap(c)
+}
+
+async function attemptFacts(c: Cycle): Promise<AttemptFacts> {
+  const { memory, dataDirectory, postgres } = c
+  const { result: isSetUp } = memory.bootstrap
+  const setup = isSetUp === null ? 'due' : isSetUp ? 'done' : 'failed'
+  // A restored backup has the identifier of the member that it must yield to, so its own is read only after that question.
+  if (setup === 'done' && !mustYieldBootstrap(c)) {
+    dataDirectory.forgetSystemIdentifier()
+    noteSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
   }
-  return openNewCluster(c)
+  const rival = setup === 'done' || mustYieldBootstrap(c) ? findRival(c) : null
+  if (!postgres.isAlive()) return { rival, setup, server: 'down' }
+  const isRecovering = rival === null && setup === 'due' && !(await isPrimary(c))
+  return { rival, setup, server: isRecovering ? 'recovering' : 'up' }
 }
 
 /**
- * From here on the cluster exists for others: identifier first, configuration, then the leader; and with synchronous
- * replication its key before that, for until it is there anybody with a copy could take over without what was acknowledged.
+ * Each write can be repeated, and the lock comes last. Members copy a leader as soon as they see one, and without the `sync` key such
+ * a copy could take over although it lacks acknowledged commits.
  */
-async function openNewCluster(c: Cycle): Promise<CycleResult> {
-  const { memory, settings, dataDirectory, callbacks, postgres, dcs, log, name, clock } = c
-  dataDirectory.forgetSystemIdentifier()
-  const identifier = (await dataDirectory.systemIdentifier(c.signal)) ?? ''
-  const { initialize } = c.view
-  if ((isLocked(c.view) && !holdsLock(c)) || (isSystemIdentifier(initialize) && initialize !== identifier)) {
-    log.error('Another member has initialized the cluster meanwhile')
-    return cancelBootstrap(c)
-  }
-  noteSystemIdentifier(memory, identifier)
-  const written = await replaceInitialize(c, identifier)
-  if (written.kind === 'refused') return result('initialize-lost')
-  if (written.kind !== 'done') return storeOutage(c)
-  const configured = await inStore(c, (budget) => dcs.writeConfig(memory.store.dynamicConfig, null, budget))
-  if (configured.kind !== 'done') return storeOutage(c)
+async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
+  const { memory, settings, callbacks, postgres, dcs, name, clock } = c
+  if (!(await c.fence.activate(later(clock.now(), settings.ttlMs), settings.ttlMs)))
+    return giveUp(c, 'Cancelling bootstrap because watchdog activation failed')
+  const named = await replaceInitialize(c, identifier)
+  if (named.kind === 'refused') return result('initialize-lost')
   const isSynchronous = syncMode(settings) !== 'off'
-  if (isSynchronous && (await writeSync(c, name, new NameSet(), 0)) !== 'done') return storeOutage(c)
-  const answer = await takeLock(c)
-  if (answer !== 'done') return storeOutage(c)
+  const isPublished =
+    named.kind === 'done' &&
+    (await inStore(c, (budget) => dcs.writeConfig(memory.store.dynamicConfig, null, budget))).kind === 'done' &&
+    (!isSynchronous || (await writeSync(c, name, new NameSet(), 0)) === 'done') &&
+    (await takeLock(c)) === 'done'
+  if (!isPublished) return storeOutage(c)
   change(memory, { active: false })
   await guardLease(c)
   await reloadView(c)
@@ -258,14 +264,12 @@ export function replaceInitialize(
   return inStore(c, (budget) => c.dcs.writeInitialize(identifier, options, budget))
 }
 
-type Undoing = Pick<
-  Cycle,
-  'settings' | 'log' | 'dcs' | 'lifecycle' | 'dataDirectory' | 'view' | 'memory' | 'clock' | 'signal'
->
-
 /** Leaves nothing behind that would block another try: neither the key nor a half-made data directory. */
-async function cancelBootstrap(c: Undoing): Promise<CycleResult> {
+async function giveUp(c: Cycle, reason: string | null): Promise<CycleResult> {
   const { settings, log, dcs, lifecycle, dataDirectory } = c
+  if (reason !== null) log.error(reason)
+  await lifecycle.cancelStart()
+  await c.actions.cancel()
   if (c.view.initialize === '') {
     log.info('removing initialize key after failed attempt to bootstrap the cluster')
     await inStore(c, (budget) => dcs.deleteInitialize(budget))
@@ -275,4 +279,8 @@ async function cancelBootstrap(c: Undoing): Promise<CycleResult> {
   change(c.memory, { active: false })
   log.error('Failed to bootstrap cluster')
   return fatal('bootstrap-failed')
+}
+
+export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | null> {
+  return mustYieldBootstrap(c) ? continueBootstrap(c) : null
 }

@@ -1,100 +1,133 @@
-import { isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
+/* Gathers the facts for standing.ts, and carries out its verdict. */
+import { NO_STATUS } from '../../cluster/keys/status.ts'
+import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
+import type { Replacements } from '../../ports/postgres-recovery.ts'
+import type { Upstream } from '../../ports/upstream.ts'
 import { requestInForce } from '../leadership/operator-request.ts'
 import { isPrimary } from '../local-server.ts'
 import { releaseLock } from '../lock/lock.ts'
-import type { OwnMember } from '../member-key.ts'
-import { type CycleResult, fatal, result } from '../messages.ts'
+import { type CycleResult, result } from '../messages.ts'
 import { unlessDiskHangs } from '../progress/disk-wait.ts'
-import { reloadView, type StoreReader } from '../view-loading.ts'
-import { type Cycle, holdsLock, logLockOwner } from '../world.ts'
+import { obstacleToCopy } from '../recovery/clone.ts'
+import { setDoubt } from '../recovery/wal-doubt.ts'
+import { remoteMember } from '../upstream.ts'
+import { forgetDatabase, reloadView } from '../view-loading.ts'
+import { type Cycle, holdsLock, inStore } from '../world.ts'
 import { fillEmptyDirectory, noteJoinAborted, noteSystemIdentifier, replaceInitialize } from './bootstrap.ts'
+import { type Disk, isUnnamed, isUpgradedSince, type Obstacle, standingOf } from './standing.ts'
 
-const INCOMPLETE =
-  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it'
+/** Reports what is wrong with the data, and registers their database where the DCS names none. `null`: they are usable. */
+export async function examineData(c: Cycle): Promise<Obstacle | null> {
+  const { name, view, problems, log } = c
+  const { paused } = c.settings
+  const disk = await readDisk(c)
+  const isUnknownStandby = disk.kind === 'database' && isUnnamed(view, paused) && (await runsAsUnknownStandby(c))
+  const facts = { name, disk, view, paused, holdsLock: holdsLock(c), isUnknownStandby }
+  const { obstacle, problem, notes = [], registers } = standingOf(facts)
+  for (const [level, text] of notes) log[level](text)
+  if (disk.kind !== 'hanging' && problem?.code !== 'data_unusable') problems.report('data_unusable', null)
+  if (problem && problems.report(problem.code, problem.text))
+    log.error(`This member cannot be started: ${problem.text}`)
+  if (registers === undefined) return obstacle
+  return (await register(c, registers)) ? null : { outcome: result('initialize-lost') }
+}
 
-/** An empty or unreadable data directory (spec ha.md 3.7). `null`: there is one. */
-export async function missingData(c: Cycle): Promise<CycleResult | null> {
-  const { dataDirectory, postgres, lifecycle, fence, log, problems } = c
-  const directory = (await unlessDiskHangs(c, () => dataDirectory.look()))?.value
-  if (!directory) return result('waiting-for-disk')
-  if (directory.kind === 'present') return null
-  const isClosed = directory.kind === 'inaccessible'
-  problems.report('data_unusable', isClosed ? `its data directory cannot be read: ${directory.reason}` : null)
+export async function handleUnusableData(c: Cycle, { outcome, server, releasesLock }: Obstacle): Promise<CycleResult> {
+  if (server === 'disown') noteJoinAborted(c.memory)
+  if (server === 'stop') await stopWithoutFiles(c)
+  if (server === 'stop' || releasesLock) await c.fence.disable()
+  if (releasesLock) await releaseLock(c, c.signal)
+  return outcome === 'fill' ? fillEmptyDirectory(c) : outcome
+}
+
+async function stopWithoutFiles({ postgres, lifecycle, settings, signal }: Cycle): Promise<void> {
   postgres.becomes('uninitialized')
   if (postgres.isAlive())
     await lifecycle.stop(
-      { mode: 'immediate', checkpoint: false, limitMs: c.settings.retryTimeoutMs, untilFenced: true },
-      c.signal,
+      { mode: 'immediate', checkpoint: false, limitMs: settings.retryTimeoutMs, untilFenced: true },
+      signal,
     )
   else if (postgres.state === 'running') postgres.settle('stopped')
-  await fence.disable()
-  logLockOwner(c)
-  if (holdsLock(c)) {
-    await releaseLock(c, c.signal)
-    return directory.kind === 'empty'
-      ? result('lock-released-directory-empty')
-      : result('lock-released-directory-inaccessible')
-  }
-  if (directory.kind === 'inaccessible') {
-    log.error(`data directory is not accessible: ${directory.reason}`)
-    return result('directory-inaccessible', directory.reason)
-  }
-  return c.settings.paused ? result('paused-directory-empty') : fillEmptyDirectory(c)
 }
 
-/** Whether this data belongs to this cluster (spec ha.md 3.8). `null`: it does. */
-export async function foreignData(
-  c: OwnMember & StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'dcs' | 'dataDirectory' | 'callbacks'>,
-): Promise<CycleResult | null> {
-  const { view, settings, memory, dataDirectory, callbacks, postgres, log, name, problems } = c
-  const own = await dataDirectory.systemIdentifier(c.signal)
-  noteSystemIdentifier(memory, own)
-  const isNews = problems.report('data_unusable', isSystemIdentifier(own) ? null : INCOMPLETE)
-  if (isNews) log.error(`This member cannot be started: ${INCOMPLETE}`)
-  if (!isSystemIdentifier(own)) return result('system-id-invalid')
-  const { initialize } = view
-  if (isSystemIdentifier(initialize)) {
-    if (initialize === own) return null
-    if (!settings.paused) {
-      log.critical(`system ID mismatch, node ${name} belongs to a different cluster: ${initialize} != ${own}`)
-      // The agent exits, and its last member key tells the others why.
-      const advice = mismatchAdvice(own, initialize)
-      problems.report('foreign_data', advice)
-      log.error(`${name}: ${advice}`)
-      return fatal('system-id-mismatch')
-    }
-    log.warning(
-      `system ID has changed while in paused mode. Patroni will exit when resuming unless system ID is reset: ${initialize} != ${own}`,
-    )
-    if (!holdsLock(c)) return null
-    await releaseLock(c, c.signal)
-    return result('lock-released-system-id')
-  }
-  if (isLocked(view) || settings.paused) return null
-  if (!callbacks.attempted && postgres.isAlive() && !(await isPrimary(c)) && !isOrderedToLead(c)) {
-    noteJoinAborted(memory)
-    log.error('No initialize key in DCS and PostgreSQL is running as replica, aborting start')
-    log.error('Please first start Patroni on the node running as primary')
-    log.error(
-      `If there is no primary any more, say which copy of the data counts: matriarchctl failover --candidate ${name}`,
-    )
-    return fatal('join-aborted')
-  }
-  // This also ends a bootstrap that is under way: see `yieldToEarlierCluster`.
-  if ((await replaceInitialize(c, own)).kind !== 'refused') return null
-  const isOvertaken = (await reloadView(c)) && ![initialize, own].includes(c.view.initialize)
-  return isOvertaken ? result('initialize-lost') : null
+async function readDisk(c: Cycle): Promise<Disk> {
+  const found = await unlessDiskHangs(c, () => lookPastMarker(c))
+  if (!found) return { kind: 'hanging' }
+  if (found.value) return found.value
+  const system = await c.dataDirectory.systemIdentifier(c.signal)
+  noteSystemIdentifier(c.memory, system)
+  return isSystemIdentifier(system) ? { kind: 'database', system } : { kind: 'no database' }
 }
 
-function mismatchAdvice(own: string, cluster: string): string {
-  return `system ID mismatch: its data is of ${own}, the cluster is ${cluster}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/raft.md`
+/** Every start, rewind, copy and bootstrap that a cycle begins comes after this step. `null`: there are files to work with. */
+async function lookPastMarker(c: Cycle): Promise<Disk | null> {
+  const { dataDirectory } = c
+  const { unfinished } = c.recovery
+  let content = await dataDirectory.look()
+  if (content.kind !== 'inaccessible' && unfinished && (await unfinished.isMarked())) {
+    const work = await unfinished.settle(await findReplacements(c))
+    dataDirectory.forgetSystemIdentifier()
+    content = await dataDirectory.look()
+    if (work !== null && content.kind === 'present') return { kind: 'unfinished', work }
+  }
+  return content.kind === 'present' ? null : content
+}
+
+/** A leader key alone proves nothing: it outlives its host, and it may be that of an empty cluster which was created meanwhile. */
+async function findReplacements(c: Cycle): Promise<Replacements> {
+  const { view, settings, signal } = c
+  if (settings.paused || c.postgres.isAlive()) return 'hands off'
+  const isNamed = isSystemIdentifier(view.initialize)
+  const own = await c.dataDirectory.systemIdentifier(signal)
+  const isForeign = isNamed && own !== null && own !== view.initialize
+  const member = holdsLock(c) ? null : leaderMember(view)
+  const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
+  if (source && !isForeign && (await obstacleToCopy(c, source, {}, signal)) === null) return 'leader'
+  const wouldBootstrap = !isNamed && c.bootstrap.isConfigured()
+  return !wouldBootstrap && c.copies.areMadeWithoutSource(settings) ? 'backup' : 'none'
+}
+
+/** If the DCS was wiped while all servers were standbys, a failover request says which copy counts. */
+async function runsAsUnknownStandby(c: Cycle): Promise<boolean> {
+  const request = requestInForce(c)
+  const isOrderedToLead = request?.leader === null && request.candidate === c.name
+  return !isOrderedToLead && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
 }
 
 /**
- * After a store was wiped while all servers were replicas, each member would wait for a primary that no longer exists. Which copy
- * counts is for the operator to say; the race still asks whether a primary runs somewhere.
+ * Makes these data the cluster's database, which also ends another member's bootstrap. Records about other data go first, so that an
+ * interrupted attempt is repeated. @returns false: this member must not go on in this cycle
  */
-function isOrderedToLead(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock'>): boolean {
-  const request = requestInForce(c)
-  return request?.leader === null && request.candidate === c.name
+async function register(c: Cycle, system: string): Promise<boolean> {
+  const { initialize, status, sync } = c.view
+  const control = await c.dataDirectory.controlData(c.signal)
+  if (control && isUpgradedSince(c.view, c.name, control) && !(await resetRecords(c))) return false
+  // A standby's backup may carry its doubt. A DBA has since promoted these data, and removed the cluster that relied on that standby.
+  const isNewBeginning = control?.clusterState === 'shut down' && status.version === null && sync.version === null
+  if (isNewBeginning && (await c.recovery.readDoubt())?.kind === 'copy') await setDoubt(c, null)
+  const isRefused = c.view.initialize !== initialize || (await replaceInitialize(c, system)).kind === 'refused'
+  return !isRefused || !(await reloadView(c)) || [initialize, system].includes(c.view.initialize)
+}
+
+/** Only the holder of the lock may write these keys. It gives the lock back, because the election has still to decide who leads. */
+async function resetRecords(c: Cycle): Promise<boolean> {
+  const { dcs, view } = c
+  if ((await inStore(c, (budget) => dcs.acquire(budget, { status: view.status.version }))).kind !== 'done') return false
+  c.log.warning('The data were upgraded: removing the WAL positions and timelines of the old database from the DCS')
+  const isReset =
+    (await inStore(c, (budget) => dcs.writeStatus(NO_STATUS, budget))).kind === 'done' &&
+    (await inStore(c, (budget) => dcs.writeHistory([], budget))).kind === 'done'
+  await inStore(c, (budget) => dcs.release(budget))
+  forgetDatabase(c.memory)
+  return isReset && reloadView(c)
+}
+
+export async function missingData(c: Cycle): Promise<CycleResult | null> {
+  const obstacle = await examineData(c)
+  return obstacle && handleUnusableData(c, obstacle)
+}
+
+/** `missingData` covers this case too. */
+export async function foreignData(_c: Cycle): Promise<CycleResult | null> {
+  return null
 }

@@ -14,6 +14,7 @@ import type { Context } from '../context.ts'
 import { syncData } from '../data-change/sync-data.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
+import { underMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
@@ -104,8 +105,7 @@ export class ClusterBootstrap implements Bootstrap {
   async #noted(make: () => Promise<boolean>): Promise<boolean> {
     const { log, note } = this.#parts
     try {
-      await note().write({ kind: 'copy' })
-      if (!(await make())) return false
+      if (!(await underMarker(this.#parts, { kind: 'copy', by: 'bootstrap' }, make))) return false
       await syncData(this.#parts)
       await note().remove()
       return true

@@ -161,12 +161,13 @@ test('5.4 a base backup that is cut off leaves no directory, and no note', async
   assert.ok(!(await exists(noteOf(member))))
 })
 
-test('5.4 an agent killed in a copy: the next one removes it before anything is started', async () => {
+test('5.4 an agent killed in a copy: the next one removes it once there is a leader', async () => {
   const member = await herd.member('node-5')
   await mkdir(member.dataDir)
   await writeFile(join(member.dataDir, 'PG_VERSION'), '15\n')
   await writeFile(noteOf(member), JSON.stringify({ kind: 'copy', data_dir: member.dataDir }))
   await member.adopt()
+  await member.recovery.unfinished.settle('leader')
   assert.ok(!(await exists(member.dataDir)))
   assert.ok(!(await exists(noteOf(member))))
 })
@@ -210,6 +211,7 @@ test('5.4 an agent killed in a copy: the next one empties the places that the co
   await writeFile(join(ours, 'notes.txt'), 'of the administrator')
   await writeFile(noteOf(member), JSON.stringify({ kind: 'copy', data_dir: member.dataDir, places: [ours] }))
   await member.adopt()
+  await member.recovery.unfinished.settle('leader')
   assert.deepEqual(await readdir(ours), ['notes.txt'])
   assert.deepEqual(await readdir(others), ['PG_15_202209061'])
 })

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import type { RunningWork } from '../../cluster/reports/work-progress.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { textForm } from '../../cluster/text/values.ts'
@@ -26,6 +27,7 @@ import { syncData } from '../data-change/sync-data.ts'
 import { settleWalLink } from '../data-change/wal-link.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, inspectDataDirectory } from '../files.ts'
+import { underMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { toolArguments } from '../tools/tool-options.ts'
@@ -54,6 +56,7 @@ interface CopyParts extends Context {
   readonly files: ConfigurationFiles
 }
 
+const BY_METHOD = { kind: 'copy', by: 'replica method' } as const
 const RETRY_AFTER_MS = 5000
 const ANSWER_LIMIT_MS = 3000
 /** `cannot_connect_now`: it starts, stops or recovers. */
@@ -152,9 +155,9 @@ export class ReplicaCopies implements Copies {
     const { dataDir } = config.postgresql
     dataDirectory.forgetSystemIdentifier()
     const earlier = await note().read()
-    if (earlier?.kind === 'copy') await emptyPlaces(earlier.places ?? [], log)
+    if (earlier?.kind === 'copy' && request.source) await emptyPlaces(earlier.places ?? [], log)
     if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDir)
-    await note().write({ kind: 'copy' })
+    await note().write(BY_METHOD)
     server.enters('creating replica')
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     const names = methodNames(config, request)
@@ -200,10 +203,14 @@ export class ReplicaCopies implements Copies {
     const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args]
     // The agent syncs what any method has made.
     if (major >= 100000) all.push('--no-sync')
+    // By its label the next agent tells this copy from a backup that a DBA has restored in its place.
+    const label = args.some((arg) => arg.startsWith('--label')) ? null : `matriarch-${randomBytes(8).toString('hex')}`
+    if (label !== null) all.push(`--label=${label}`)
     for (const attempt of [1, 2]) {
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await walOption(postgresql, log) : []
       const places = await this.#prepareOutside(copy, [...args, ...wal], signal)
+      await this.#parts.note().write({ ...BY_METHOD, places, ...(label === null ? {} : { label }) })
       this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => this.#progress.read(line)
       const backup = { source, version: major, env: copy.env, onErrorLine, signal }
@@ -239,7 +246,8 @@ export class ReplicaCopies implements Copies {
       ...methodArguments(section, config, copy.keywords ? this.#conninfo(copy.keywords, config) : ''),
     ]
     this.#progress.begin(name)
-    const run = (): Promise<RunResult> => commands.run(argv, { env: copy.env, inheritOutput: true, signal })
+    const run = (): Promise<RunResult> =>
+      underMarker(this.#parts, BY_METHOD, () => commands.run(argv, { env: copy.env, inheritOutput: true, signal }))
     // Only the method knows its total. Where it updates old files, their size says nothing at all.
     const measure = async (ended: AbortSignal): Promise<void> =>
       this.#progress.note({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
@@ -269,15 +277,13 @@ export class ReplicaCopies implements Copies {
     await removeDataDirectory(dataDir, this.#parts.log)
   }
 
-  /** @returns what the copy alone writes to, on disk in the note */
+  /** @returns what the copy alone writes to */
   async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
     const tablespaces = await tablespacePlaces(this.#parts, copy.upstream, args, signal)
     for (const place of tablespaces) await setOldTablespaceAside(this.#parts, copy.upstream, place, signal)
-    const places = await freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
-    await this.#parts.note().write({ kind: 'copy', places })
-    return places
+    return freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
   }
 
   /** For tools of any version: nothing that an older libpq would not know. */

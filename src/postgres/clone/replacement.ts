@@ -8,6 +8,7 @@ import { askOnce } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
+import { examineMarked } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
@@ -51,11 +52,13 @@ export class Replacement {
 
   async #decide(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
     const { config, dataDirectory, log, note } = this.#parts
-    if ((await dataDirectory.look()).kind !== 'present' || (await note().read())?.kind === 'copy')
-      return { kind: 'overwritten' }
+    if ((await dataDirectory.look()).kind !== 'present') return { kind: 'overwritten' }
     const own = await dataDirectory.systemIdentifier(signal)
     const theirs = await this.#sourceIdentifier(request, signal)
     const isForeign = own !== null && theirs !== null && own !== theirs
+    const marker = await note().marker()
+    const marked = marker?.work.kind === 'copy' ? await examineMarked(dataDirectory.path, marker, false) : null
+    if (marked && (marked.content !== 'database' || marked.origin === 'marked')) return { kind: 'overwritten' }
     const isPrecious = isForeign || request.mayHoldRealData
     const [method = 'basebackup'] = methodNames(config(), request)
     // Such a method is chosen because it needs the old files.

@@ -64,6 +64,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     this.divergedWal = new DivergedWalKeeper(parts)
   }
 
+  get unfinished(): StartGuard {
+    return this.#parts.guard
+  }
+
   get removeOnRewindFailure(): boolean {
     return this.#parts.config().postgresql.removeOnRewindFailure
   }

@@ -1,53 +1,76 @@
-import { join } from 'node:path'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { emptyPlaces } from '../clone/outside-places.ts'
 import type { Context } from '../context.ts'
+import { type StartVerdict, startVerdict } from '../core/start-verdict.ts'
 import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
 import { removeDataDirectory } from '../data-change/remove.ts'
-import { errorText, exists } from '../files.ts'
+import { errorText } from '../files.ts'
+import { examineMarked } from '../marked-data.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { orphanedTools, rewindState } from '../unfinished-work.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
+import { type Marker, orphanedTools } from '../unfinished-work.ts'
 
-/** How long a half-rewound directory waits for a second rewind before it is given up in favour of a copy. */
-const PATIENCE_MS = 60_000
 const ORPHAN_LIMIT_MS = 10_000
 const ORPHAN_POLL_MS = 50
+/** A longer problem is cut off, and half a path must not follow `rm`. */
+const SHOWN_MAX = 300
+const IN_USE: StartVerdict = { step: 'leave', because: 'a program is still writing to it' }
 
 type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'problems'>
 
-/** Keeps a data directory from being started that a killed agent left unfinished. */
-export class StartGuard {
+/** Carries out `startVerdict` for a data directory that has the marker of unfinished work. Where a step fails, the marker stays. */
+export class StartGuard implements UnfinishedData {
   readonly #context: GuardContext
+  readonly #server: Pick<WatchedServer, 'isAlive'>
   #refusedSince: Instant | null = null
+  /** The last look found a running server and no marker. No work begins beside a server, so the disk need not be asked again. */
+  #runsUnmarked = false
+  #hasEndedOrphans = false
+  #isReported = false
 
-  constructor(context: GuardContext) {
+  constructor(context: GuardContext, server: Pick<WatchedServer, 'isAlive'>) {
     this.#context = context
+    this.#server = server
   }
 
   get #dataDir(): string {
     return this.#context.config().postgresql.dataDir
   }
 
-  /**
-   * Sees to what an earlier agent left behind: ends its tools, removes a partial copy, clears the note of a rewind that
-   * has not written anything. Cheap when there is nothing. @throws where a step fails; the note then stays
-   */
+  async isMarked(): Promise<boolean> {
+    const isAlive = this.#server.isAlive()
+    if (isAlive && this.#runsUnmarked) return false
+    const isMarked = (await this.#marker()) !== null
+    this.#runsUnmarked = isAlive && !isMarked
+    return isMarked
+  }
+
+  async settle(available: Replacements): Promise<'copy' | 'rewind' | null> {
+    const marker = await this.#marker()
+    if (!marker) return null
+    const replacements = this.#server.isAlive() ? 'hands off' : available
+    // A tool that runs in a pause, or that appears later while there is no leader, may be a DBA's restore.
+    if (replacements === 'leader' || (replacements !== 'hands off' && !this.#hasEndedOrphans)) await this.#endOrphans()
+    const isInUse = orphanedTools(this.#dataDir).length > 0
+    const { step, because } = isInUse ? IN_USE : await this.#carryOut(marker, replacements, null)
+    if (step !== 'leave' || this.#server.isAlive()) return null
+    await this.#report(marker, because)
+    return marker.work.kind
+  }
+
+  /** Comes before the first member key, in which a half-made cluster would look like data and keep the others from a bootstrap. */
+  async clearBootstrap(): Promise<void> {
+    const work = await this.#context.note().read()
+    if (work?.kind === 'copy' && work.by === 'bootstrap') await this.settle('none')
+  }
+
+  /** Ends the tools that an earlier agent left, and removes a marker that does not describe the data. */
   async tidyUp(): Promise<void> {
-    const { log, note } = this.#context
-    const dataDir = this.#dataDir
-    const work = await note().read()
-    if (!work) return
+    const marker = await this.#marker()
+    if (!marker) return
     await this.#endOrphans()
-    if (work.kind === 'copy') {
-      log.warning(`${dataDir} was never finished, or not removed to the end`)
-      await note().confirm()
-      await this.#clearAway()
-      await emptyPlaces(work.places ?? [], log)
-      await note().remove()
-    } else if ((await rewindState(dataDir, work)) === 'untouched') {
-      log.info(`pg_rewind was cut off before it changed anything in ${dataDir}`)
-      await note().remove()
-    }
+    await this.#carryOut(marker, 'hands off', null)
   }
 
   /** Makes room for a copy. @throws where the data stay, and their note with them */
@@ -70,29 +93,62 @@ export class StartGuard {
 
   /**
    * Why the server must not be started now; `null`: it may.
-   * @param following there is somebody to follow, so a copy could be made instead
+   * @param following the start has an upstream. The cycle orders it only after `settle` was told of a leader
    */
   async startForbidden(following: boolean): Promise<string | null> {
-    const { clock, note, problems } = this.#context
-    const dataDir = this.#dataDir
-    const before = await note().read()
-    if (!before) {
-      this.#refusedSince = null
-      return null
+    const marker = await this.#marker()
+    if (!marker) return null
+    await this.#endOrphans()
+    const now = this.#context.clock.now()
+    this.#refusedSince ??= now
+    const refusedMs = elapsedMs(this.#refusedSince, now)
+    const { step, because } = await this.#carryOut(marker, following ? 'leader' : 'hands off', refusedMs)
+    if (step === 'forget the marker') return null
+    if (step === 'leave' || step === 'rewind again') await this.#report(marker, because)
+    const refusal = `${this.#dataDir} was not started: ${because}`
+    return step === 'move aside' ? `${refusal}; it was moved aside to make room for a copy` : refusal
+  }
+
+  async #marker(): Promise<Marker | null> {
+    const marker = await this.#context.note().marker()
+    if (!marker) this.#endRefusal()
+    return marker
+  }
+
+  #endRefusal(): void {
+    if (this.#isReported) this.#context.problems.report('cannot_start', null)
+    this.#isReported = false
+    this.#refusedSince = null
+  }
+
+  async #carryOut(marker: Marker, replacements: Replacements, refusedMs: number | null): Promise<StartVerdict> {
+    const { log, note } = this.#context
+    const { work } = marker
+    const found = await examineMarked(this.#dataDir, marker, this.#server.isAlive())
+    const verdict = startVerdict({ ...found, replacements, refusedMs })
+    const { step, because } = verdict
+    if (step === 'leave' || step === 'rewind again') return verdict
+    if (step === 'forget the marker') log.info(`Removing the marker of ${this.#dataDir}: ${because}`)
+    else {
+      log.warning(`${this.#dataDir} makes room for new data: ${because}`)
+      await note().confirm()
+      if (step === 'delete') await removeDataDirectory(this.#dataDir, log)
+      else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
+      if (work.kind === 'copy' && replacements === 'leader') await emptyPlaces(work.places ?? [], log)
     }
-    await this.tidyUp()
-    if (before.kind === 'copy') return `${dataDir} was not started: it was never finished`
-    if (!(await note().read())) return null
-    this.#refusedSince ??= clock.now()
-    const refusal = `${dataDir} was not started: pg_rewind was cut off while it was changing it`
-    const mayResume =
-      elapsedMs(this.#refusedSince, clock.now()) < PATIENCE_MS && (await rewindState(dataDir, before)) === 'resumable'
-    if (!following || mayResume) {
-      problems.report('cannot_start', `${refusal}. It needs a leader to rewind or copy from`)
-      return refusal
-    }
-    await this.giveUpRewind()
-    return `${refusal}; it was moved aside to make room for a copy`
+    await note().remove()
+    this.#endRefusal()
+    return verdict
+  }
+
+  async #report({ paths }: Marker, because: string): Promise<void> {
+    const { log, problems } = this.#context
+    const words = paths.map((path) => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`))
+    const doubt = `The data directory is not started: ${because}. It needs a leader. Only if you have restored other data there`
+    const text = `${doubt}, run: rm ${words.join(' ')}`
+    this.#isReported = true
+    const shown = text.length <= SHOWN_MAX ? text : `${doubt}, run the command in the agent's log`
+    if (problems.report('cannot_start', shown)) log.error(text)
   }
 
   async #endOrphans(): Promise<void> {
@@ -100,7 +156,8 @@ export class StartGuard {
     const deadline = clock.now() + ORPHAN_LIMIT_MS
     for (;;) {
       const orphans = orphanedTools(this.#dataDir)
-      if (orphans.length === 0) return
+      this.#hasEndedOrphans = orphans.length === 0
+      if (this.#hasEndedOrphans) return
       for (const pid of orphans) {
         log.warning(`Ending process ${pid}, which an earlier agent left working on ${this.#dataDir}`)
         signalProcess(pid, 'SIGKILL')
@@ -108,14 +165,5 @@ export class StartGuard {
       if (clock.now() > deadline) throw new Error(`processes ${orphans.join(', ')} cannot be ended`)
       await clock.sleep(ORPHAN_POLL_MS, new AbortController().signal)
     }
-  }
-
-  /**
-   * What is unfinished has no pg_control: copies get it last, removals take it first. Where there is one, somebody may
-   * have put a good data directory in the place of ours, and it is not for us to delete.
-   */
-  async #clearAway(): Promise<void> {
-    const isWhole = await exists(join(this.#dataDir, 'global', 'pg_control'))
-    await (isWhole ? this.#moveAside('an unfinished copy') : removeDataDirectory(this.#dataDir, this.#context.log))
   }
 }

@@ -1,0 +1,70 @@
+/*
+ * How an empty member gets data, and how a new cluster comes to exist.
+ *
+ * Invariants:
+ * - Only the member that has created the `initialize` key makes a new cluster.
+ * - A new cluster acknowledges no commit before it has the lock. Until then it is worth nothing, and gives way to any sign of real data.
+ * - An attempt that fails leaves neither the key nor a data directory, so any member can try again.
+ */
+import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
+import type { BootstrapObstacle } from './earlier-data.ts'
+
+/** `claimed`: a member is creating the cluster. */
+export type ClusterStage = 'absent' | 'claimed' | 'leaderless' | 'led'
+
+export function stageOf(view: ClusterView): ClusterStage {
+  if (isLocked(view)) return 'led'
+  if (view.initialize === null) return 'absent'
+  return view.initialize === '' ? 'claimed' : 'leaderless'
+}
+
+/** `remote`: the primary of a standby cluster. `backup`: a replica method that needs no server. */
+export type DataSource = 'new cluster' | 'member' | 'remote' | 'backup'
+
+/** In the order of preference. A backup that is restored beside a claim would be of another database than the new one. */
+const SOURCES: Readonly<Record<ClusterStage, readonly DataSource[]>> = {
+  absent: ['new cluster', 'backup'],
+  claimed: [],
+  leaderless: ['remote', 'backup'],
+  led: ['member', 'backup'],
+}
+
+/** `null`: the member waits. */
+export function chooseSource(stage: ClusterStage, available: Readonly<Record<DataSource, boolean>>): DataSource | null {
+  return SOURCES[stage].find((source) => available[source]) ?? null
+}
+
+export interface RivalFacts {
+  readonly view: ClusterView
+  readonly holdsLock: boolean
+  /** Of the new data; `null` until they are ready. */
+  readonly system: string | null
+  readonly earlierData: BootstrapObstacle | null
+}
+
+/** @returns why the new cluster has to give way; `null`: it has no rival */
+export function rivalOf({ view, holdsLock, system, earlierData }: RivalFacts): string | null {
+  const isNamed = isSystemIdentifier(view.initialize)
+  if ((isLocked(view) && !holdsLock) || (isNamed && view.initialize !== system))
+    return 'Another member has initialized the cluster meanwhile'
+  return !isNamed && !holdsLock && earlierData?.kind === 'data' ? `Cancelling bootstrap: ${earlierData.text}` : null
+}
+
+export interface AttemptFacts {
+  readonly rival: string | null
+  readonly server: 'down' | 'up' | 'recovering'
+  /** Of the roles and the user's script; `failed` also where the data could not be made. */
+  readonly setup: 'due' | 'done' | 'failed'
+}
+
+export type AttemptStep = 'give up' | 'await recovery' | 'set up' | 'publish'
+
+const STEPS: Readonly<Record<AttemptFacts['setup'], Readonly<Record<AttemptFacts['server'], AttemptStep>>>> = {
+  due: { down: 'give up', recovering: 'await recovery', up: 'set up' },
+  done: { down: 'give up', recovering: 'publish', up: 'publish' },
+  failed: { down: 'give up', recovering: 'give up', up: 'give up' },
+}
+
+export function nextStep({ rival, server, setup }: AttemptFacts): AttemptStep {
+  return rival === null ? STEPS[setup][server] : 'give up'
+}

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
+import { Scene } from '../testing/scene.ts'
+
+/** @returns what a cycle offers in exchange for marked data, which stay */
+async function offeredIn(s: Scene): Promise<readonly Replacements[]> {
+  const offers: Replacements[] = []
+  const unfinished: UnfinishedData = {
+    isMarked: async () => true,
+    async settle(replacements) {
+      offers.push(replacements)
+      return 'copy'
+    },
+  }
+  Object.assign(s.ha.recovery, { unfinished })
+  await s.stopped('shut down').cycle()
+  for (const call of ['initialize', 'bootstrap', 'clone', 'follow', 'start']) assert.ok(!s.did(call), call)
+  return offers
+}
+
+test('marked data are given up only for a leader that answers and has the same database', async () => {
+  assert.deepEqual(await offeredIn(new Scene().leader('b')), ['leader'])
+  const [silent, foreign, wiped, own] = [
+    new Scene().leader('b'),
+    new Scene().leader('b'),
+    new Scene().leader(null),
+    new Scene().leader('a'),
+  ]
+  silent.server.copyObstacle = 'no connection'
+  foreign.keys.set('initialize', '7999999999999999999')
+  wiped.keys.delete('initialize')
+  for (const s of [silent, foreign, wiped, own]) assert.deepEqual(await offeredIn(s), ['none'])
+  assert.ok(own.did('release'))
+  const paused = new Scene().leader('b')
+  paused.keys.set('config', '{"pause":true}')
+  assert.deepEqual(await offeredIn(paused), ['hands off'])
+})
+
+/** The cluster was shut down at 5000 on timeline 2, and `initialize` was deleted. */
+async function writesOf(
+  lastLeader: string,
+  data: { readonly timeline: number; readonly lsn: number },
+): Promise<string[]> {
+  const s = new Scene().leader(null).stopped('shut down')
+  Object.assign(s.server, data)
+  s.keys.delete('initialize')
+  s.keys.set('status', '{"optime":5000,"shutdown_lsn":5000,"timeline":2}')
+  s.keys.set(
+    'history',
+    JSON.stringify([[1, 3000, 'no recovery target specified', '2020-01-01T00:00:00+00:00', lastLeader]]),
+  )
+  await s.cycle()
+  return s.calls.flatMap((call) => /^(acquire|status \d+|history \d+|release|initialize)/.exec(call)?.[0] ?? [])
+}
+
+test('upgraded data remove the positions and timelines of the old database before they name the new one', async () => {
+  assert.deepEqual(await writesOf('a', { timeline: 1, lsn: 9000 }), [
+    'acquire',
+    'status 0',
+    'history 0',
+    'release',
+    'initialize',
+  ])
+})
+
+test('the records stay for an old backup, a diverged member and the unchanged leader', async () => {
+  assert.deepEqual(await writesOf('a', { timeline: 1, lsn: 2000 }), ['initialize'])
+  assert.deepEqual(await writesOf('b', { timeline: 1, lsn: 9000 }), ['initialize'])
+  assert.deepEqual(await writesOf('a', { timeline: 2, lsn: 9000 }), ['initialize'])
+})
+
+test('a backup of a new copy loses its doubt only when it was promoted by hand and the cluster was removed', async () => {
+  for (const state of ['shut down', 'shut down in recovery']) {
+    const s = new Scene().leader(null).stopped(state)
+    for (const key of ['initialize', 'status', 'sync']) s.keys.delete(key)
+    await s.ha.recovery.writeDoubt({ kind: 'copy', evidence: 'a new copy' })
+    await s.cycle()
+    assert.equal((await s.ha.recovery.readDoubt()) === null, state === 'shut down')
+  }
+})

@@ -1,0 +1,145 @@
+/*
+ * Whether the data on this member's disk may take part in the cluster.
+ *
+ * Invariants:
+ * - The `initialize` key names one database, and data with another system identifier never join.
+ * - Only whole data may name the database, and a DCS record counts only for the database that wrote it.
+ */
+import { clusterTimeline } from '../../cluster/keys/history.ts'
+import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
+import type { ControlData } from '../../ports/postgres-data.ts'
+import { type CycleResult, fatal, result } from '../messages.ts'
+
+export type Disk =
+  | { readonly kind: 'hanging' | 'empty' | 'no database' }
+  | { readonly kind: 'inaccessible'; readonly reason: string }
+  | { readonly kind: 'unfinished'; readonly work: 'copy' | 'rewind' }
+  | { readonly kind: 'database'; readonly system: string }
+
+export interface StandingFacts {
+  readonly name: string
+  readonly disk: Disk
+  readonly view: ClusterView
+  readonly paused: boolean
+  readonly holdsLock: boolean
+  /** A standby runs that this agent has never managed, and no request names it as the leader. */
+  readonly isUnknownStandby: boolean
+}
+
+/** Why this member takes no part in the cycle, and what it has to give up. */
+export interface Obstacle {
+  /** `fill`: the directory is free for a new cluster or a copy. */
+  readonly outcome: CycleResult | 'fill'
+  /** `stop`: its files are gone. `disown`: it keeps running when the agent exits. */
+  readonly server?: 'stop' | 'disown'
+  readonly releasesLock?: boolean
+}
+
+export interface Standing {
+  readonly obstacle: Obstacle | null
+  readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly text: string }
+  readonly notes?: readonly (readonly [level: 'warning' | 'error' | 'critical', text: string])[]
+  /** The system identifier that becomes the cluster's. */
+  readonly registers?: string
+}
+
+const INCOMPLETE =
+  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it'
+
+export function standingOf(facts: StandingFacts): Standing {
+  const { disk, paused, holdsLock } = facts
+  const withoutLock = (asLeader: CycleResult, otherwise: Obstacle['outcome']): Obstacle => ({
+    outcome: holdsLock ? asLeader : otherwise,
+    releasesLock: holdsLock,
+  })
+  switch (disk.kind) {
+    case 'database':
+      return ofDatabase(facts, disk.system)
+    case 'hanging':
+      return { obstacle: { outcome: result('waiting-for-disk') } }
+    case 'no database':
+      return {
+        obstacle: { outcome: result('system-id-invalid') },
+        problem: { code: 'data_unusable', text: INCOMPLETE },
+      }
+    case 'unfinished':
+      return {
+        obstacle: paused
+          ? withoutLock(result('paused-lock-removed-not-running'), result('paused-not-running'))
+          : withoutLock(
+              result('lock-removed-start-failed'),
+              result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed'),
+            ),
+      }
+    case 'empty': {
+      const next = paused ? result('paused-directory-empty') : 'fill'
+      return { obstacle: { ...withoutLock(result('lock-released-directory-empty'), next), server: 'stop' } }
+    }
+    case 'inaccessible': {
+      const next = result('directory-inaccessible', disk.reason)
+      return {
+        obstacle: { ...withoutLock(result('lock-released-directory-inaccessible'), next), server: 'stop' },
+        problem: { code: 'data_unusable', text: `its data directory cannot be read: ${disk.reason}` },
+        notes: [['error', `data directory is not accessible: ${disk.reason}`]],
+      }
+    }
+  }
+}
+
+/** The DCS names no database, and neither a leader nor a DBA in a pause is about to name one. */
+export function isUnnamed(view: ClusterView, paused: boolean): boolean {
+  return !isSystemIdentifier(view.initialize) && !isLocked(view) && !paused
+}
+
+function ofDatabase(facts: StandingFacts, system: string): Standing {
+  const { view, paused, name } = facts
+  if (isUnnamed(view, paused))
+    return facts.isUnknownStandby ? unknownStandby(name) : { obstacle: null, registers: system }
+  return isSystemIdentifier(view.initialize) && view.initialize !== system ? foreign(facts, system) : { obstacle: null }
+}
+
+/** Its primary may run without an agent, so a promotion could cause a split-brain. */
+function unknownStandby(name: string): Standing {
+  return {
+    obstacle: { outcome: fatal('join-aborted'), server: 'disown' },
+    notes: [
+      ['error', 'No initialize key in DCS and PostgreSQL is running as replica, aborting start'],
+      ['error', 'Please first start Patroni on the node running as primary'],
+      [
+        'error',
+        `If there is no primary any more, say which copy of the data counts: matriarchctl failover --candidate ${name}`,
+      ],
+    ],
+  }
+}
+
+/** In a pause a DBA may be upgrading the data, so the agent stays. Otherwise it exits, and its last member key says why. */
+function foreign({ name, view: { initialize }, paused, holdsLock }: StandingFacts, system: string): Standing {
+  const both = `${initialize} != ${system}`
+  if (paused)
+    return {
+      obstacle: holdsLock ? { outcome: result('lock-released-system-id'), releasesLock: true } : null,
+      notes: [
+        [
+          'warning',
+          `system ID has changed while in paused mode. Patroni will exit when resuming unless system ID is reset: ${both}`,
+        ],
+      ],
+    }
+  const text = `system ID mismatch: its data is of ${system}, the cluster is ${initialize}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/raft.md`
+  return {
+    obstacle: { outcome: fatal('system-id-mismatch') },
+    problem: { code: 'foreign_data', text },
+    notes: [['critical', `system ID mismatch, node ${name} belongs to a different cluster: ${both}`]],
+  }
+}
+
+/**
+ * Whether `status` and `history` describe these data as they were before pg_upgrade. The records carry no system identifier. But
+ * pg_upgrade goes back to timeline 1 and continues after the old WAL, whereas a backup of the last leader goes back in both.
+ */
+export function isUpgradedSince({ status, history }: ClusterView, name: string, control: ControlData): boolean {
+  const lastLeader = status.leader?.name ?? history?.records?.at(-1)?.leader
+  const isBackOnFirstTimeline = control.checkpointTimeline === 1 && clusterTimeline(history) > 1
+  return lastLeader === name && isBackOnFirstTimeline && (control.checkpointLsn ?? 0) > status.lastLsn
+}

@@ -1,0 +1,91 @@
+/*
+ * What becomes of a data directory that has the marker of an unfinished copy, bootstrap or rewind.
+ *
+ * Invariants:
+ * - The marked data never start. A half-rewound directory looks cleanly stopped, and would serve a mixture of two histories.
+ * - A marker names only a path, and a DBA may have restored other data there. It does not count for data that are proven to be others.
+ * - Without a leader, nothing that may be a database is moved or deleted.
+ */
+import type { Replacements } from '../../ports/postgres-recovery.ts'
+
+/** `unknown`: an earlier release or a removal wrote the marker. */
+export type Writer = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'unknown'
+
+/** What a directory with a control file shows about its origin. "Since" and "older" refer to the time of the marker. */
+export interface OriginFacts {
+  readonly writer: Writer
+  /** The directory has a sign that only the marked work leaves: the inner marker, its backup label, or its very control file. */
+  readonly hasSignOfWork: boolean
+  /** `other`: `backup_label` is whole, and the marked tool would have written another one. */
+  readonly label: 'none' | 'other' | 'unknown'
+  readonly isControlFileCreatedSince: boolean
+  readonly isControlFileOlder: boolean
+  /** A primary runs on the data, or was shut down cleanly since. */
+  readonly wasPrimarySince: boolean
+  /** initdb has made the database since, and no server has ever run on it. */
+  readonly isUnusedInitdb: boolean
+}
+
+export type Origin = 'marked' | 'other' | 'unknown'
+
+export function originOf(facts: OriginFacts): Origin {
+  const { writer, label } = facts
+  if (facts.hasSignOfWork) return 'marked'
+  const isRestored = label === 'other' || (label === 'none' && facts.wasPrimarySince)
+  switch (writer) {
+    case 'pg_basebackup':
+      // It writes every file anew, and its label first.
+      return isRestored || (label === 'none' && facts.isControlFileOlder) ? 'other' : 'unknown'
+    case 'pg_rewind':
+    case 'replica method':
+      // These may work on old files. New files alone prove nothing, because the marked data may have been copied to another disk.
+      return isRestored && facts.isControlFileCreatedSince ? 'other' : 'unknown'
+    case 'bootstrap':
+    case 'unknown':
+      // A bootstrap script may itself restore a backup, and start and stop a server.
+      return facts.isUnusedInitdb && label === 'none' ? 'marked' : 'unknown'
+  }
+}
+
+export interface MarkedFacts {
+  readonly writer: Writer
+  /** Tablespaces and linked WAL count too. `fragments`: there are files, but no control file. */
+  readonly content: 'nothing' | 'fragments' | 'database'
+  readonly origin: Origin
+  /** `null`: the work was no rewind. */
+  readonly rewind: 'untouched' | 'resumable' | 'lost' | null
+  readonly replacements: Replacements
+  /** How long ago a start was first refused; `null`: no start is asked for now. */
+  readonly refusedMs: number | null
+}
+
+export interface StartVerdict {
+  /** Only `forget the marker` permits a start. */
+  readonly step: 'forget the marker' | 'rewind again' | 'move aside' | 'delete' | 'leave'
+  readonly because: string
+}
+
+/** How long half-rewound data wait for a second rewind before they make room for a copy. */
+const PATIENCE_MS = 60_000
+
+export function startVerdict(facts: MarkedFacts): StartVerdict {
+  const { content, origin, rewind } = facts
+  if (origin === 'other') return { step: 'forget the marker', because: 'other data have taken the place of the marked ones' }
+  if (rewind === 'untouched') return { step: 'forget the marker', because: 'pg_rewind was cut off before it changed anything' }
+  if (rewind !== null) return { step: afterRewind(facts), because: 'pg_rewind was cut off while it was changing it' }
+  if (content === 'nothing') return { step: 'forget the marker', because: 'the unfinished work has left nothing' }
+  const disposal = content === 'database' ? 'move aside' : 'delete'
+  return { step: isDispensable(facts) ? disposal : 'leave', because: 'it was never finished' }
+}
+
+function afterRewind({ replacements, rewind, refusedMs }: MarkedFacts): StartVerdict['step'] {
+  if (replacements !== 'leader') return 'leave'
+  return refusedMs === null || (rewind === 'resumable' && refusedMs < PATIENCE_MS) ? 'rewind again' : 'move aside'
+}
+
+/** A bootstrap and a copy from a backup need no leader, so their remains must not block the next attempt. */
+function isDispensable({ replacements, writer, content, origin }: MarkedFacts): boolean {
+  if (replacements === 'leader') return true
+  if (replacements === 'hands off' || (content === 'database' && origin !== 'marked')) return false
+  return replacements === 'backup' || writer === 'bootstrap' || (writer === 'unknown' && origin === 'marked')
+}

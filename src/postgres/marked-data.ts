@@ -1,0 +1,106 @@
+/* The evidence on the disk for whether a marker describes the data that are there now. core/start-verdict.ts judges it. */
+import { stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { whileMeasuring } from '../pg-tools/measuring.ts'
+import { freePlaces } from './clone/outside-places.ts'
+import type { Context } from './context.ts'
+import { peekClusterState, peekSystemIdentifier, peekUpdateTime } from './control-data.ts'
+import { type MarkedFacts, type OriginFacts, originOf, type Writer } from './core/start-verdict.ts'
+import { errorCode, exists, inspectDataDirectory, readText } from './files.ts'
+import { type CopyWork, type Marker, rewindState, type UnfinishedWork } from './unfinished-work.ts'
+
+interface ControlFile {
+  /** `null`: the file system keeps no creation time, and an inode number alone is soon used again. */
+  readonly identity: string | null
+  readonly createdMs: number
+  readonly modifiedMs: number
+}
+
+/** @throws where the disk does not say whether there is one */
+async function controlFile(dataDir: string): Promise<ControlFile | null> {
+  try {
+    const { ino, birthtimeMs, mtimeMs } = await stat(join(dataDir, 'global', 'pg_control'))
+    return { identity: birthtimeMs > 0 ? `${ino}@${birthtimeMs}` : null, createdMs: birthtimeMs, modifiedMs: mtimeMs }
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR'].includes(errorCode(error))) return null
+    throw error
+  }
+}
+
+export async function examineMarked(
+  dataDir: string,
+  marker: Marker,
+  isRunning: boolean,
+): Promise<Pick<MarkedFacts, 'writer' | 'content' | 'origin' | 'rewind'>> {
+  const { work } = marker
+  const ofWork = { writer: writerOf(work), rewind: work.kind === 'rewind' ? await rewindState(dataDir, work) : null }
+  const control = await controlFile(dataDir)
+  if (control)
+    return { ...ofWork, content: 'database', origin: originOf(await originFacts(dataDir, marker, control, isRunning)) }
+  const places = (work.kind === 'copy' && work.places) || []
+  const isEmpty =
+    (await inspectDataDirectory(dataDir)).kind === 'empty' && (await freePlaces(places)).length === places.length
+  return { ...ofWork, content: isEmpty ? 'nothing' : 'fragments', origin: 'unknown' }
+}
+
+function writerOf(work: UnfinishedWork): Writer {
+  if (work.kind === 'rewind') return 'pg_rewind'
+  return work.label === undefined ? (work.by ?? 'unknown') : 'pg_basebackup'
+}
+
+async function originFacts(
+  dataDir: string,
+  { work, isInside, writtenMs }: Marker,
+  control: ControlFile,
+  isRunning: boolean,
+): Promise<OriginFacts> {
+  const isSince = (seconds: number | null): boolean => seconds !== null && seconds >= Math.floor(writtenMs / 1000)
+  const ownLine = work.kind === 'rewind' ? 'BACKUP METHOD: pg_rewind' : work.label
+  const hasOwnLine = (text: string | null): boolean => ownLine !== undefined && text !== null && text.includes(ownLine)
+  const labelPath = join(dataDir, 'backup_label')
+  const label = await readText(labelPath)
+  // PostgreSQL renames the label when it starts. Every rewind writes the same line, so an old one of those says nothing.
+  const isOwnCopy =
+    work.kind === 'copy' && (work.control === control.identity || hasOwnLine(await readText(`${labelPath}.old`)))
+  const isComparable = ownLine !== undefined && /^LABEL: .*\n/m.test(label ?? '')
+  const state = await peekClusterState(dataDir)
+  // The upper half of a system identifier is the time of initdb.
+  const initdbAt = Number(BigInt((await peekSystemIdentifier(dataDir)) ?? 0) >> 32n)
+  return {
+    writer: writerOf(work),
+    hasSignOfWork: isInside || isOwnCopy || hasOwnLine(label),
+    label: isComparable ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
+    isControlFileCreatedSince: control.createdMs > writtenMs,
+    isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
+    wasPrimarySince: state === (isRunning ? 'in production' : 'shut down') && isSince(await peekUpdateTime(dataDir)),
+    isUnusedInitdb: isSince(initdbAt) && !(await exists(join(dataDir, 'postmaster.opts'))),
+  }
+}
+
+/**
+ * Runs a user's script under a marker. Its files could be those of any restore, so the marker records the control file as soon as
+ * there is one. The next agent then knows the script's remains, and may try again without a leader.
+ */
+export async function underMarker<T>(
+  { clock, config, note }: Pick<Context, 'clock' | 'config' | 'note'>,
+  work: CopyWork,
+  script: () => Promise<T>,
+): Promise<T> {
+  const { dataDir } = config().postgresql
+  await note().write(work)
+  // A control file that was there before is that of a database, and not of this work.
+  let known = (await controlFile(dataDir))?.identity
+  let writing = Promise.resolve()
+  const record = async (): Promise<void> => {
+    const control = (await controlFile(dataDir))?.identity
+    if (!control || control === known) return
+    await note().write({ ...work, control })
+    known = control
+  }
+  // The writes are queued and the last is awaited, so that none brings back a marker that was removed.
+  const recordInTurn = (): Promise<void> => {
+    writing = writing.then(record).catch(() => undefined)
+    return writing
+  }
+  return whileMeasuring(clock, recordInTurn, script).finally(recordInTurn)
+}
