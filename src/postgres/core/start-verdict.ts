@@ -70,8 +70,10 @@ const PATIENCE_MS = 60_000
 
 export function startVerdict(facts: MarkedFacts): StartVerdict {
   const { content, origin, rewind } = facts
-  if (origin === 'other') return { step: 'forget the marker', because: 'other data have taken the place of the marked ones' }
-  if (rewind === 'untouched') return { step: 'forget the marker', because: 'pg_rewind was cut off before it changed anything' }
+  if (origin === 'other')
+    return { step: 'forget the marker', because: 'other data have taken the place of the marked ones' }
+  if (rewind === 'untouched')
+    return { step: 'forget the marker', because: 'pg_rewind was cut off before it changed anything' }
   if (rewind !== null) return { step: afterRewind(facts), because: 'pg_rewind was cut off while it was changing it' }
   if (content === 'nothing') return { step: 'forget the marker', because: 'the unfinished work has left nothing' }
   const disposal = content === 'database' ? 'move aside' : 'delete'
