@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { chmod, open, readdir, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, open, readdir, rmdir, writeFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { TestMember } from '../../../test/support/member.ts'
@@ -29,6 +29,20 @@ async function fateWhileFixed(of: TestMember): Promise<string> {
     await chmod(of.root, 0o700)
   }
 }
+
+test('a primary lists replaced data until they are deleted', async () => {
+  const old = `${other.dataDir}.replaced-20200101T000000000Z`
+  const reported = async (): Promise<string> => {
+    const seen = await other.sql.look(never)
+    assert.ok(seen.kind === 'observed')
+    await other.copies.replacement.notice(seen.observation, true)
+    return other.problems.list.find(({ code }) => code === 'old_data_kept')?.text ?? ''
+  }
+  await mkdir(old)
+  assert.ok((await reported()).includes(old))
+  await rmdir(old)
+  assert.equal(await reported(), '')
+})
 
 test('data of another system are not rewound, and no new copy deletes them', async () => {
   assert.match(JSON.stringify(await other.recovery.rewind(source.upstream, never)), /postponed.*system identifier/)

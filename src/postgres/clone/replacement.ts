@@ -151,9 +151,20 @@ export class Replacement {
       this.#refusalEnds = null
       if (server.isAlive()) problems.report('cannot_copy', null)
     }
-    if (this.#waitsSince === null || !seen?.inRecovery || seen.at <= this.#waitsSince) return
+    if (this.#waitsSince === null || !seen || seen.at <= this.#waitsSince) return
+    if (!seen.inRecovery) return this.#reportOldData()
     if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
     this.#waitsSince = null
     await this.deleteOldData('The new copy streams')
+    problems.report('old_data_kept', null)
+  }
+
+  /** A copy from a backup or a lagging replica may lack commits that the old data have, and no leader is left to supply them. */
+  async #reportOldData(): Promise<void> {
+    const { dataDirectory, problems } = this.#parts
+    const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
+    if (!old) this.#waitsSince = null
+    const text = old && `its data from before the last copy are still in ${old.path}. Delete them if no rows are missing`
+    problems.report('old_data_kept', text ?? null)
   }
 }
