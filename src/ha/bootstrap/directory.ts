@@ -82,9 +82,12 @@ async function findReplacements(c: Cycle): Promise<Replacements> {
   const isForeign = isNamed && own !== null && own !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
-  if (source && !isForeign && (await obstacleToCopy(c, source, {}, signal)) === null) return 'leader'
+  const hasBackup = c.copies.areMadeWithoutSource(settings)
+  // A method that needs no source would not ask the leader at all.
+  const options = { basebackupOnly: hasBackup }
+  if (source && !isForeign && (await obstacleToCopy(c, source, options, signal)) === null) return 'leader'
   const wouldBootstrap = !isNamed && c.bootstrap.isConfigured()
-  return !wouldBootstrap && c.copies.areMadeWithoutSource(settings) ? 'backup' : 'none'
+  return !wouldBootstrap && hasBackup ? 'backup' : 'none'
 }
 
 /** If the DCS was wiped while all servers were standbys, a failover request says which copy counts. */
