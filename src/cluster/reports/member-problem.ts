@@ -156,8 +156,10 @@ export const PROBLEMS = {
     remedy: 'Follow the text; `status` shows the time left. See [WAL and disk space](disk-space.md).',
   },
   old_data_kept: {
-    meaning: 'A new copy was promoted before the agent saw it stream, so the data that it replaced are still on the disk.',
-    remedy: 'If no rows are missing, delete the named [directory](files.md#whole-databases). The agent deletes it when this member next streams.',
+    meaning:
+      'A new copy was promoted before the agent saw it stream, so the data that it replaced are still on the disk.',
+    remedy:
+      'If no rows are missing, delete the named [directory](files.md#whole-databases). The agent deletes it when this member next streams.',
   },
   wal_dir_unused: {
     meaning: '`pg_wal` could not be moved to `postgresql.wal_dir`. PostgreSQL runs with its WAL where it was.',

@@ -280,7 +280,3 @@ async function giveUp(c: Cycle, reason: string | null): Promise<CycleResult> {
   log.error('Failed to bootstrap cluster')
   return fatal('bootstrap-failed')
 }
-
-export async function yieldToEarlierCluster(c: Cycle): Promise<CycleResult | null> {
-  return mustYieldBootstrap(c) ? continueBootstrap(c) : null
-}

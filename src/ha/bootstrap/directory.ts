@@ -124,13 +124,3 @@ async function resetRecords(c: Cycle): Promise<boolean> {
   forgetDatabase(c.memory)
   return isReset && reloadView(c)
 }
-
-export async function missingData(c: Cycle): Promise<CycleResult | null> {
-  const obstacle = await examineData(c)
-  return obstacle && handleUnusableData(c, obstacle)
-}
-
-/** `missingData` covers this case too. */
-export async function foreignData(_c: Cycle): Promise<CycleResult | null> {
-  return null
-}

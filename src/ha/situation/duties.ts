@@ -1,4 +1,5 @@
 import { continueBootstrap } from '../bootstrap/bootstrap.ts'
+import { handleUnusableData } from '../bootstrap/directory.ts'
 import { demoteToStandbyLeader, endWrites, toleratePrimary } from '../demotion/deposed.ts'
 import { waitForKilledProcesses } from '../killed-server.ts'
 import { giveUpIdleLock, handOverIfDue, keepFenced, serveAsPrimary, watchLongAction } from '../leader.ts'
@@ -86,7 +87,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'without data': {
     says: 'The data directory is empty, unreadable or foreign. The agent fills an empty one, and leaves any other as it is.',
-    does: (_, { obstacle }) => obstacle ?? result('unexpected'),
+    does: (c, { obstacle }) => (obstacle ? handleUnusableData(c, obstacle) : result('unexpected')),
   },
   bootstrapping: {
     says: 'The member is creating a new cluster. The agent takes the next step, or gives way to an existing cluster.',

@@ -6,12 +6,12 @@ import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { pending } from '../../cluster/keys/failover-request.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
 import type { LongAction } from '../../cluster/reports/long-action.ts'
-import { yieldToEarlierCluster } from '../bootstrap/bootstrap.ts'
-import { foreignData, missingData } from '../bootstrap/directory.ts'
+import { mustYieldBootstrap } from '../bootstrap/bootstrap.ts'
+import { examineData } from '../bootstrap/directory.ts'
+import type { Obstacle } from '../bootstrap/standing.ts'
 import { runForLock } from '../leadership/election.ts'
 import { isPrimary } from '../local-server.ts'
 import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
-import type { CycleResult } from '../messages.ts'
 import { learnWalOnDisk } from '../recovery/start.ts'
 import { hasStartFailed, isOpening } from '../recovery/starting.ts'
 import { endWaitToFollow } from '../recovery/starting-standby.ts'
@@ -25,7 +25,7 @@ export interface Survey extends Facts {
   /** The long action of a `busy` server. It may have ended during the renewal. */
   readonly action?: LongAction
   /** What is wrong with `unusable` data. */
-  readonly obstacle?: CycleResult
+  readonly obstacle?: Obstacle
 }
 
 const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as const
@@ -46,15 +46,14 @@ export async function survey(c: Cycle): Promise<Survey> {
 async function examineServer(c: Cycle): Promise<Pick<Survey, 'server' | 'action' | 'obstacle'>> {
   const { postgres, actions } = c
   if (postgres.hasKilledProcesses) return { server: 'unkillable' }
-  const yielded = await yieldToEarlierCluster(c)
-  if (yielded) return { server: 'unusable', obstacle: yielded }
+  if (mustYieldBootstrap(c)) return { server: 'bootstrapping' }
   if (actions.running) await endWaitToFollow(c)
   if (actions.running) return { server: 'busy', action: actions.running }
   if (await isOpening(c)) return { server: 'opening' }
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
   if (c.memory.bootstrap.active) return { server: 'bootstrapping' }
   if (hasStartFailed(c)) return { server: 'failed to start' }
-  const obstacle = (await missingData(c)) ?? (await foreignData(c))
+  const obstacle = await examineData(c)
   if (obstacle) return { server: 'unusable', obstacle }
   await learnWalOnDisk(c)
   await settleDoubt(c)

@@ -164,7 +164,8 @@ export class Replacement {
     const { dataDirectory, problems } = this.#parts
     const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
     if (!old) this.#waitsSince = null
-    const text = old && `its data from before the last copy are still in ${old.path}. Delete them if no rows are missing`
+    const text =
+      old && `its data from before the last copy are still in ${old.path}. Delete them if no rows are missing`
     problems.report('old_data_kept', text ?? null)
   }
 }
