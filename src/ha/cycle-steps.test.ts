@@ -11,7 +11,7 @@ import { Scene } from './testing/scene.ts'
 
 const PRIMARY = { name: 'b', conn_url: 'postgres://b:5432/postgres', api_url: 'http://b:8008/patroni' }
 
-test('3.1 and 14.3 whoever promised a primary without a store not to race follows it for one ttl', async () => {
+test('whoever promised a primary without a store not to race follows it for one ttl', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader('b')
   await s.cycle()
   assert.deepEqual(receiveFailsafe(s.ha, PRIMARY), { status: 200, body: 'Accepted', lsn: 1000 })
@@ -21,7 +21,7 @@ test('3.1 and 14.3 whoever promised a primary without a store not to race follow
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('14.3 the promise is refused by a primary, without the mode, and to nobody in particular', async () => {
+test('the promise is refused by a primary, without the mode, and to nobody in particular', async () => {
   const off = new Scene().leader('b')
   await off.cycle()
   assert.deepEqual(receiveFailsafe(off.ha, PRIMARY), { status: 502, body: 'Failsafe mode is disabled', lsn: null })
@@ -33,7 +33,7 @@ test('14.3 the promise is refused by a primary, without the mode, and to nobody 
   assert.equal(receiveFailsafe(replica.ha, { name: 'b' }).status, 400)
 })
 
-test('3.1 a lease ends when the store says that the lock is somebody else’s', async () => {
+test('a lease ends when the store says that the lock is somebody else’s', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.leader('b')
@@ -41,7 +41,7 @@ test('3.1 a lease ends when the store says that the lock is somebody else’s', 
   assert.ok(s.ha.memory.lease.until <= s.nowMs)
 })
 
-test('3.2 a member without a key writes one; the lock holder puts back what the cluster lost', async () => {
+test('a member without a key writes one; the lock holder puts back what the cluster lost', async () => {
   const s = new Scene().primary()
   for (const key of ['members/a', 'initialize', 'config']) s.keys.delete(key)
   await s.cycle()
@@ -57,7 +57,7 @@ test('who takes the first lock of a server that was adopted writes the configura
   assert.ok(s.did('config'))
 })
 
-test('3.2 in pause the fence is off; after it histories are compared anew', async () => {
+test('in pause the fence is off; after it histories are compared anew', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.config({ pause: true })
@@ -85,7 +85,7 @@ async function during(
   return { s, text }
 }
 
-test('5.1 a primary that is started in place is guarded as soon as there is a process, not in the next cycle', async () => {
+test('a primary that is started in place is guarded as soon as there is a process, not in the next cycle', async () => {
   const s = new Scene().primary().stopped('in production')
   // Before that there is nothing to watch over.
   Object.assign(s.ha.fence, { activate: async () => s.calls.push(s.server.alive ? 'guarded' : 'nothing to guard') > 0 })
@@ -93,13 +93,13 @@ test('5.1 a primary that is started in place is guarded as soon as there is a pr
   assert.ok(s.did('start as primary') && s.did('guarded'), s.calls.join())
 })
 
-test('3.3 while something long runs the lock is kept', async () => {
+test('while something long runs the lock is kept', async () => {
   const { s, text } = await during('restart', () => {})
   assert.equal(text, 'updated leader lock during restart')
   assert.ok(s.did('renew') && !s.did('status'))
 })
 
-test('3.3 a primary that loses the lock while something long runs ends, and what would launch it is cancelled', async () => {
+test('a primary that loses the lock while something long runs ends, and what would launch it is cancelled', async () => {
   const { s, text } = await during('start-primary', (scene) => {
     scene.answers.renew = 'refused'
   })
@@ -108,7 +108,7 @@ test('3.3 a primary that loses the lock while something long runs ends, and what
   assert.ok(s.did('cancel start') && s.did('stop immediate'))
 })
 
-test('3.3 a replica goes on with what it does', async () => {
+test('a replica goes on with what it does', async () => {
   const { s, text } = await during('reinitialize', (scene) => {
     scene.leader('b')
     Object.assign(scene.server, { role: 'replica', inRecovery: true })
@@ -117,7 +117,7 @@ test('3.3 a replica goes on with what it does', async () => {
   assert.ok(!s.did('stop'))
 })
 
-test('3.3 and 9 a promotion whose lock is lost before its script ended does not happen', async () => {
+test('a promotion whose lock is lost before its script ended does not happen', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   let release = (): void => {}
@@ -130,7 +130,7 @@ test('3.3 and 9 a promotion whose lock is lost before its script ended does not 
   assert.ok(!s.did('promote'))
 })
 
-test('3.4 and 11 in pause a server that somebody started or stopped by hand is what it is', async () => {
+test('in pause a server that somebody started or stopped by hand is what it is', async () => {
   const s = new Scene().config({ pause: true }).leader('b')
   s.server.state = 'stopped'
   await s.cycle()
@@ -140,7 +140,7 @@ test('3.4 and 11 in pause a server that somebody started or stopped by hand is w
   assert.equal(s.server.state, 'stopped')
 })
 
-test('3.6 a crash recovery that did not help is not made a second time before the server runs again', async () => {
+test('a crash recovery that did not help is not made a second time before the server runs again', async () => {
   const s = new Scene().leader('b').stopped('in production')
   Object.assign(s.server, { inRecovery: false, recoverySignal: false })
   Object.assign(s.ha.lifecycle, { follow: async () => 'failed' })
@@ -150,20 +150,20 @@ test('3.6 a crash recovery that did not help is not made a second time before th
   assert.ok(rules.includes('start-secondary'))
 })
 
-test('3.11 the first good cycle tells the start of a server that was found running', async () => {
+test('the first good cycle tells the start of a server that was found running', async () => {
   const s = new Scene().leader('b')
   s.server.callbackAttempted = false
   await s.cycle()
   assert.ok(s.did('on_start replica'))
 })
 
-test('3.11 slots that are missing are copied from the leader, unless the store is out of reach', async () => {
+test('slots that are missing are copied from the leader, unless the store is out of reach', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.ha.slots, { sync: async () => ['x', 'y'] })
   assert.equal((await s.cycle()).text, "Copying logical slots ['x', 'y'] from the primary")
 })
 
-test('3.10 and 13.2 a restart that is due waits while the store is away', async () => {
+test('a restart that is due waits while the store is away', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary().peer('b').peer('c')
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni', b: 'http://b:8008/patroni' }))
   s.ha.memory.scheduledRestart = {
@@ -182,7 +182,7 @@ test('3.10 and 13.2 a restart that is due waits while the store is away', async 
   assert.equal((await s.cycle()).text, 'restart initiated')
 })
 
-test('3.12 what nobody expected ends the cycle, is told once as a bug, and the next cycle goes on', async () => {
+test('what nobody expected ends the cycle, is told once as a bug, and the next cycle goes on', async () => {
   const s = new Scene().leader('b')
   const { slots } = s.ha
   const sync = slots.sync.bind(slots)
@@ -198,14 +198,14 @@ test('3.12 what nobody expected ends the cycle, is told once as a bug, and the n
   assert.equal((await s.cycle()).rule, 'following-leader')
 })
 
-test('3.12 after a good cycle the member key shows what is now', async () => {
+test('after a good cycle the member key shows what is now', async () => {
   const s = new Scene().leader('b')
   s.server.lsn = 4711
   await s.cycle()
   assert.match(s.keys.get('members/a') ?? '', /"xlog_location":4711/)
 })
 
-test('6.4 the timeline on which a member was a replica is forgotten when it is primary, also while the store is away', async () => {
+test('the timeline on which a member was a replica is forgotten when it is primary, also while the store is away', async () => {
   const s = new Scene().primary()
   s.remembers('position', { timeline: timeline(2) })
   s.server.timeline = 3
@@ -214,7 +214,7 @@ test('6.4 the timeline on which a member was a replica is forgotten when it is p
   assert.notEqual(s.ha.memory.position.timeline, 2)
 })
 
-test('7.2, postgres 6.6 after a promotion one checkpoint is made, and others are told to wait for it', async () => {
+test('after a promotion one checkpoint is made, and others are told to wait for it', async () => {
   const s = new Scene().primary()
   forgetDivergence(s.ha.memory)
   s.server.timeline = 2
@@ -253,7 +253,7 @@ test('the waits of a race begin again when the DCS was not read for ttl', async 
   assert.deepEqual([freeLock.aheadSeenAt, freeLock.startSeenAt, freeLock.outdatedSeenAt], [null, null, null])
 })
 
-test('7.5 the lock holder of a standby cluster follows the remote primary, a former primary is demoted to it', async () => {
+test('the lock holder of a standby cluster follows the remote primary, a former primary is demoted to it', async () => {
   const settled = new Scene().config({ standby_cluster: { host: 'far' } }).leader(null)
   assert.equal((await settled.cycle()).rule, 'standby-leader-by-acquiring')
   assert.ok(!settled.did('promote'))
@@ -262,7 +262,7 @@ test('7.5 the lock holder of a standby cluster follows the remote primary, a for
   assert.ok(primary.said('Demoting self (demote-cluster)'))
 })
 
-test('18.1 the history is written with time and name of the switch that this primary made, and cut as configured', async () => {
+test('the history is written with time and name of the switch that this primary made, and cut as configured', async () => {
   const s = new Scene().primary().config({ max_timelines_history: 2 })
   s.server.timeline = 4
   s.keys.set('history', printJson([[1, 100, 'first', '2026-01-01T00:00:00+00:00', 'c']]))
@@ -284,7 +284,7 @@ test('18.1 the history is written with time and name of the switch that this pri
   ])
 })
 
-test('18.1 a history with a number that was passed over is written once, and names that number (seed 32050548)', async () => {
+test('a history with a number that was passed over is written once, and names that number (seed 32050548)', async () => {
   const s = new Scene().primary()
   s.server.timeline = 3
   const switches = [{ timeline: timeline(1), switchpoint: lsn(100), reason: 'no recovery target' }]
@@ -308,7 +308,7 @@ test('18.1 a history with a number that was passed over is written once, and nam
   )
 })
 
-test('18.1 on the first timeline a history of another life is cleared', async () => {
+test('on the first timeline a history of another life is cleared', async () => {
   const s = new Scene().primary()
   s.keys.set('history', printJson([[1, 100, 'first', '2026-01-01T00:00:00+00:00', 'c']]))
   await s.cycle()
@@ -316,7 +316,7 @@ test('18.1 on the first timeline a history of another life is cleared', async ()
   assert.ok(s.did('history 0'))
 })
 
-test('12.3 whether anybody could take over: reachable, willing, not far behind', async () => {
+test('whether anybody could take over: reachable, willing, not far behind', async () => {
   const crash = async (scene: (s: Scene) => void): Promise<Scene> => {
     const s = new Scene().primary().config({ primary_start_timeout: 0 }).stopped('in production')
     s.keys.set('status', printJson({ optime: 5_000_000 }))
@@ -346,7 +346,7 @@ test('12.3 whether anybody could take over: reachable, willing, not far behind',
   assert.ok(alone.said('WARNING failover: candidates list is empty'))
 })
 
-test('14.1 a replica without the store learns its timeline all the same: others that have the store ask for it', async () => {
+test('a replica without the store learns its timeline all the same: others that have the store ask for it', async () => {
   const s = new Scene().leader('b')
   s.answers.load = 'unknown'
   s.server.timeline = 6
@@ -354,7 +354,7 @@ test('14.1 a replica without the store learns its timeline all the same: others 
   assert.equal(s.ha.memory.position.timeline, timeline(6))
 })
 
-test('14.2 a primary without the store also asks whom only the record names that it wrote itself', async () => {
+test('a primary without the store also asks whom only the record names that it wrote itself', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary()
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni' }))
   s.keys.delete('members/c')

@@ -25,9 +25,9 @@ function promoting(scene: Scene): Scene {
 }
 
 const CASES: readonly Case[] = [
-  // -- 3.1 the store
+  // -- the store
   {
-    title: '14.1 a replica waits when the store does not answer',
+    title: 'a replica waits when the store does not answer',
     scene: (s) => {
       s.leader('b').answers.load = 'unknown'
     },
@@ -35,7 +35,7 @@ const CASES: readonly Case[] = [
     didNot: ['stop'],
   },
   {
-    title: '14.1 a primary ends when the store does not answer',
+    title: 'a primary ends when the store does not answer',
     scene: (s) => {
       s.primary().answers.load = 'unknown'
     },
@@ -44,7 +44,7 @@ const CASES: readonly Case[] = [
     didNot: ['release'],
   },
   {
-    title: '14.1 in pause a primary goes on without the store',
+    title: 'in pause a primary goes on without the store',
     scene: (s) => {
       s.primary().config({ pause: true })
       s.remembers('settings', { paused: true })
@@ -54,7 +54,7 @@ const CASES: readonly Case[] = [
     didNot: ['stop'],
   },
   {
-    title: '14.1 an unknown answer to the renewal is not a lost lock',
+    title: 'an unknown answer to the renewal is not a lost lock',
     scene: (s) => {
       s.primary().answers.renew = 'unknown'
     },
@@ -62,9 +62,9 @@ const CASES: readonly Case[] = [
     did: ['stop fast'],
     didNot: ['stop immediate'],
   },
-  // -- 3.7 data directory
+  // -- data directory
   {
-    title: '4.1 an empty member copies the leader',
+    title: 'an empty member copies the leader',
     scene: (s) => {
       s.leader('b').server.directory = { kind: 'empty' }
       s.server.alive = false
@@ -73,7 +73,7 @@ const CASES: readonly Case[] = [
     did: ['clone', 'start following b as replica'],
   },
   {
-    title: '4.1 an empty member copies a replica that offers itself',
+    title: 'an empty member copies a replica that offers itself',
     scene: (s) => {
       s.leader('b').member('c', { tags: { clonefrom: true } })
       Object.assign(s.server, { directory: { kind: 'empty' }, alive: false })
@@ -82,7 +82,7 @@ const CASES: readonly Case[] = [
     said: "bootstrapped from replica 'c'",
   },
   {
-    title: '4.1 nobody has initialized: the one that creates the key does',
+    title: 'nobody has initialized: the one that creates the key does',
     scene: (s) => {
       s.newCluster()
     },
@@ -90,7 +90,7 @@ const CASES: readonly Case[] = [
     did: ['initialize ', 'bootstrap'],
   },
   {
-    title: '4.1 another one was faster to initialize',
+    title: 'another one was faster to initialize',
     scene: (s) => {
       s.newCluster().answers.initialize = 'refused'
     },
@@ -98,14 +98,14 @@ const CASES: readonly Case[] = [
     didNot: ['bootstrap'],
   },
   {
-    title: '4.1 a member that must not be promoted never initializes',
+    title: 'a member that must not be promoted never initializes',
     scene: (s) => {
       s.newCluster().tags = { nofailover: true }
     },
     rule: 'wait-for-leader',
   },
   {
-    title: '3.7 an empty directory gives the lock back',
+    title: 'an empty directory gives the lock back',
     scene: (s) => {
       s.primary()
       Object.assign(s.server, { directory: { kind: 'empty' }, alive: false })
@@ -114,7 +114,7 @@ const CASES: readonly Case[] = [
     did: ['release'],
   },
   {
-    title: '3.7 an unreadable directory is told, and nothing is done to it',
+    title: 'an unreadable directory is told, and nothing is done to it',
     scene: (s) => {
       s.leader('b')
       Object.assign(s.server, { directory: { kind: 'inaccessible', reason: 'EACCES' }, alive: false })
@@ -125,7 +125,7 @@ const CASES: readonly Case[] = [
       assert.deepEqual(s.problems.list, [{ code: 'data_unusable', text: 'its data directory cannot be read: EACCES' }]),
   },
   {
-    title: '3.8 data that pg_controldata cannot read keep the member down, and every table of members says so',
+    title: 'data that pg_controldata cannot read keep the member down, and every table of members says so',
     scene: (s) => {
       s.leader('b')
       Object.assign(s.server, { systemIdentifier: null, alive: false })
@@ -136,7 +136,7 @@ const CASES: readonly Case[] = [
     check: (s) => assert.equal(s.problems.list[0]?.code, 'data_unusable'),
   },
   {
-    title: '4.3 a new cluster is opened: identifier, configuration, leader key, in this order',
+    title: 'a new cluster is opened: identifier, configuration, leader key, in this order',
     scene: (s) => {
       s.primary().leader(null).keys.set('initialize', '')
       for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
@@ -149,7 +149,7 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    title: '4.3 a member that was away while another one initialized takes nothing over',
+    title: 'a member that was away while another one initialized takes nothing over',
     scene: (s) => {
       s.primary().leader('b').keys.set('initialize', '7999999999999999999')
       s.remembers('bootstrap', { active: true, result: true })
@@ -159,7 +159,7 @@ const CASES: readonly Case[] = [
     didNot: ['take', 'initialize', 'delete initialize'],
   },
   {
-    title: '4.3 a failed initialization leaves no key behind',
+    title: 'a failed initialization leaves no key behind',
     scene: (s) => {
       s.leader(null).stopped('shut down').keys.set('initialize', '')
       s.remembers('bootstrap', { active: true, result: false })
@@ -167,9 +167,9 @@ const CASES: readonly Case[] = [
     rule: 'bootstrap-failed',
     did: ['delete initialize', 'move data directory aside'],
   },
-  // -- 3.8 system identifier
+  // -- system identifier
   {
-    title: '3.8 data of another cluster ends the agent',
+    title: 'data of another cluster ends the agent',
     scene: (s) => {
       s.leader('b').keys.set('initialize', '7999999999999999999')
     },
@@ -177,7 +177,7 @@ const CASES: readonly Case[] = [
     said: 'CRITICAL system ID mismatch, node a belongs to a different cluster: 7999999999999999999 != 7000000000000000001',
   },
   {
-    title: '3.8 a replica that no agent has touched joins nothing without a leader',
+    title: 'a replica that no agent has touched joins nothing without a leader',
     scene: (s) => {
       s.keys.delete('initialize')
       s.server.callbackAttempted = false
@@ -186,7 +186,7 @@ const CASES: readonly Case[] = [
     didNot: ['stop', 'initialize'],
   },
   {
-    title: '3.8 a replica that no agent has touched leads where the operator says that its copy counts',
+    title: 'a replica that no agent has touched leads where the operator says that its copy counts',
     scene: (s) => {
       s.keys.delete('initialize')
       s.keys.set('failover', '{"member":"a"}')
@@ -195,9 +195,9 @@ const CASES: readonly Case[] = [
     rule: 'promote-by-acquiring',
     did: ['initialize', 'acquire'],
   },
-  // -- 3.9, 5.1 not running
+  // -- not running
   {
-    title: '5.1 a crashed primary with the lock is started in place',
+    title: 'a crashed primary with the lock is started in place',
     scene: (s) => {
       s.primary().stopped('in production')
     },
@@ -205,7 +205,7 @@ const CASES: readonly Case[] = [
     did: ['renew', 'start as primary'],
   },
   {
-    title: '5.1 a server that ended while it was promoted leaves the lock to somebody who can take over',
+    title: 'a server that ended while it was promoted leaves the lock to somebody who can take over',
     scene: (s) => {
       s.leader('a').stopped('in archive recovery').peer('b')
       s.remembers('promotion', { failed: true })
@@ -215,7 +215,7 @@ const CASES: readonly Case[] = [
     didNot: ['follow'],
   },
   {
-    title: '5.1 a server that ended while it was promoted is tried again where nobody else can take over',
+    title: 'a server that ended while it was promoted is tried again where nobody else can take over',
     scene: (s) => {
       s.leader('a').stopped('in archive recovery')
       s.remembers('promotion', { failed: true })
@@ -224,7 +224,7 @@ const CASES: readonly Case[] = [
     didNot: ['release'],
   },
   {
-    title: '5.1 a promotion that failed on a full disk is not tried again at once',
+    title: 'a promotion that failed on a full disk is not tried again at once',
     scene: (s) => {
       s.leader('a').stopped('in archive recovery')
       s.remembers('promotion', { failed: true })
@@ -235,7 +235,7 @@ const CASES: readonly Case[] = [
     didNot: ['release', 'follow'],
   },
   {
-    title: '5.1 with primary_start_timeout 0 it fails over where somebody can take over',
+    title: 'with primary_start_timeout 0 it fails over where somebody can take over',
     scene: (s) => {
       s.config({ primary_start_timeout: 0 }).primary().stopped('in production').peer('b')
     },
@@ -244,14 +244,14 @@ const CASES: readonly Case[] = [
     didNot: ['start as primary'],
   },
   {
-    title: '5.1 with primary_start_timeout 0 and nobody else it starts all the same',
+    title: 'with primary_start_timeout 0 and nobody else it starts all the same',
     scene: (s) => {
       s.config({ primary_start_timeout: 0 }).primary().stopped('shut down')
     },
     rule: 'start-readonly-with-lock',
   },
   {
-    title: '5.1 a primary found stopped when the agent starts comes up in recovery first',
+    title: 'a primary found stopped when the agent starts comes up in recovery first',
     scene: (s) => {
       s.primary().stopped('shut down')
       s.server.role = 'demoted'
@@ -260,7 +260,7 @@ const CASES: readonly Case[] = [
     did: ['start following nobody as replica'],
   },
   {
-    title: '5.1 a crashed server without the lock gets a clean shutdown first, for the rewind',
+    title: 'a crashed server without the lock gets a clean shutdown first, for the rewind',
     scene: (s) => {
       s.leader('b').stopped('in production')
     },
@@ -268,7 +268,7 @@ const CASES: readonly Case[] = [
     did: ['single user recovery'],
   },
   {
-    title: '5.1 a stopped replica follows the leader',
+    title: 'a stopped replica follows the leader',
     scene: (s) => {
       s.leader('b').stopped('shut down in recovery')
     },
@@ -276,7 +276,7 @@ const CASES: readonly Case[] = [
     did: ['start following b as replica'],
   },
   {
-    title: '5.2 a server whose history has diverged is rewound',
+    title: 'a server whose history has diverged is rewound',
     scene: (s) => {
       s.leader('b').stopped('shut down')
       Object.assign(s.server, { inRecovery: false, timeline: 1, lsn: 2000 })
@@ -287,7 +287,7 @@ const CASES: readonly Case[] = [
     did: ['rewind'],
   },
   {
-    title: '3.9 in pause a stopped primary stays stopped and gives the lock back',
+    title: 'in pause a stopped primary stays stopped and gives the lock back',
     scene: (s) => {
       s.primary().config({ pause: true }).stopped('shut down')
     },
@@ -296,7 +296,7 @@ const CASES: readonly Case[] = [
     didNot: ['start'],
   },
   {
-    title: '3.6 a start that failed gives the lock back',
+    title: 'a start that failed gives the lock back',
     scene: (s) => {
       s.primary().stopped('in production')
       noteStartOrdered(s.ha.memory)
@@ -304,9 +304,9 @@ const CASES: readonly Case[] = [
     rule: 'lock-removed-start-failed',
     did: ['on_role_change demoted', 'release'],
   },
-  // -- 6 the race
+  // -- the race
   {
-    title: '6.5 nobody has the lock and nobody is ahead: take it and promote',
+    title: 'nobody has the lock and nobody is ahead: take it and promote',
     scene: (s) => {
       s.leader(null)
         .peer('b')
@@ -316,7 +316,7 @@ const CASES: readonly Case[] = [
     did: ['acquire', 'promote'],
   },
   {
-    title: '6.3 another member is ahead',
+    title: 'another member is ahead',
     scene: (s) => {
       s.leader(null).peer('b', { lsn: lsn(1001) })
     },
@@ -325,7 +325,7 @@ const CASES: readonly Case[] = [
     said: 'Wal position of b is ahead of my wal position',
   },
   {
-    title: '6.3 the old primary still runs',
+    title: 'the old primary still runs',
     scene: (s) => {
       s.leader(null).peer('b', { inRecovery: false, role: 'primary', lsn: lsn(0) })
     },
@@ -334,7 +334,7 @@ const CASES: readonly Case[] = [
     said: 'Primary (b) is still alive',
   },
   {
-    title: '6.3 too far behind what the last leader published',
+    title: 'too far behind what the last leader published',
     scene: (s) => {
       s.leader(null).keys.set('status', printJson({ optime: 5_000_000 }))
     },
@@ -342,7 +342,7 @@ const CASES: readonly Case[] = [
     said: 'My wal position exceeds maximum replication lag',
   },
   {
-    title: '6.5 another member was faster',
+    title: 'another member was faster',
     scene: (s) => {
       s.leader(null).answers.acquire = 'refused'
     },
@@ -350,7 +350,7 @@ const CASES: readonly Case[] = [
     didNot: ['promote'],
   },
   {
-    title: '6.2 a member that must not be promoted follows',
+    title: 'a member that must not be promoted follows',
     scene: (s) => {
       s.leader(null).tags = { nofailover: true }
     },
@@ -358,7 +358,7 @@ const CASES: readonly Case[] = [
     didNot: ['acquire'],
   },
   {
-    title: '6.2 a primary behind the history of the cluster does not take the lock back',
+    title: 'a primary behind the history of the cluster does not take the lock back',
     scene: (s) => {
       s.primary()
         .leader(null)
@@ -369,7 +369,7 @@ const CASES: readonly Case[] = [
     said: 'My timeline 1 is behind last known cluster timeline 2',
   },
   {
-    title: '6.2 a primary whose key was lost takes the lock back',
+    title: 'a primary whose key was lost takes the lock back',
     scene: (s) => {
       s.primary().leader(null)
     },
@@ -378,7 +378,7 @@ const CASES: readonly Case[] = [
     didNot: ['promote', 'stop'],
   },
   {
-    title: '6.2 a required watchdog that does not work keeps out of the race',
+    title: 'a required watchdog that does not work keeps out of the race',
     scene: (s) => {
       s.leader(null).fenceHealthy = false
     },
@@ -386,7 +386,7 @@ const CASES: readonly Case[] = [
     said: 'Watchdog device is not usable',
   },
   {
-    title: '6.2 with synchronous replication only those in the key race',
+    title: 'with synchronous replication only those in the key race',
     scene: (s) => {
       s.config({ synchronous_mode: true })
         .leader(null)
@@ -396,7 +396,7 @@ const CASES: readonly Case[] = [
     didNot: ['acquire'],
   },
   {
-    title: '12.4 a candidate that is ordered to by name takes over although it is behind',
+    title: 'a candidate that is ordered to by name takes over although it is behind',
     scene: (s) => {
       s.leader(null)
         .request({ member: 'a' })
@@ -406,7 +406,7 @@ const CASES: readonly Case[] = [
     did: ['failover'],
   },
   {
-    title: '12.4 others let the candidate by name pass',
+    title: 'others let the candidate by name pass',
     scene: (s) => {
       s.leader(null).request({ leader: 'b', member: 'c' }).peer('c')
     },
@@ -415,7 +415,7 @@ const CASES: readonly Case[] = [
     said: 'switchover: to c, i am a',
   },
   {
-    title: '12.4 a candidate by name that must not be promoted is told, and the others race',
+    title: 'a candidate by name that must not be promoted is told, and the others race',
     scene: (s) => {
       s.leader(null)
         .request({ leader: 'b', member: 'c' })
@@ -426,23 +426,23 @@ const CASES: readonly Case[] = [
     said: 'WARNING switchover: member c is not allowed to promote',
   },
   {
-    title: '12.4 a switchover planned for later does not steer a race before',
+    title: 'a switchover planned for later does not steer a race before',
     scene: (s) => {
       s.leader(null).request({ leader: 'b', member: 'c', scheduled_at: '2030-01-01T00:00:00+00:00' }).peer('c')
     },
     rule: 'promote-by-acquiring',
   },
   {
-    title: '11 in pause a replica never races',
+    title: 'in pause a replica never races',
     scene: (s) => {
       s.leader(null).config({ pause: true })
     },
     rule: 'no-action',
     didNot: ['acquire'],
   },
-  // -- 7 locked
+  // -- locked
   {
-    title: '7.1 a healthy primary renews and goes on',
+    title: 'a healthy primary renews and goes on',
     scene: (s) => {
       s.primary()
     },
@@ -450,7 +450,7 @@ const CASES: readonly Case[] = [
     did: ['renew', 'status 1000'],
   },
   {
-    title: '7.1 a refused renewal ends a primary at once',
+    title: 'a refused renewal ends a primary at once',
     scene: (s) => {
       s.primary().answers.renew = 'refused'
     },
@@ -459,7 +459,7 @@ const CASES: readonly Case[] = [
     said: 'ERROR failed to update leader lock',
   },
   {
-    title: '11 in pause a primary goes on after a refused renewal',
+    title: 'in pause a primary goes on after a refused renewal',
     scene: (s) => {
       s.primary().config({ pause: true }).answers.renew = 'refused'
     },
@@ -467,7 +467,7 @@ const CASES: readonly Case[] = [
     didNot: ['stop'],
   },
   {
-    title: '7.1 a primary without the lock ends at once',
+    title: 'a primary without the lock ends at once',
     scene: (s) => {
       s.primary().leader('b')
     },
@@ -475,7 +475,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate'],
   },
   {
-    title: '7.1 a replica follows',
+    title: 'a replica follows',
     scene: (s) => {
       s.leader('b')
     },
@@ -483,7 +483,7 @@ const CASES: readonly Case[] = [
     didNot: ['start', 'reload', 'stop'],
   },
   {
-    title: '7.4 a replica of somebody else is pointed at the leader by a reload',
+    title: 'a replica of somebody else is pointed at the leader by a reload',
     scene: (s) => {
       s.leader('b').server.difference = 'reload'
     },
@@ -491,7 +491,7 @@ const CASES: readonly Case[] = [
     did: ['reload following b as replica'],
   },
   {
-    title: '7.4 what needs a restart is restarted beside the loop',
+    title: 'what needs a restart is restarted beside the loop',
     scene: (s) => {
       s.leader('b').server.difference = 'restart'
     },
@@ -499,7 +499,7 @@ const CASES: readonly Case[] = [
     did: ['start following b as replica'],
   },
   {
-    title: '7.3 a primary whose required fence cannot work ends',
+    title: 'a primary whose required fence cannot work ends',
     scene: (s) => {
       s.primary().fenceWorks = false
     },
@@ -507,7 +507,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate', 'release'],
   },
   {
-    title: '9 a promotion under way whose required fence cannot work is ended with its server',
+    title: 'a promotion under way whose required fence cannot work is ended with its server',
     scene: (s) => {
       promoting(s.primary()).fenceWorks = false
     },
@@ -515,7 +515,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate', 'release'],
   },
   {
-    title: '9 a promotion under way is ended with its server when somebody else has the lock',
+    title: 'a promotion under way is ended with its server when somebody else has the lock',
     scene: (s) => {
       promoting(s.leader('b'))
     },
@@ -523,7 +523,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate', 'start following b as replica'],
   },
   {
-    title: '9 a promotion under way is ended with its server when the renewal is refused',
+    title: 'a promotion under way is ended with its server when the renewal is refused',
     scene: (s) => {
       promoting(s.primary()).answers.renew = 'refused'
     },
@@ -531,7 +531,7 @@ const CASES: readonly Case[] = [
     did: ['stop immediate'],
   },
   {
-    title: '9 a promotion under way is ended with its server when the store is away',
+    title: 'a promotion under way is ended with its server when the store is away',
     scene: (s) => {
       promoting(s.primary()).answers.load = 'unknown'
     },
@@ -539,7 +539,7 @@ const CASES: readonly Case[] = [
     did: ['stop fast'],
   },
   {
-    title: '11 and 7.4 in pause a primary without the lock goes on, also where its history is to be compared',
+    title: 'in pause a primary without the lock goes on, also where its history is to be compared',
     scene: (s) => {
       s.primary().leader('b').config({ pause: true })
       s.remembers('store', { isResumed: true })
@@ -549,16 +549,16 @@ const CASES: readonly Case[] = [
     didNot: ['stop', 'rewind'],
   },
   {
-    title: '11 in pause a standby gives the lock back',
+    title: 'in pause a standby gives the lock back',
     scene: (s) => {
       s.leader('a').config({ pause: true })
     },
     rule: 'paused-lock-removed-not-primary',
     did: ['release'],
   },
-  // -- 12 requests
+  // -- requests
   {
-    title: '12.2 a switchover with a willing candidate demotes',
+    title: 'a switchover with a willing candidate demotes',
     scene: (s) => {
       s.primary()
         .request({ leader: 'a', member: 'b' })
@@ -568,7 +568,7 @@ const CASES: readonly Case[] = [
     did: ['stop fast', 'release', 'start following'],
   },
   {
-    title: '12.2 a switchover to nobody is dismissed and its key blanked',
+    title: 'a switchover to nobody is dismissed and its key blanked',
     scene: (s) => {
       s.primary().request({ leader: 'a', member: 'b' })
     },
@@ -578,7 +578,7 @@ const CASES: readonly Case[] = [
     said: 'switchover: no healthy members found, switchover is not possible',
   },
   {
-    title: '12.2 a switchover of somebody else is dismissed',
+    title: 'a switchover of somebody else is dismissed',
     scene: (s) => {
       s.primary().request({ leader: 'c', member: 'b' }).peer('b')
     },
@@ -586,7 +586,7 @@ const CASES: readonly Case[] = [
     said: 'switchover: leader name does not match: c != a',
   },
   {
-    title: '12.2 a switchover planned for later waits',
+    title: 'a switchover planned for later waits',
     scene: (s) => {
       s.primary().request({ leader: 'a', member: 'b', scheduled_at: '2026-01-02T13:00:00+00:00' }).peer('b')
     },
@@ -595,7 +595,7 @@ const CASES: readonly Case[] = [
     said: 'Awaiting switchover at 2026-01-02T13:00:00+00:00 (in 3600 seconds)',
   },
   {
-    title: '13.2 a plan that was missed is dropped',
+    title: 'a plan that was missed is dropped',
     scene: (s) => {
       s.primary().request({ leader: 'a', member: 'b', scheduled_at: '2026-01-02T11:00:00+00:00' }).peer('b')
     },
@@ -603,9 +603,9 @@ const CASES: readonly Case[] = [
     did: ['failover'],
     said: 'Found a stale switchover value, cleaning up',
   },
-  // -- 15 standby cluster
+  // -- standby cluster
   {
-    title: '15.2 the standby leader follows the remote primary and never promotes',
+    title: 'the standby leader follows the remote primary and never promotes',
     scene: (s) => {
       s.config({ standby_cluster: { host: 'far' } }).leader('a').server.role = 'standby_leader'
     },
@@ -613,7 +613,7 @@ const CASES: readonly Case[] = [
     didNot: ['promote'],
   },
   {
-    title: '15.2 a replica in a standby cluster follows its standby leader',
+    title: 'a replica in a standby cluster follows its standby leader',
     scene: (s) => {
       s.config({ standby_cluster: { host: 'far' } }).leader('b')
     },

@@ -101,14 +101,14 @@ async function after(scene: Case['scene'], fails: Failing): Promise<{ begun: str
 }
 
 for (const { action, scene, fails } of REPEATED) {
-  test(`1.6 "${action}" that fails at once is not begun again at once`, async () => {
+  test(`"${action}" that fails at once is not begun again at once`, async () => {
     const { begun, pauses } = await after(scene, fails)
     assert.deepEqual(begun, [action])
     assert.ok(pauses.includes(1000), `pauses: ${pauses.join(', ')}`)
   })
 }
 
-test('1.6 what a failover waits for is told at once: a primary that does not start, a script that forbids a promotion', async () => {
+test('what a failover waits for is told at once: a primary that does not start, a script that forbids a promotion', async () => {
   const start = await after((s) => Object.assign(s.primary().stopped('in production').server, { state: 'crashed' }), {
     lifecycle: { startAsPrimary: async () => 'failed' },
   })

@@ -39,7 +39,7 @@ function remembered(memory: Known, seen: Observation): Observation {
 
 /**
  * Whether the local server is a primary now. A server that does not answer counts as what it was last: asking is not
- * allowed to end a primary (spec ha.md 1.4).
+ * allowed to end a primary.
  */
 export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   const { postgres, sql, log } = c

@@ -25,7 +25,7 @@ function actions(): { readonly actions: LongActions; readonly events: string[] }
   }
 }
 
-test('1.6 a second action is refused with the name of the first', async () => {
+test('a second action is refused with the name of the first', async () => {
   const { actions: slot } = actions()
   const first = slot.begin(longAction('promote'), async () => 1)
   assert.deepEqual(
@@ -37,7 +37,7 @@ test('1.6 a second action is refused with the name of the first', async () => {
   assert.equal(slot.running, null)
 })
 
-test('1.6 the end of an action wakes the loop at once', async () => {
+test('the end of an action wakes the loop at once', async () => {
   const { actions: slot, events } = actions()
   const begun = slot.begin(longAction('promote'), async () => 'promoted')
   assert.ok(begun.kind === 'begun')
@@ -99,7 +99,7 @@ test('a pause after a failure ends with the next action: the loop is woken once 
   assert.equal(wakes, 1)
 })
 
-test('1.6 a cancelled action is waited for and its error is nobody else’s business', async () => {
+test('a cancelled action is waited for and its error is nobody else’s business', async () => {
   const { actions: slot, events } = actions()
   slot.begin(longAction('restart'), async (signal) => {
     await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))
@@ -111,7 +111,7 @@ test('1.6 a cancelled action is waited for and its error is nobody else’s busi
   assert.deepEqual(events, ['wake'])
 })
 
-test('1.6 an action that is cancelled before its first step never begins', async () => {
+test('an action that is cancelled before its first step never begins', async () => {
   const { actions: slot } = actions()
   let begun = false
   slot.begin(longAction('restart'), async () => {

@@ -26,7 +26,7 @@ const PAUSE_AFTER_FAILURE_MS = 1000
 const PAUSE_MAX_MS = 8000
 
 /**
- * The one background action that may run beside the loop (spec ha.md 1.6). A second one is refused with the name of
+ * The one background action that may run beside the loop. A second one is refused with the name of
  * the first. Its end wakes the loop.
  */
 export class LongActions {

@@ -27,7 +27,7 @@ export interface LoopHooks {
 }
 
 /**
- * Runs cycles: every `loop_wait` at the latest, at once when something happened (spec ha.md 2.2, 2.3).
+ * Runs cycles: every `loop_wait` at the latest, at once when something happened.
  * Created before the decision maker, because that one has to be able to wake it.
  */
 export class Loop {

@@ -8,7 +8,7 @@ import { Scene } from './testing/scene.ts'
 
 const never = new AbortController().signal
 
-test('18.2 the key of a replica: names, order and values', async () => {
+test('the key of a replica: names, order and values', async () => {
   const s = new Scene().leader('b')
   s.tags = { nosync: true, region: 'north' }
   await s.cycle()
@@ -20,7 +20,7 @@ test('18.2 the key of a replica: names, order and values', async () => {
   )
 })
 
-test('18.2 the key of a primary has its position and timeline, and a mark until its first checkpoint', async () => {
+test('the key of a primary has its position and timeline, and a mark until its first checkpoint', async () => {
   const s = new Scene().primary()
   const data = await memberData(s.ha, never)
   assert.deepEqual(Object.keys(data), 'conn_url,api_url,state,role,version,routers,xlog_location,timeline'.split(','))
@@ -30,7 +30,7 @@ test('18.2 the key of a primary has its position and timeline, and a mark until 
   assert.equal('checkpoint_after_promote' in (await memberData(s.ha, never)), false, 'only a leader says so')
 })
 
-test('18.2 what waits for a restart, a planned restart and a pause are told', async () => {
+test('what waits for a restart, a planned restart and a pause are told', async () => {
   const s = new Scene().leader('b').config({ pause: true })
   await s.cycle()
   const reason = { max_connections: { old_value: '100', new_value: '101' } }
@@ -58,7 +58,7 @@ test('18.2 what waits for a restart, a planned restart and a pause are told', as
   for (const [key, value] of Object.entries(told)) assert.deepEqual(data[key], value, key)
 })
 
-test('18.2 a server that is not asked, or does not answer, has no position', async () => {
+test('a server that is not asked, or does not answer, has no position', async () => {
   const positions = async (s: Scene): Promise<boolean> => 'xlog_location' in (await memberData(s.ha, never))
   assert.ok(await positions(new Scene().leader('b')))
   const mute = new Scene().leader('b')
@@ -75,7 +75,7 @@ test('18.2 a server that is not asked, or does not answer, has no position', asy
   assert.ok(await positions(promoting))
 })
 
-test('18.2 and 6.3 what a server is being promoted from is told, and not remembered: it may have begun the next timeline (seed 22057871)', async () => {
+test('what a server is being promoted from is told, and not remembered: it may have begun the next timeline (seed 22057871)', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   assert.equal(s.ha.memory.position.timeline, 1)
@@ -87,7 +87,7 @@ test('18.2 and 6.3 what a server is being promoted from is told, and not remembe
   assert.equal(s.ha.memory.position.timeline, 2)
 })
 
-test('18.2 and 6.3 a replica that does not stream asks its server for its timeline, whatever it and the leader said last (seed 24001043)', async () => {
+test('a replica that does not stream asks its server for its timeline, whatever it and the leader said last (seed 24001043)', async () => {
   const s = new Scene().leader('b').member('b', { timeline: 1 })
   await s.cycle()
   assert.equal(s.ha.memory.position.timeline, 1)

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { newMemory } from './new-memory.ts'
 
-test('1.5 each part of what an agent remembers is written by one file', () => {
+test('each part of what an agent remembers is written by one file', () => {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter(
     (file) => file.endsWith('.ts') && !file.includes('test'),
   )

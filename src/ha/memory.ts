@@ -18,7 +18,7 @@ import type { SlotsSeen } from './state/slots-seen.ts'
 import type { SyncReadiness } from './state/sync-readiness.ts'
 
 /**
- * What one agent carries from cycle to cycle (spec ha.md 1.5). No part changes inside: one file puts a new one in
+ * What one agent carries from cycle to cycle. No part changes inside: one file puts a new one in
  * its place, and no other file does (memory.test.ts).
  */
 export interface Memory {

@@ -5,7 +5,7 @@ import { lsn } from '../cluster/wal/lsn.ts'
 import { isHeartbeat, result } from './messages.ts'
 import { Scene } from './testing/scene.ts'
 
-test('21.2 results of cycles are, to the letter, what tools outside look for', () => {
+test('results of cycles are, to the letter, what tools outside look for', () => {
   const texts: readonly (readonly [actual: ReturnType<typeof result>, text: string])[] = [
     [result('busy', 'a', 'b'), 'Failed to run a, b is already in progress'],
     [result('kept-lock-during-action', 'promote'), 'updated leader lock during promote'],
@@ -50,7 +50,7 @@ test('21.2 results of cycles are, to the letter, what tools outside look for', (
   for (const [actual, text] of texts) assert.equal(actual.text, text, actual.rule)
 })
 
-test('21.2 the quiet lines are those that begin with "no action"', () => {
+test('the quiet lines are those that begin with "no action"', () => {
   const quiet = [
     result('leader-with-lock', 'a'),
     result('standby-leader-with-lock', 'a'),
@@ -62,7 +62,7 @@ test('21.2 the quiet lines are those that begin with "no action"', () => {
   assert.equal(isHeartbeat('promote-by-acquiring'), false)
 })
 
-test('21.1 who stands back in a race says why in the words that tools outside match', async () => {
+test('who stands back in a race says why in the words that tools outside match', async () => {
   const ranked = new Scene().leader(null).peer('b', { tags: { failover_priority: 2 } })
   await ranked.cycle()
   assert.ok(
@@ -74,7 +74,7 @@ test('21.1 who stands back in a race says why in the words that tools outside ma
   assert.ok(behind.said('INFO Wal position of b is ahead of my wal position'))
 })
 
-test('21.3 lines that operators look for come with their level', async () => {
+test('lines that operators look for come with their level', async () => {
   const follower = new Scene().leader('b')
   await follower.cycle()
   assert.ok(follower.said('INFO Lock owner: b; I am a'))

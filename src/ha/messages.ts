@@ -2,46 +2,46 @@ import { printNames } from '../cluster/text/values.ts'
 
 /**
  * The result line of a cycle, by the rule that gave it. Rules are stable names: the journal and `why` refer to them.
- * Texts are interface: tools outside match them literally (spec ha.md 21.2), so nothing else builds them and nothing
+ * Texts are interface: tools outside match them literally (docs/spec/ha.md), so nothing else builds them and nothing
  * reads them back.
  */
 const TEXTS = {
   busy: (wanted: string, running: string) => `Failed to run ${wanted}, ${running} is already in progress`,
-  // 3.3 long action running
+  // long action running
   'kept-lock-during-action': (action: string) => `updated leader lock during ${action}`,
   'action-in-progress': (action: string) => `${action} in progress`,
   'promotion-cancelled-lock-lost': () => 'lost leader before promote',
   'lock-lost-during-action': (action: string) => `lost leader lock during ${action}`,
   'crash-recovery-too-slow': () => 'terminated crash recovery because of startup timeout',
-  // 3.4 still starting
+  // still starting
   'lock-lost-while-starting': () => 'stopped PostgreSQL while starting up because leader key was lost',
   'start-too-slow': () => 'stopped PostgreSQL because of startup timeout',
   'start-too-slow-alone': () => 'primary start has timed out, but continuing to wait because failover is not possible',
   'still-starting': (seconds: number) => `PostgreSQL is still starting up, ${seconds} seconds until timeout`,
-  // 3.6 after a recovery attempt
+  // after a recovery attempt
   'lock-removed-start-failed': () => 'removed leader key after trying and failing to start postgres',
   'promotion-waits-for-room': () => 'the promotion has failed and the disk is full, waiting before the next attempt',
   'start-failed': () => 'failed to start postgres',
-  // 3.7 data directory
+  // data directory
   'lock-released-directory-empty': () => 'released leader key voluntarily as data dir empty and currently leader',
   'lock-released-directory-inaccessible': () =>
     'released leader key voluntarily as data dir not accessible and currently leader',
   'directory-inaccessible': (reason: string) => `data directory is not accessible: ${reason}`,
   'paused-directory-empty': () => 'running with empty data directory',
-  // 3.8 system identifier
+  // system identifier
   'system-id-invalid': () =>
     'data dir for the cluster is not empty, but system ID is invalid; consider doing reinitialize',
   'lock-released-system-id': () => 'released leader key voluntarily due to the system ID mismatch',
   'system-id-mismatch': () => 'system ID mismatch',
   'join-aborted': () => 'No initialize key in DCS and PostgreSQL is running as replica, aborting start',
-  // 3.9 not running
+  // not running
   'paused-lock-removed-not-running': () => 'removed leader lock because postgres is not running',
   'killed-processes-remain': () => 'waiting for killed PostgreSQL processes to exit',
   'paused-not-running': () => 'postgres is not running',
   'copying-slots': (slots: readonly string[]) => `Copying logical slots ${printNames(slots)} from the primary`,
-  // 3.12 errors
+  // errors
   unexpected: () => 'Unexpected exception raised, please report it as a BUG',
-  // 4 bootstrap
+  // bootstrap
   bootstrap: () => 'trying to bootstrap a new cluster',
   'bootstrap-standby-leader': () => 'trying to bootstrap a new standby leader',
   'initialize-lost': () => 'failed to acquire initialize lock',
@@ -52,7 +52,7 @@ const TEXTS = {
   'post-bootstrap': () => 'running post_bootstrap',
   initialized: () => 'initialized a new cluster',
   'bootstrap-failed': () => 'Failed to bootstrap cluster',
-  // 5 recover
+  // recover
   'crashed-fail-over': () => 'stopped PostgreSQL to fail over after a crash',
   'start-in-place': () => 'starting primary after failure',
   'single-user-recovery': () => 'doing crash recovery in a single user mode',
@@ -63,7 +63,7 @@ const TEXTS = {
   'start-standby-leader-with-lock': () => 'starting as a standby leader because i had the session lock',
   'follow-remote-unhealthy': () => 'trying to follow a remote member because standby cluster is unhealthy',
   'start-secondary': () => 'starting as a secondary',
-  // 6 race
+  // race
   'race-backoff': (name: string, seconds: number) =>
     `My (${name}) wal position moved since last heart beat loop, ${seconds} seconds until leader race`,
   'acquired-lock': () => 'acquired session lock as a leader',
@@ -75,7 +75,7 @@ const TEXTS = {
   'follow-not-allowed': () => 'following a different leader because I am not allowed to promote',
   'demote-not-healthiest': () => 'demoting self because i am not the healthiest node',
   'follow-not-healthiest': () => 'following a different leader because i am not the healthiest node',
-  // 7 locked
+  // locked
   'waiting-to-become-primary': () => 'waiting to become primary after promote...',
   'paused-lock-removed-not-primary': () => 'removed leader lock because postgres is not running as primary',
   'paused-keep-primary-without-renewal': () => 'continue to run as primary after failing to update leader lock in DCS',
@@ -112,10 +112,10 @@ const TEXTS = {
   'paused-primary-without-lock': () => 'continue to run as primary without lock',
   'no-action': (name: string) => `no action. I am (${name})`,
   'old-standby-leader': () => 'continue following the old known standby leader',
-  // 12, 13
+  // requests
   'demoting-for-request': (action: string) => `${action}: demoting myself`,
   'restart-initiated': () => 'restart initiated',
-  // 14
+  // DCS outage
   'failsafe-primary': () =>
     'continue to run as a leader because failsafe mode is enabled and all members are accessible',
   'demoted-store-inaccessible': () => 'demoted self because DCS is not accessible and I was a leader',
@@ -143,7 +143,7 @@ export function fatal<R extends RuleId>(rule: R, ...facts: Parameters<(typeof TE
   return { ...result(rule, ...facts), exit: 1 }
 }
 
-/** The quiet lines: nothing happened. Log thinning knows them (spec ha.md 21.2). */
+/** The quiet lines: nothing happened. Log thinning knows them. */
 export function isHeartbeat(rule: RuleId): boolean {
   return [
     'leader-with-lock',

@@ -82,7 +82,7 @@ export function asLastLeader(
   return { name, connUrl, apiUrl, agentVersion, paused: memory.settings.paused, leaseMs, ...peerLease, ...renewal }
 }
 
-/** Publishes `status`, and `failsafe` where it is on (spec ha.md 8.2). Failures are left to the next cycle. */
+/** Publishes `status`, and `failsafe` where it is on. Failures are left to the next cycle. */
 export async function publishStatus(c: StatusScope): Promise<void> {
   const status = await currentStatus(c)
   if (status) {

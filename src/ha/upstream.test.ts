@@ -41,13 +41,13 @@ const CASES: readonly (readonly [title: string, situation: Situation, follows: s
   ['nobody in pause without one', { leader: null, settings: { ...STANDBY, pause: true } }, 'nobody', 'remote'],
 ]
 for (const [title, situation, follows, rewindsTo] of CASES)
-  test(`7.4, 15.1 and 15.2 a standby follows ${title}`, async () => {
+  test(`a standby follows ${title}`, async () => {
     const found = await upstreams(situation)
     assert.equal(found.follows, follows)
     assert.equal(found.rewindsTo, rewindsTo)
   })
 
-test('7.4 and 15.1 inside a standby cluster its restore and clean-up commands count', async () => {
+test('inside a standby cluster its restore and clean-up commands count', async () => {
   const { upstream } = await upstreams({ leader: 'b', settings: STANDBY })
   assert.ok(upstream?.kind === 'member')
   assert.deepEqual([upstream.restoreCommand, upstream.archiveCleanupCommand], ['fetch %f', 'clean %r'])

@@ -7,7 +7,7 @@ import { livingPrimary } from './leadership/free-lock.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /**
- * Whom this member should follow (spec ha.md 7.4): first match decides; never itself. While nobody has the lock that is the last
+ * Whom this member should follow: first match decides; never itself. While nobody has the lock that is the last
  * leader, as long as it still takes writes. `null`: nobody.
  */
 export function chooseUpstream(

@@ -48,7 +48,7 @@ export function takeResumed(memory: Known): boolean {
 }
 
 /**
- * Reads the cluster and lets it take effect on what is remembered (spec ha.md 3.1).
+ * Reads the cluster and lets it take effect on what is remembered.
  * @returns `null` when the store did not answer
  */
 export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<ClusterView | null> {

@@ -112,7 +112,7 @@ export function considered(ha: Pick<Ha, 'journal'>, member: string, verdict: Ver
   ha.journal.record({ kind: 'considered', what: member, detail: { verdict, ...detail } })
 }
 
-/** Says who has the lock, where a branch depends on it. Outside tools look for the line (spec ha.md 21.3). */
+/** Says who has the lock, where a branch depends on it. Outside tools look for the line. */
 export function logLockOwner(c: Pick<Cycle, 'view' | 'name' | 'log'>): void {
   c.log.info(`Lock owner: ${lockOwner(c.view) ?? 'None'}; I am ${c.name}`)
 }

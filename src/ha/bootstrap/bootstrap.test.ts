@@ -4,7 +4,7 @@ import { runCycle } from '../cycle.ts'
 import { Scene } from '../testing/scene.ts'
 import { bootstrapOnRequest } from './bootstrap.ts'
 
-test('4.1 a wiped store is no new cluster: a member that lost its data leaves ttl to those who have some', async () => {
+test('a wiped store is no new cluster: a member that lost its data leaves ttl to those who have some', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   s.newCluster()
@@ -16,7 +16,7 @@ test('4.1 a wiped store is no new cluster: a member that lost its data leaves tt
   assert.equal((await s.cycle()).rule, 'bootstrap', 'nobody has any')
 })
 
-test('4.1 the time is counted anew where somebody has written the key in between', async () => {
+test('the time is counted anew where somebody has written the key in between', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   await s.newCluster().cycle()
@@ -27,7 +27,7 @@ test('4.1 the time is counted anew where somebody has written the key in between
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
 })
 
-test('4.1 nobody begins a new cluster while another member shows that it has data', async () => {
+test('nobody begins a new cluster while another member shows that it has data', async () => {
   const s = new Scene().newCluster().member('c', { role: 'replica' })
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
   s.nowMs += 600_000

@@ -7,7 +7,7 @@ const CHECKPOINT_DELAY_MS = 300
 
 /**
  * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
- * from this server before. So one is made in the background (spec ha.md 7.2 row 2).
+ * from this server before. So one is made in the background.
  */
 export async function checkpointAfterPromotion(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,

@@ -2,7 +2,7 @@ import { type HistoryRecord, withPassedOver } from '../../cluster/keys/history.t
 import { observation, type ServerScope } from '../local-server.ts'
 import { type Cycle, inStore } from '../world.ts'
 
-/** Keeps the `history` key in step with the local timeline history (spec ha.md 18.1). */
+/** Keeps the `history` key in step with the local timeline history. */
 export async function maintainHistory(
   c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'dataDirectory'>,
 ): Promise<void> {

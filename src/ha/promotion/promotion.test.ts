@@ -17,7 +17,7 @@ function reservations(s: Scene): number[] {
   return taken
 }
 
-test('9 a pre_promote script that says no uses up no number of a timeline', async () => {
+test('a pre_promote script that says no uses up no number of a timeline', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'fails'
   const taken = reservations(s)
@@ -27,7 +27,7 @@ test('9 a pre_promote script that says no uses up no number of a timeline', asyn
   assert.ok(!s.did('promote'))
 })
 
-test('9 a pre_promote script is asked once for each promotion, and the next cycle promotes', async () => {
+test('a pre_promote script is asked once for each promotion, and the next cycle promotes', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   const taken = reservations(s)
@@ -39,7 +39,7 @@ test('9 a pre_promote script is asked once for each promotion, and the next cycl
   assert.deepEqual(taken, [2])
 })
 
-test('9 what a pre_promote script said counts for one lock only', async () => {
+test('what a pre_promote script said counts for one lock only', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'passes'
   await s.cycle()
@@ -50,7 +50,7 @@ test('9 what a pre_promote script said counts for one lock only', async () => {
   assert.equal(s.calls.filter((call) => call === 'pre_promote').length, 2)
 })
 
-test('9 a promotion that is postponed because the sync key cannot be written takes one number, however often it is tried', async () => {
+test('a promotion that is postponed because the sync key cannot be written takes one number, however often it is tried', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader(null)
   s.keys.set('sync', '{"leader":"b","sync_standby":"a"}')
   const taken = reservations(s)

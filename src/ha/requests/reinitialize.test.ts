@@ -18,7 +18,7 @@ function busyWith(s: Scene, action: 'restart' | 'promote'): void {
   )
 }
 
-test('13.3 a replica throws its data away and copies them anew, from whom the order says', async () => {
+test('a replica throws its data away and copies them anew, from whom the order says', async () => {
   for (const [fromLeader, source] of [
     [false, "bootstrapped from replica 'c'"],
     [true, "bootstrapped from leader 'b'"],
@@ -40,7 +40,7 @@ test('13.3 a replica throws its data away and copies them anew, from whom the or
   }
 })
 
-test('13.3 the leader is not reinitialized, nor anybody while there is none, and what runs there goes on, force or not', async () => {
+test('the leader is not reinitialized, nor anybody while there is none, and what runs there goes on, force or not', async () => {
   for (const force of [false, true]) {
     const leader = new Scene().primary()
     await leader.cycle()
@@ -58,7 +58,7 @@ test('13.3 the leader is not reinitialized, nor anybody while there is none, and
   }
 })
 
-test('13.3 something long that runs is in the way, unless it is to be ended', async () => {
+test('something long that runs is in the way, unless it is to be ended', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   busyWith(s, 'restart')
@@ -81,7 +81,7 @@ test('force also ends an action that a cycle begins while the first one is being
   assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
 })
 
-test('13.3 the data stay as long as the source does not answer: they may be the last copy (seed 20051424)', async () => {
+test('the data stay as long as the source does not answer: they may be the last copy (seed 20051424)', async () => {
   for (const force of [false, true]) {
     const s = new Scene().leader('b')
     await s.cycle()
@@ -96,7 +96,7 @@ test('13.3 the data stay as long as the source does not answer: they may be the 
   }
 })
 
-test('13.3 the source is asked once more right before the data are given up', async () => {
+test('the source is asked once more right before the data are given up', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')

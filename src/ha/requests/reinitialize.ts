@@ -20,7 +20,7 @@ export interface ReinitializeRequest {
 /** Between the end of one action and the start of the copy, a cycle can begin another, such as a rewind. */
 const CANCELLATIONS_MAX = 3
 
-/** Throws this member's data away and copies it anew, on the operator's order (spec ha.md 13.3). */
+/** Throws this member's data away and copies it anew, on the operator's order. */
 export async function reinitialize(
   ha: CopyScope & Pick<Ha, 'random' | 'mutex' | 'actions' | 'recovery' | 'slots'>,
   request: ReinitializeRequest,

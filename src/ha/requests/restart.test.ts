@@ -22,7 +22,7 @@ test('who asks for a restart of the primary hears which required router is not t
   assert.equal(restartObstacle(replica.ha, ALWAYS), null)
 })
 
-test('13.1 a restart can be bound to a role, to an older version and to a change that waits for it; the last reason is told', async () => {
+test('a restart can be bound to a role, to an older version and to a change that waits for it; the last reason is told', async () => {
   const s = new Scene().leader('b')
   const cases: readonly (readonly [Partial<RestartConditions>, string | null])[] = [
     [{}, null],
@@ -44,7 +44,7 @@ test('13.1 a restart can be bound to a role, to an older version and to a change
   assert.equal(restartObstacle(s.ha, { ...ALWAYS, restartPending: true }), null)
 })
 
-test('13.1 a synchronous standby steps down before it restarts, and is a candidate again afterwards', async () => {
+test('a synchronous standby steps down before it restarts, and is a candidate again afterwards', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader('b')
   s.tags = { clonefrom: true }
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a', quorum: 0 }))
@@ -75,7 +75,7 @@ test('13.1 a synchronous standby steps down before it restarts, and is a candida
   assert.deepEqual(JSON.parse(s.keys.get('members/a') ?? '').tags, { clonefrom: true })
 })
 
-test('13.1 a standby waits to be released no longer than two loop_wait, and not at all without a store', async () => {
+test('a standby waits to be released no longer than two loop_wait, and not at all without a store', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader('b')
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a', quorum: 0 }))
   await s.cycle()
@@ -90,7 +90,7 @@ test('13.1 a standby waits to be released no longer than two loop_wait, and not 
   assert.equal(s.nowMs - startedMs, 20_000)
 })
 
-test('13.1 a standby that waits to be released does not go on confirming commits of a leader that has lost the lock', async () => {
+test('a standby that waits to be released does not go on confirming commits of a leader that has lost the lock', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader('b')
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a', quorum: 0 }))
   await s.cycle()
@@ -102,7 +102,7 @@ test('13.1 a standby that waits to be released does not go on confirming commits
   assert.equal(s.nowMs, startedMs, 'nobody is there who could release it')
 })
 
-test('13.1 only one long action at a time: a restart waits for nobody', () => {
+test('only one long action at a time: a restart waits for nobody', () => {
   const s = new Scene().leader('b')
   s.ha.actions.begin(longAction('reinitialize'), () => new Promise(() => {}))
   assert.deepEqual(beginRestart(s.ha, null), { kind: 'busy', running: longAction('reinitialize') })

@@ -17,7 +17,7 @@ import { loadView, type StoreReader } from '../view-loading.ts'
 import { deadlineEvent } from '../waiting.ts'
 import { did, type Ha } from '../world.ts'
 
-/** Why a restart's conditions are not met; `null`: they are (spec ha.md 13.1). The last reason counts. */
+/** Why a restart's conditions are not met; `null`: they are. The last reason counts. */
 export function restartObstacle(
   ha: Pick<Ha, 'configuration' | 'log' | 'memory' | 'postgres' | 'routers' | 'sql'>,
   conditions: RestartConditions,
@@ -87,7 +87,7 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
   return begun
 }
 
-/** Steps down as a synchronous standby first, so that no commit waits for a server that is away (spec ha.md 13.1). */
+/** Steps down as a synchronous standby first, so that no commit waits for a server that is away. */
 export async function asAsynchronous<T>(ha: LeavingSync, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
   const { memory, name, identity } = ha
   const view = memory.store.view

@@ -6,7 +6,7 @@ import { clusterSettings } from '../../cluster/settings/settings.ts'
 import { Alarm } from '../alarm.ts'
 import { whenDue } from './schedule.ts'
 
-test('12 a cycle begins at a planned moment, and finds the plan due', async () => {
+test('a cycle begins at a planned moment, and finds the plan due', async () => {
   const clock = new ManualClock()
   const settings = clusterSettings({}, { ttl: 30, loopWait: 10, retryTimeout: 10 })
   const c = { clock, settings, alarm: new Alarm(), log: new LogBook() }
