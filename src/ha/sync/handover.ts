@@ -2,6 +2,7 @@ import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { observation, walPosition } from '../local-server.ts'
 import { knownSync, votersOf, writeSync } from './key.ts'
+import { isEnforcing } from './names.ts'
 import { standbySamples } from './observe.ts'
 import type { SyncScope } from './scope.ts'
 
@@ -12,7 +13,7 @@ import type { SyncScope } from './scope.ts'
 export async function nameCaughtUpStandbys(c: SyncScope): Promise<void> {
   const seen = await observation(c)
   const live = seen && parseStandbyNames(seen.synchronousStandbyNames)
-  if (!seen?.inRecovery || !live || live.count === 0) return
+  if (!seen?.inRecovery || !isEnforcing(c, seen) || !live || live.count === 0) return
   // The placeholder lets no commit through, and is replaced by the voters of the key.
   const isHeld = live.members.length === 0
   const caughtUp = standbySamples(c, seen).filter(

@@ -1,6 +1,7 @@
 import { applicationName } from '../../cluster/connections/application-name.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { observation, type ServerScope, walPosition } from '../local-server.ts'
@@ -11,6 +12,9 @@ import { noteNames } from './readiness.ts'
 /** How long the server may take to read a changed parameter. */
 const RELOAD_MS = 1000
 const POLL_MS = 50
+/** A failover waits for the proof that commits will wait. A checkpointer that is still at work after `BUSY_MS` may be so for minutes. */
+const PROOF_POLL_MS = 11
+const BUSY_MS = 40
 
 /** Makes commits wait for `count` of these, `null`: for nobody; in force when this returns, as far as the server is a primary. */
 export async function setNames(c: Pick<Cycle, 'signal' | 'configuration'>, text: string | null): Promise<void> {
@@ -62,15 +66,23 @@ function hurryCheckpoint({ sql, signal }: ServerScope, seen: Observation | null)
     void sql.checkpoint(signal)
 }
 
-/** For a standby that has run without names: in a standby cluster, in asynchronous mode, or under another agent. */
-export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>): Promise<boolean> {
-  const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, RELOAD_MS), signal: c.signal }
-  const isEnforced = await pollUntil(c.clock, polling, async () => {
+/**
+ * Waits for the proof that a standby which has run without names now enforces them.
+ * @param isRequired false: the promotion goes ahead without the proof, so a busy checkpointer is not waited for
+ */
+export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, isRequired: boolean): Promise<boolean> {
+  const polling = { everyMs: PROOF_POLL_MS, limitMs: insideCycleMs(c, RELOAD_MS), signal: c.signal }
+  const since = c.clock.now()
+  await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
-    return isEnforcing(c, await observation(c))
+    const look = await observation(c)
+    const isBusy = look?.activity?.checkpointerWait !== 'CheckpointerMain' && elapsedMs(since, c.clock.now()) >= BUSY_MS
+    return isEnforcing(c, look) || (isBusy && !isRequired)
   })
-  if (!isEnforced) hurryCheckpoint(c, await observation(c))
-  return isEnforced ?? false
+  const seen = await observation(c)
+  if (isEnforcing(c, seen)) return true
+  if (isRequired) hurryCheckpoint(c, seen)
+  return false
 }
 
 /** Forgets who was ready under the names before, and makes standbys report under the new ones (spec ha.md 16.2). */

@@ -276,12 +276,13 @@ test('without strict mode a new primary keeps absent standbys for retry_timeout,
 })
 
 /** What a standby does before it is promoted. */
-async function callsBeforePromotion(s: Synchronous): Promise<readonly string[]> {
+async function callsBeforePromotion(s: Synchronous, hasGivenUp = false): Promise<readonly string[]> {
   s.leader('c').server.inRecovery = true
   await s.cycle()
   s.calls.length = 0
   const { view } = s.ha.memory.store
   assert.ok(view)
+  noteAwaited(s.ha.memory, hasGivenUp ? null : s.ha.clock.now())
   assert.equal(await prepareSyncForPromotion(newCycle(s.ha, view, NEVER)), 'ready')
   return s.calls
 }
@@ -431,4 +432,24 @@ test('a standby with the logical slots becomes synchronous, and stays so when th
   assert.equal(await after(ready, ready), 'c')
   assert.equal(await after(ready, { cdc: 'unverified' }), 'c')
   assert.equal(await after({}, ready, { sync_priority: 2 }), 'b')
+})
+
+test('without strict mode a leader that has waited in vain for its standbys is promoted without names', async () => {
+  for (const mode of [true, 'quorum']) {
+    const s = new Synchronous({ synchronous_mode: mode }).key('b', 'a,c')
+    assert.deepEqual(await callsBeforePromotion(s, true), ['sync a::0'])
+  }
+})
+
+test('without strict mode a promotion during a restartpoint goes ahead, and the sync key names no standby', async () => {
+  for (const mode of [true, 'quorum']) {
+    const s = new Synchronous({ synchronous_mode: mode }).key('b', 'a,c')
+    const observe = s.ha.sql.observe.bind(s.ha.sql)
+    s.ha.sql.observe = async (signal) => {
+      const seen = await observe(signal)
+      if (seen.kind !== 'observed') return seen
+      return { ...seen, observation: { ...seen.observation, syncDoubt: 'reload pending' } }
+    }
+    assert.equal((await callsBeforePromotion(s)).at(-1), 'sync a::0')
+  }
 })

@@ -42,15 +42,27 @@ type Preparation = 'ready' | 'refused' | 'not enforced'
 
 /** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */
 export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation> {
-  switch (syncMode(c.settings)) {
-    case 'off':
-      await disable(c)
-      return 'ready'
-    case 'on':
-      return preparePriority(c)
-    case 'quorum':
-      return prepareQuorum(c)
+  const mode = syncMode(c.settings)
+  if (mode === 'off') {
+    await disable(c)
+    return 'ready'
   }
+  if (expectsStandbys(c)) return mode === 'quorum' ? prepareQuorum(c) : preparePriority(c)
+  // Names would hold commits until the checkpointer has handled their removal, which can take a whole checkpoint.
+  if (!(await promiseNothing(c))) return 'refused'
+  await setNames(c, null)
+  return 'ready'
+}
+
+/** Without strict mode a leader expects no standby if none is left, or if it has already waited for them in vain. */
+function expectsStandbys(c: Promoting): boolean {
+  const { awaitedSince, crashedLeader } = c.memory.sync
+  return minimumSync(c.settings) > 0 || (awaitedSince !== null && keepsStandbys(c, crashedLeader))
+}
+
+/** With this `sync` key no other member takes over automatically, so a failover loses no commit that only this server has. */
+async function promiseNothing(c: Promoting): Promise<boolean> {
+  return (await writeSync(c, c.name, new NameSet(), 0)) === 'done'
 }
 
 /**
@@ -73,8 +85,7 @@ async function preparePriority(c: Promoting): Promise<Preparation> {
   const sync = knownSync(c)
   const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
   // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
-  const names =
-    keepsStandbys(c, c.memory.sync.crashedLeader) && sync.quorum === 0 ? before.without([c.name]) : new NameSet()
+  const names = sync.quorum === 0 ? before.without([c.name]) : new NameSet()
   if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
   return announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
 }
@@ -88,8 +99,14 @@ async function announce(
   const members = count > 0 && (await mayEndInTornRecord(c)) ? [] : names.names()
   const text = printStandbyNames({ kind, count, members }, c.sql.serverVersion)
   const hadNames = isEnforcing(c, await observation(c))
-  await setNames(c, text ?? '')
-  return text === null || hadNames || (await awaitEnforcement(c)) ? 'ready' : 'not enforced'
+  await setNames(c, text)
+  const isStrict = minimumSync(c.settings) > 0
+  if (text === null || hadNames || (await awaitEnforcement(c, isStrict))) return 'ready'
+  if (isStrict) return 'not enforced'
+  c.log.warning(
+    'PostgreSQL may not wait for standbys yet, as during a restartpoint. The sync key names none until it does',
+  )
+  return (await promiseNothing(c)) ? 'ready' : 'refused'
 }
 
 /**

@@ -11,6 +11,13 @@ import { askOnce, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
+import {
+  inheritsSyncNames,
+  type ManagedSyncNames,
+  type SyncNamesFacts,
+  standbySyncNames,
+  usesStandbyNames,
+} from '../core/sync-names.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
 import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
@@ -47,12 +54,12 @@ import { followSettings, type RecoverySettings, writtenSettings } from './recove
 import { RecoveryWatch } from './recovery-watch.ts'
 import {
   commandLineOptions,
-  type ManagedSyncNames,
   needsColdRecovery,
   raisedForStandby,
   type ServerParameters,
   serverParameters,
 } from './server-parameters.ts'
+import { STANDBY_SLOTS } from './standby-slots.ts'
 
 const ASK_MS = 5000
 
@@ -96,6 +103,8 @@ export class ConfigurationFiles implements ServerFiles {
   syncOverride: string | null = null
   /** What this agent last wrote into postgresql.conf. */
   written: Parameters = new Map()
+  /** Whether postgresql.conf includes the standby's names; `null`: this agent has not written it yet. */
+  #includesStandbyNames: boolean | null = null
   forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
@@ -165,8 +174,16 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   #configured(role: Role): ServerParameters {
-    const { majorVersion: version, syncNames } = this
-    return serverParameters({ config: this.config(role), settings: this.#parts.settings(), role, version, syncNames })
+    return serverParameters({ ...this.syncFacts(role), config: this.config(role), version: this.majorVersion })
+  }
+
+  syncFacts(role = this.#parts.server.role): SyncNamesFacts {
+    return { settings: this.#parts.settings(), role, syncNames: this.syncNames }
+  }
+
+  /** Strict mode was turned on or off, which changes none of a standby's parameters. */
+  get isIncludeOutdated(): boolean {
+    return this.#includesStandbyNames === !usesStandbyNames(this.syncFacts())
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
@@ -198,6 +215,13 @@ export class ConfigurationFiles implements ServerFiles {
     const reason = this.#isTakingOver ? 'takeover' : otherwise
     this.#isTakingOver = false
     return reason
+  }
+
+  /** The parameters in force, with nothing changed but what follows from `syncNames`. */
+  withSyncNames(): ServerParameters {
+    const { parameters } = this.compute()
+    const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
+    return { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
   }
 
   // -- a start
@@ -249,7 +273,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   /** An agent that could not ask its primary yet must not drop the standbys that the last one made it wait for. */
   async recallSyncNames(role = this.#parts.server.role): Promise<void> {
-    if (this.syncNames !== undefined || !this.#isSynchronousPrimary(role)) return
+    if (!inheritsSyncNames(this.syncFacts(role))) return
     const lines = (await readText(mainFilePath(this.config(role))))?.split('\n')
     const written = parseRecoveryFile(lines?.findLast((line) => line.startsWith(SYNC_NAMES)) ?? '')?.get(SYNC_NAMES)
     if (written) this.syncNames ??= written
@@ -344,14 +368,16 @@ export class ConfigurationFiles implements ServerFiles {
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
     // A server that reads another postgresql.conf gets the agent's settings through postgresql.auto.conf alone.
     const leavesAutoConf = scope === 'own files' && !isReadElsewhere
+    const standbyNames = usesStandbyNames(this.syncFacts(role)) ? standbySyncNames(this.#parts.settings()) : null
     const text = await writeMainFile(
-      { ...written, originalUmask, isReadElsewhere, ownsSyncNames, leavesAutoConf },
+      { ...written, originalUmask, isReadElsewhere, standbyNames, ownsSyncNames, leavesAutoConf },
       this.#binary,
       log,
       signal,
     )
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
     this.written = parameters
+    this.#includesStandbyNames = standbyNames !== null
     this.rewriteAfterJoin = false
     if (recovery && !leavesAutoConf) await this.watch.wrote(recovery, config, version)
     return text
@@ -445,6 +471,12 @@ export class ConfigurationFiles implements ServerFiles {
 
   async putRecoverySettings(upstream: Upstream | null, signal: AbortSignal): Promise<void> {
     const version = await this.exactVersion(signal)
+    const { server, sql } = this.#parts
+    // A standby drops the names of its time as a leader. A primary that still runs needs them until it has stopped.
+    if (this.syncNames && (!server.isAlive() || (server.role === 'replica' && sql.lastObserved?.inRecovery))) {
+      this.syncNames = undefined
+      this.effective = this.withSyncNames()
+    }
     this.recovery = this.followSettings(upstream, version)
     await putRecoveryFiles(this.recovery, this.dataDir, version, this.#parts.passwordFile)
     this.#isTakingOver = true

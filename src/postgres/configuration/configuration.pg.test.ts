@@ -260,7 +260,7 @@ test('a primary that reads its settings elsewhere gets synchronous_standby_names
   }
 })
 
-test('the placeholder of a standby that reads its settings elsewhere leaves postgresql.auto.conf with synchronous mode', async () => {
+test('a standby that reads its settings elsewhere loses the placeholder that release 5.2 left in postgresql.auto.conf', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   await second.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
@@ -269,14 +269,16 @@ test('the placeholder of a standby that reads its settings elsewhere leaves post
   await rename(join(second.dataDir, 'postgresql.conf'), elsewhere)
   const options = ['-D', second.dataDir, '-l', join(second.root, 'log'), '-o', `-c config_file=${elsewhere}`]
   await promisify(execFile)(join(second.config().postgresql.binDir, 'pg_ctl'), ['-w', ...options, 'start'])
-  // The mode ends while no agent runs.
-  for (const [mode, names] of [
-    [true, STRICT_PLACEHOLDER],
-    [false, ''],
-  ] as const) {
+  for (const mode of [true, false]) {
+    const line = `synchronous_standby_names = '${STRICT_PLACEHOLDER}'\n`
+    await writeFile(join(second.dataDir, 'postgresql.auto.conf'), line, { flag: 'a' })
     const next = await restarted(second, { dynamic: { synchronous_mode: mode } })
+    const shows = (names: string) =>
+      until(async () => (await next.ask('SHOW synchronous_standby_names')) === names, `the names are '${names}'`)
+    await next.ask('SELECT pg_reload_conf()')
+    await shows(STRICT_PLACEHOLDER)
     await next.lifecycle.follow({ upstream: first.upstream, role: 'replica', timeoutMs: null, reload: true }, never)
-    await until(async () => (await next.ask('SHOW synchronous_standby_names')) === names, `the names are '${names}'`)
+    await shows('')
     next.close()
   }
 })

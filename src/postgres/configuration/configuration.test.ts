@@ -36,7 +36,7 @@ function found() {
   const files = {
     effective: null,
     custom: null,
-    syncNames: null,
+    syncFacts: () => ({ role: 'primary', syncNames: null }),
     raised: {},
     refusedValues: new Map(),
     refusedAccess: new Map(),

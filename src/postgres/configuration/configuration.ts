@@ -10,6 +10,7 @@ import type { Upstream } from '../../ports/upstream.ts'
 import { parseConninfo } from '../connection/conninfo.ts'
 import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { WriteReason } from '../core/hands-off.ts'
+import { inheritsSyncNames, standbySyncNames, usesStandbyNames } from '../core/sync-names.ts'
 import { errorText } from '../files.ts'
 import { SERVER_SETTINGS } from '../monitoring/server-settings.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
@@ -24,7 +25,7 @@ import { isRecoverySetting } from './recovery-names.ts'
 import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
 import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } from './setting-changes.ts'
-import { STANDBY_SLOTS } from './standby-slots.ts'
+import { readsStandbyNames, writeStandbyNames } from './standby-names-file.ts'
 
 const MAIN_FILE = 'config_file'
 const RELOAD_SERIES_MS = 300
@@ -103,14 +104,14 @@ export class Configuration implements ServerConfiguration {
     const files = this.#files
     if (files.syncNames === text) return
     files.syncNames = text
-    const { parameters } = files.compute()
-    const wanted = valueOf(parameters, SYNC_NAMES) ?? null
-    const before = files.inForce
-    if (wanted === (valueOf(before.parameters, SYNC_NAMES) ?? null)) return
-    if (wanted !== null && syncMode(this.#parts.settings()) !== 'off')
-      this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
-    const changes = { [SYNC_NAMES]: wanted, [STANDBY_SLOTS]: valueOf(parameters, STANDBY_SLOTS) ?? null }
-    files.effective = { ...before, parameters: withParameters(before.parameters, changes) }
+    const next = files.withSyncNames()
+    const wanted = valueOf(next.parameters, SYNC_NAMES) ?? null
+    const isSyncMode = syncMode(this.#parts.settings()) !== 'off'
+    // The file of an earlier agent may have other names, such as the placeholder of release 5.2.
+    const isKnown = !isSyncMode || !files.rewriteAfterJoin
+    if (isKnown && wanted === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? null)) return
+    if (wanted !== null && isSyncMode) this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
+    files.effective = next
     // A standby gets names only for its promotion.
     await this.#writeAndReload(signal, this.#parts.sql.lastObserved?.inRecovery ? 'takeover' : 'change')
     this.#parts.sql.forgetObservation()
@@ -182,6 +183,18 @@ export class Configuration implements ServerConfiguration {
     this.#postponed = { step: 'join', server: this.#parts.server.identity }
   }
 
+  /** Takes a standby's placeholder away for a pause, and gives it back afterwards. postgresql.conf stays as it is. */
+  async #followPause(): Promise<void> {
+    const { files, log, server, settings } = this.#parts
+    if (!usesStandbyNames(files.syncFacts()) || !(await readsStandbyNames(server.current()?.pid))) return
+    const names = standbySyncNames(settings())
+    try {
+      if (await files.managed.inTurn(() => writeStandbyNames(files.dataDir, names))) server.reload()
+    } catch (error) {
+      log.error(`Failed to set ${SYNC_NAMES} of this standby to '${names}': ${errorText(error)}`)
+    }
+  }
+
   async #catchUp(signal: AbortSignal): Promise<void> {
     const { log, server } = this.#parts
     const postponed = this.#postponed
@@ -224,6 +237,7 @@ export class Configuration implements ServerConfiguration {
     files.isReadElsewhere = !(await isSameFile(valueOf(live, MAIN_FILE) ?? ownFile, ownFile))
     live.delete(MAIN_FILE)
     await this.#overrides.adopt(signal)
+    await this.#followPause()
     this.#takeOverSyncNames(valueOf(live, SYNC_NAMES))
     // A strict primary without names has acknowledged commits alone.
     if (this.#isSyncUnknown() && this.#parts.settings().synchronousModeStrict) files.syncOverride ??= ''
@@ -290,6 +304,7 @@ export class Configuration implements ServerConfiguration {
     const files = this.#files
     const { log } = this.#parts
     const previous: Parameters = files.effective?.parameters ?? new Map()
+    await this.#followPause()
     await this.#refusals.leaveOutLibraries(signal)
     const names = [...candidateNames(files.compute().parameters, previous), SYNC_NAMES, ...WAL_BUFFER_FACTS]
     const rows = await this.#settingRows(names, signal)
@@ -304,7 +319,7 @@ export class Configuration implements ServerConfiguration {
     const unknown = Object.fromEntries((changes?.unknown ?? []).map((name) => [name, null]))
     files.effective = { ...computed, parameters: withParameters(computed.parameters, unknown) }
     // Nobody to ask: better write and reload once too often than not.
-    const differs = changes?.changed ?? true
+    const differs = (changes?.changed ?? true) || files.isIncludeOutdated
     const isRepair = [previous, files.written].every((one) => isDeepStrictEqual(one, files.inForce.parameters))
     const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
@@ -362,8 +377,7 @@ export class Configuration implements ServerConfiguration {
 
   /** An agent that was restarted maintains nothing yet, while its primary waits for standbys all the same. */
   #isSyncUnknown(): boolean {
-    const { server, settings } = this.#parts
-    return this.#files.syncNames === undefined && syncMode(settings()) !== 'off' && roleClass(server.role) === 'primary'
+    return inheritsSyncNames(this.#files.syncFacts())
   }
 
   #takeOverSyncNames(live: string | undefined): void {

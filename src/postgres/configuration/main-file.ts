@@ -10,6 +10,7 @@ import { HEADER, printMainFile, withRecoverySettings } from './layout.ts'
 import { areAllKnown, checkRecoverySettings, checkServerParameters } from './parameter-rules.ts'
 import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
 import { isRecoverySetting } from './recovery-names.ts'
+import { STANDBY_NAMES_PATH, writeStandbyNames } from './standby-names-file.ts'
 
 export const SYNC_NAMES = 'synchronous_standby_names'
 
@@ -33,6 +34,8 @@ export interface MainFileContent {
   readonly isReadElsewhere: boolean
   /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
   readonly ownsSyncNames: boolean
+  /** The value for standby-names-file.ts; `null`: that file is not included. */
+  readonly standbyNames: string | null
   readonly leavesAutoConf: boolean
 }
 
@@ -70,8 +73,10 @@ export async function writeMainFile(
   if (postgresql.customConf === null) await keepOriginal(config, mode)
   const ownFile = (name: string, file: string): string | null =>
     valueOf(parameters, name) === undefined ? join(postgresql.configDir, file) : null
+  if (content.standbyNames !== null) await writeStandbyNames(postgresql.dataDir, content.standbyNames)
   const text = printMainFile({
     include: postgresql.customConf ?? `${postgresql.configBaseName}.base.conf`,
+    includeIfExists: content.standbyNames === null ? null : STANDBY_NAMES_PATH,
     parameters: checked.parameters,
     hbaFile: ownFile('hba_file', 'pg_hba.conf'),
     identFile: ownFile('ident_file', 'pg_ident.conf'),

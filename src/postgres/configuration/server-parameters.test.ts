@@ -5,14 +5,9 @@ import type { Role } from '../../cluster/instance.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
+import type { ManagedSyncNames } from '../core/sync-names.ts'
 import { parametersFrom, valueOf } from './parameters.ts'
-import {
-  commandLineOptions,
-  type ManagedSyncNames,
-  needsColdRecovery,
-  raisedForStandby,
-  serverParameters,
-} from './server-parameters.ts'
+import { commandLineOptions, needsColdRecovery, raisedForStandby, serverParameters } from './server-parameters.ts'
 
 interface Given {
   readonly parameters?: JsonObject
@@ -124,10 +119,11 @@ const SYNC: readonly (readonly [JsonObject, Role, ManagedSyncNames, string | nul
   [{}, 'primary', null, null, undefined],
   [{ synchronous_mode: true }, 'primary', undefined, 'a', undefined],
   [{ synchronous_mode: true }, 'primary', 'x', 'a', 'x'],
-  [{ synchronous_mode: true }, 'replica', null, 'a', STRICT_PLACEHOLDER],
+  [{ synchronous_mode: true }, 'replica', null, 'a', undefined],
+  [{ synchronous_mode: true }, 'replica', 'x', 'a', 'x'],
   [{ synchronous_mode: true, synchronous_mode_strict: true }, 'primary', undefined, 'a', STRICT_PLACEHOLDER],
   [{ synchronous_mode: true, synchronous_mode_strict: true }, 'promoted', undefined, null, STRICT_PLACEHOLDER],
-  [{ synchronous_mode: true, synchronous_mode_strict: true }, 'replica', undefined, null, STRICT_PLACEHOLDER],
+  [{ synchronous_mode: true, synchronous_mode_strict: true }, 'replica', undefined, null, undefined],
   [{ synchronous_mode: true, standby_cluster: { host: 'h' } }, 'standby_leader', undefined, 'a', 'a'],
 ]
 
@@ -199,11 +195,4 @@ test('restart_after_crash is left to the user', () => {
   const dynamic = { synchronous_mode: true }
   assert.equal(value('restart_after_crash', { dynamic, role: 'primary' }), undefined)
   assert.equal(value('restart_after_crash', { dynamic, parameters: { restart_after_crash: 'off' } }), 'off')
-})
-
-test('a standby in a synchronous mode has standby names until its promotion asks for none', () => {
-  const names = (syncNames: string | null | undefined, mode: boolean) =>
-    value('synchronous_standby_names', { dynamic: { synchronous_mode: mode }, role: 'replica', syncNames })
-  assert.deepEqual([names(undefined, true), names(null, true)], [STRICT_PLACEHOLDER, STRICT_PLACEHOLDER])
-  assert.deepEqual([names('n2', true), names('', true), names(null, false)], ['n2', '', undefined])
 })

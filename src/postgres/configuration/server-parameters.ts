@@ -1,14 +1,11 @@
 import { isAbsolute, join } from 'node:path'
-import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
-import type { Role } from '../../cluster/instance.ts'
-import { roleClass } from '../../cluster/instance.ts'
-import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBool, parseInteger } from '../../cluster/text/values.ts'
 import { COMMAND_LINE_PARAMETERS, DEFAULT_PARAMETERS, unknownEnforced } from '../../config/enforced-parameters.ts'
 import type { Config } from '../../config/types.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { citusParameters } from '../citus/parameters.ts'
+import { type SyncNamesFacts, writtenSyncNames } from '../core/sync-names.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { CONTROL_FILE_MINIMA } from './control-file-minima.ts'
 import { derivedParameters } from './derived-parameters.ts'
@@ -16,21 +13,11 @@ import { type Parameters, parametersFrom, valueOf, withParameters } from './para
 import { isRecoverySetting, triggerFileName } from './recovery-names.ts'
 import { standbySlots } from './standby-slots.ts'
 
-/**
- * Text of synchronous_standby_names that the agent maintains. `undefined`: it has none yet; `null`: it decided on none.
- * A standby has none only with an empty text, which prepares its promotion.
- * Kept apart from the user's value, which only counts without synchronous mode.
- */
-export type ManagedSyncNames = string | null | undefined
-
-export interface ParametersInput {
+export interface ParametersInput extends SyncNamesFacts {
   /** With the overlay for the role. */
   readonly config: Config
-  readonly settings: ClusterSettings
-  readonly role: Role
   /** Version to write for; 0: unknown, then everything is kept. */
   readonly version: ServerVersion
-  readonly syncNames: ManagedSyncNames
 }
 
 export interface ServerParameters {
@@ -45,7 +32,8 @@ export function serverParameters(input: ParametersInput): ServerParameters {
   const { config, version } = input
   const major = majorOf(version)
   const configured = withDefaults(parametersFrom(config.postgresql.parameters))
-  let parameters = withParameters(configured, { ...derivedParameters(config), ...syncNames(configured, input) })
+  const names = writtenSyncNames(input, valueOf(configured, 'synchronous_standby_names') ?? null)
+  let parameters = withParameters(configured, { ...derivedParameters(config), synchronous_standby_names: names })
   parameters = withParameters(parameters, standbySlots(configured, input))
   parameters = withParameters(parameters, walLevel(parameters, major))
   parameters = withParameters(parameters, walKeep(parameters, major))
@@ -66,24 +54,6 @@ export function serverParameters(input: ParametersInput): ServerParameters {
 /** wal_keep_* are not among the defaults: one is computed from the other. */
 function withDefaults(parameters: Parameters): Parameters {
   return new Map([...parametersFrom(DEFAULT_PARAMETERS), ...parameters])
-}
-
-function syncNames(configured: Parameters, input: ParametersInput): Record<string, string | null> {
-  const { settings, role, syncNames: managed } = input
-  const isPrimary = roleClass(role) === 'primary'
-  if (syncMode(settings) === 'off') {
-    // Until the loop has closed the synchronous chapter, a primary keeps waiting for its standbys.
-    // A new cluster has the placeholder until it has the lock, also while it recovers from a backup.
-    const kept =
-      managed && (isPrimary || managed === STRICT_PLACEHOLDER)
-        ? managed
-        : (valueOf(configured, 'synchronous_standby_names') ?? null)
-    return { synchronous_standby_names: kept }
-  }
-  // Names that come only with the promotion would take effect after the running restartpoint: see sync-enforcement.ts.
-  if (role === 'replica') return { synchronous_standby_names: managed ?? STRICT_PLACEHOLDER }
-  const strict = settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
-  return { synchronous_standby_names: managed === undefined ? strict : managed }
 }
 
 function walLevel(parameters: Parameters, major: ServerVersion): Record<string, string> {

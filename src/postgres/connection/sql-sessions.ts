@@ -15,11 +15,11 @@ import type {
 import { CONTROL_FILE_MINIMA } from '../configuration/control-file-minima.ts'
 import type { Context } from '../context.ts'
 import { readControlData } from '../control-data.ts'
+import { SyncEnforcement } from '../core/sync-enforcement.ts'
 import { COMMIT_SETTINGS, readCommitSettings } from '../monitoring/commit-settings.ts'
 import { OPEN_TRANSACTIONS, observationQuery, readObservation, readTransaction } from '../monitoring/observation.ts'
 import { RESUME_PAUSED_REPLAY, TERMINATE_REPLAY_BLOCKERS } from '../monitoring/replay-blockers.ts'
 import { readSessions, SESSIONS } from '../monitoring/session-list.ts'
-import { SyncEnforcement } from '../monitoring/sync-enforcement.ts'
 import { reportWriteLimit } from '../monitoring/write-refusal.ts'
 import { processStat } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
@@ -82,7 +82,7 @@ export class SqlSessions implements ServerSql {
   readonly timelines: TimelineSession
   readonly logins: Logins
   readonly #forks: Forks
-  readonly #enforcement = new SyncEnforcement((pid) => processStat(pid)?.state === 'S')
+  readonly #enforcement = new SyncEnforcement(processStat)
   /** Aborted when the login check that is under way ends. */
   #loginCheck: AbortController | null = null
   readonly #own = { sessions: 0, transactions: 0 }
@@ -368,7 +368,7 @@ export class SqlSessions implements ServerSql {
 
   /**
    * Goes on with a replay that PostgreSQL 14 or later has paused because its primary runs with more than this standby was
-   * started with: the server then ends, and its next start takes the greater values (spec postgres.md 3.2). What somebody
+   * started with: the server then ends, and its next start takes the greater values. What somebody
    * has paused on purpose stays paused (14.13).
    */
   async resumeReplay(signal: AbortSignal): Promise<void> {

@@ -8,6 +8,7 @@ import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/pos
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { RecoverySettings } from '../configuration/recovery-settings.ts'
+import { withDataDirectory } from '../configuration/standby-names-file.ts'
 import type { Listening } from '../connection/local-address.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
@@ -250,13 +251,7 @@ async function launchServer(
   sql.listensAs(plan)
   const { argv, env } = serverCommand(parts, plan)
   const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
-    spawnDetached(
-      commands.path('postgres'),
-      argv,
-      serverEnvironment(process.env, env),
-      stderr,
-      dataLockDescriptors(dataDir),
-    )
+    spawnDetached(commands.path('postgres'), argv, serverEnvironment(process.env, env), stderr, dataDir)
   const child = await (retryLog ? retryLog.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
   launch.postmaster = server.adopt(child)
@@ -271,11 +266,14 @@ function spawnDetached(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
   stderr: Writable | 'inherit',
-  inherited: readonly number[],
+  dataDir: string,
 ): Promise<ChildProcess | string> {
   return new Promise((resolve) => {
     try {
-      const child = spawn(program, argv, { env, detached: true, stdio: ['ignore', 'inherit', stderr, ...inherited] })
+      const inherited = ['ignore', 'inherit', stderr, ...dataLockDescriptors(dataDir)] as const
+      const child = withDataDirectory(dataDir, inherited, (stdio) =>
+        spawn(program, argv, { env, detached: true, stdio }),
+      )
       child.once('error', (error) => resolve(error.message))
       child.once('spawn', () => resolve(child))
       child.unref()
@@ -316,7 +314,7 @@ async function waitUntilRunning(
   }
 }
 
-/** Asks a starting server whether it is there by now (spec postgres.md 1.6). */
+/** Asks a starting server whether it is there by now. */
 export async function resolveStarting(parts: LifecycleParts, startup: Startup, signal: AbortSignal): Promise<void> {
   const { server, sql } = parts
   if (!isStarting(server.state)) return

@@ -11,19 +11,28 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 
 /** Without wait events only the process's state counts: one that syncs a file is in uninterruptible sleep. */
 const IDLE: readonly string[] = ['CheckpointerMain', 'CheckpointWriteDelay', 'untracked']
-/** The postmaster signals its children one by one, so a session can show the names before the checkpointer has the signal. */
+/**
+ * The postmaster signals its children one by one, so a session can show the names before the checkpointer has the signal. A
+ * postmaster that sleeps again has signalled them all. One that is never seen asleep, as in a storm of connections, gets this long.
+ */
 const SIGNAL_MS = 100
+/** A session that handles an earlier reload can read the new file just before the agent signals the postmaster. */
+const WRITE_MS = 10
+
+/** The state is `S` for a sleeping process. One that is stopped or waits for a CPU has another, but keeps its last wait event. */
+type ProcessLookup = (pid: number) => { readonly state: string; readonly parent: number } | null
 
 export class SyncEnforcement {
-  readonly #isAsleep: (pid: number) => boolean
+  readonly #process: ProcessLookup
   #checkpointer: number | null = null
   #doubt: Observation['syncDoubt'] = 'unproven'
   /** When the names were first seen; `null`: they are empty. */
   #namedAt: Instant | null = LONG_AGO
+  /** When the postmaster was first seen asleep after that. */
+  #signalledAt: Instant | null = null
 
-  /** @param isAsleep false for a process that is stopped or waits for a CPU, which keeps its last wait event */
-  constructor(isAsleep: (pid: number) => boolean) {
-    this.#isAsleep = isAsleep
+  constructor(lookup: ProcessLookup) {
+    this.#process = lookup
   }
 
   /** Adds `syncDoubt` to each observation of the server. */
@@ -37,12 +46,17 @@ export class SyncEnforcement {
     if (seen.synchronousStandbyNames === '') {
       this.#doubt = 'reload pending'
       this.#namedAt = null
+      this.#signalledAt = null
       return seen
     }
     if (this.#doubt === undefined) return seen
     this.#namedAt ??= now
-    const isIdle = pid !== null && IDLE.includes(checkpointerWait ?? '') && this.#isAsleep(pid)
-    const isProven = seen.commitsWaitFor === 'standby' || (isIdle && elapsedMs(this.#namedAt, seen.at) >= SIGNAL_MS)
+    const checkpointer = pid === null ? null : this.#process(pid)
+    const isIdle = IDLE.includes(checkpointerWait ?? '') && checkpointer?.state === 'S'
+    const isSignalled = this.#signalledAt !== null && seen.at >= this.#signalledAt
+    const hasSignal = elapsedMs(this.#namedAt, seen.at) >= (isSignalled ? WRITE_MS : SIGNAL_MS)
+    if (checkpointer && this.#process(checkpointer.parent)?.state === 'S') this.#signalledAt ??= now
+    const isProven = seen.commitsWaitFor === 'standby' || (isIdle && hasSignal)
     if (!isProven) return { ...seen, syncDoubt: this.#doubt }
     this.#doubt = undefined
     return seen

@@ -3,8 +3,9 @@ import { test } from 'node:test'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { SyncEnforcement } from './sync-enforcement.ts'
 
-function server(isAsleep = true) {
-  const enforcement = new SyncEnforcement(() => isAsleep)
+function server(isAsleep = true, postmaster = 'S') {
+  const checkpointer = isAsleep ? 'S' : 'T'
+  const enforcement = new SyncEnforcement((pid) => ({ parent: 1, state: pid === 1 ? postmaster : checkpointer }))
   return (at: number, names: string, checkpointerWait: string, { pid = 7, commitsWaitFor = '' } = {}) => {
     const activity = { checkpointerPid: pid, checkpointerWait }
     const seen = { at, synchronousStandbyNames: names, commitsWaitFor, activity } as Observation
@@ -26,4 +27,18 @@ test('the wait event of a checkpointer that does not run proves nothing, but a w
   const doubt = server(false)
   assert.equal(doubt(1000, 'b', 'CheckpointerMain'), 'unproven')
   assert.equal(doubt(2000, 'b', 'CheckpointerMain', { commitsWaitFor: 'standby' }), undefined)
+})
+
+test('an idle checkpointer proves nothing while the postmaster may still have to signal it', () => {
+  for (const [postmaster, provenAt] of [
+    ['S', 1010],
+    ['R', 1100],
+  ] as const) {
+    const doubt = server(true, postmaster)
+    doubt(0, '', 'CheckpointerMain')
+    assert.equal(
+      [1000, 1005, 1010, 1050, 1100].find((at) => !doubt(at, 'b', 'CheckpointerMain')),
+      provenAt,
+    )
+  }
 })
