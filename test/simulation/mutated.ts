@@ -13,6 +13,7 @@ const PARTS = [
   'src/ha',
   'src/dcs/tree',
   'src/router/core',
+  'src/postgres/core',
   'src/postgres/slots',
   'src/agent/name-check.js',
   'test/simulation',

@@ -54,6 +54,7 @@ export interface RunResult {
 
 const STRETCH_MS = 600_000
 const MEAN_MS = 50_000
+const CHECKPOINT_MEAN_MS = 200_000
 const DRILL_CHANCE = 0.5
 
 /** One history: faults for ten minutes, then everything heals and must become whole, and again. */
@@ -73,12 +74,12 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
   let orders = 0
   for (let stretch = 0; world.scheduler.now < request.hours * 3_600_000; stretch++) {
     if (world.violations.found.length > 0) break
-    const faults = planFaults(new Rng(`plan/${request.seed}/${stretch}`), kinds, {
-      fromMs: world.scheduler.now,
-      lengthMs: STRETCH_MS,
-      meanMs: MEAN_MS,
-      firstIndex: stretch * 1000,
-    }).filter((fault) => !request.without.has(fault.index))
+    const plan = { fromMs: world.scheduler.now, lengthMs: STRETCH_MS, meanMs: MEAN_MS, firstIndex: stretch * 1000 }
+    const checkpoints = { ...plan, meanMs: CHECKPOINT_MEAN_MS, firstIndex: plan.firstIndex + 500 }
+    const faults = [
+      ...planFaults(new Rng(`plan/${request.seed}/${stretch}`), kinds, plan),
+      ...planFaults(new Rng(`checkpointer/${request.seed}/${stretch}`), ['checkpointers busy'], checkpoints),
+    ].filter((fault) => !request.without.has(fault.index))
     await endure(world, request.seed, faults, happened)
     if (!world.remote && !world.exemptions.allows('healing alone')) await mustRecover(world, null)
     orders += await mustHeal(world, bound)

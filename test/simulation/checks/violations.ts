@@ -5,6 +5,7 @@ export type Invariant =
   | 'one writable primary'
   | 'no acknowledged row lost'
   | 'a planned stop loses nothing'
+  | 'no commit held'
   | 'loss is bounded'
   | 'no timeline twice'
   | 'one cluster'

@@ -1,3 +1,4 @@
+import { checkpointersBusy } from './checkpointer.ts'
 import { memberCloned } from './clones.ts'
 import type { Fault, FaultKind } from './fault.ts'
 import * as hosts from './hosts.ts'
@@ -22,6 +23,7 @@ export const CATALOGUE: Readonly<Record<FaultKind, Fault>> = {
   'member cloned': memberCloned,
   'disk hangs': processes.diskHangs,
   'disk slow': processes.diskSlow,
+  'checkpointers busy': checkpointersBusy,
   'syncs slow': processes.syncsSlow,
   'restart in a long transaction': processes.restartInLongTransaction,
   'promotion hangs': processes.promotionHangs,

@@ -56,6 +56,7 @@ export const FAULTS = [
   'host paused',
   'member cloned',
   'syncs slow',
+  'checkpointers busy',
   'restart in a long transaction',
 ] as const
 export type FaultKind = (typeof FAULTS)[number]

@@ -35,6 +35,10 @@ export async function faultsDuringRecovery(scene: Scene): Promise<void> {
   const earlier = (['syncs slow', 'restart in a long transaction'] as const).filter(() => rng.chance(0.3))
   const ends = earlier.map((kind) => CATALOGUE[kind](scene))
   await world.run(rng.between(0, ttlMs / 2))
+  const own = rng.fork('checkpointer')
+  const free = own.chance(0.4) && CATALOGUE['checkpointers busy']({ world, rng: own })
+  // The restartpoints often outlast the old lease, and so the promotion.
+  if (free) world.scheduler.after(ttlMs + own.between(0, 20_000), free)
   await loseWithUnsentWal(scene, first)
   const reboot = rng.chance(0.5) ? world.scheduler.after(rng.exponential(15_000), () => bootHost(world, first)) : null
   for (let more = rng.pick([0, 1, 1, 1, 1, 2, 2, 2]); more > 0; more--) {

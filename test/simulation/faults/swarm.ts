@@ -34,11 +34,12 @@ const SELDOM: ReadonlySet<FaultKind> = new Set([
   'guard broken',
 ])
 
-/** These come with a DCS, with an option, or in `faultsDuringRecovery`. */
+/** These come with a DCS, with an option, from a random stream of their own, or in `faultsDuringRecovery`. */
 const NOT_DRAWN: ReadonlySet<FaultKind> = new Set([
   'session lost',
   'member cloned',
   'syncs slow',
+  'checkpointers busy',
   'restart in a long transaction',
 ])
 

@@ -1,6 +1,7 @@
 import type { Role } from '../../../src/cluster/instance.ts'
 import { memberNamed } from '../../../src/cluster/keys/view.ts'
 import { ServerStatus } from '../../../src/cluster/reports/server-status.ts'
+import type { ClusterSettings } from '../../../src/cluster/settings/settings.ts'
 import type { Callbacks, LocalServer, PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { ServerConfiguration } from '../../../src/ports/postgres-settings.ts'
 import { wantedSlots } from '../../../src/postgres/slots/wanted.ts'
@@ -8,22 +9,25 @@ import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import { simBootstrap, simCopies } from './copies.ts'
 import { SimDataDirectory } from './data-directory.ts'
 import { SimLifecycle } from './lifecycle.ts'
+import { ManagedNames } from './managed-names.ts'
 import { simProbes } from './probes.ts'
 import { simRecovery } from './recovery.ts'
-import { reloadServer } from './running.ts'
 import { SimSql } from './sql.ts'
 
 /** The ports of PostgreSQL over a virtual server. */
 export interface SimPostgres extends PostgresPorts {
+  /** As the agent does after a cycle. */
+  applySettings(): void
   close(): void
 }
 
-export function simPostgres(local: Local): SimPostgres {
+export function simPostgres(local: Local, settingsInForce: () => ClusterSettings): SimPostgres {
   const postgres = new SimLocalServer(local)
   const callbacks = new SimCallbacks()
   const sql = new SimSql(local, postgres)
   const dataDirectory = new SimDataDirectory(local, postgres)
-  const lifecycle = new SimLifecycle(local, { postgres, sql, callbacks })
+  const names = new ManagedNames(local.server, settingsInForce)
+  const lifecycle = new SimLifecycle(local, { postgres, sql, callbacks, names })
   return {
     postgres,
     lifecycle,
@@ -47,7 +51,10 @@ export function simPostgres(local: Local): SimPostgres {
       states: null,
       records: (known) => known,
     },
-    configuration: simConfiguration(local),
+    configuration: simConfiguration(local, postgres, names),
+    applySettings() {
+      if (postgres.state === 'running') names.write(postgres.role)
+    },
     close: () => postgres.close(),
   }
 }
@@ -103,7 +110,7 @@ export class SimCallbacks implements Callbacks {
   }
 }
 
-function simConfiguration(local: Local): ServerConfiguration {
+function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNames): ServerConfiguration {
   const { server } = local
   return {
     pendingRestart: {},
@@ -118,11 +125,9 @@ function simConfiguration(local: Local): ServerConfiguration {
     differsAsPrimary: false,
     forgetSyncOverride() {},
     async setSynchronousStandbyNames(text, signal) {
-      const { files } = server
       await pause(local, 1, signal)
-      if (!files) return
-      files.synchronousStandbyNames = text ?? ''
-      reloadServer(local)
+      names.chosen = text
+      names.write(postgres.role)
       await pause(local, 3, signal)
     },
   }

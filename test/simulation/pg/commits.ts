@@ -13,6 +13,10 @@ export class CommitQueue {
   #rule: SyncRule
   readonly #waiting: Waiter[] = []
   #flushing = false
+  /** The flag in shared memory that makes commits wait. It follows the setting only while the checkpointer is free. */
+  #waitsForStandbys: boolean
+  #checkpointerJobs = 0
+  readonly checkpointerPid: number
   /** End of the last record in memory. */
   insertLsn: Lsn
   /** Transactions that have begun to commit. */
@@ -21,6 +25,8 @@ export class CommitQueue {
   constructor(postmaster: Postmaster) {
     this.#postmaster = postmaster
     this.#rule = parseSyncRule(postmaster.files.synchronousStandbyNames)
+    this.#waitsForStandbys = this.#rule.kind !== 'none'
+    this.checkpointerPid = Math.ceil(postmaster.server.around.scheduler.now)
     this.insertLsn = postmaster.files.position.lsn
   }
 
@@ -32,6 +38,29 @@ export class CommitQueue {
 
   get rule(): SyncRule {
     return this.#rule
+  }
+
+  get isCheckpointerBusy(): boolean {
+    return this.#checkpointerJobs > 0
+  }
+
+  /** Commits wait although the setting names no standby that could release them. */
+  get isHeld(): boolean {
+    return this.#waitsForStandbys && this.#rule.kind === 'none'
+  }
+
+  /** @returns what frees it again */
+  occupyCheckpointer(): () => void {
+    this.#checkpointerJobs++
+    return () => {
+      this.#checkpointerJobs--
+      this.#postmaster.process.deliver(() => this.#updateFlag())
+    }
+  }
+
+  #updateFlag(): void {
+    if (!this.isCheckpointerBusy) this.#waitsForStandbys = this.#rule.kind !== 'none'
+    this.check()
   }
 
   /** A promotion is over: from here on this server writes itself. */
@@ -55,7 +84,8 @@ export class CommitQueue {
     const { files, phase } = this.#postmaster
     if (phase !== 'ready' || this.#waiting.length === 0) return
     let safe: Lsn = files.position.lsn
-    if (this.#rule.kind !== 'none') {
+    if (this.#waitsForStandbys) {
+      if (this.#rule.kind === 'none') return
       const confirmed = confirmedLsn(this.#rule, this.standbys())
       if (confirmed === null) return
       if (confirmed < safe) safe = confirmed
@@ -65,7 +95,7 @@ export class CommitQueue {
 
   ruleChanged(): void {
     this.#rule = parseSyncRule(this.#postmaster.files.synchronousStandbyNames)
-    this.check()
+    this.#updateFlag()
   }
 
   /** Connections are terminated: nobody hears an acknowledgement any more. */

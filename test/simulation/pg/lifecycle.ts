@@ -12,6 +12,7 @@ import type {
 } from '../../../src/ports/postgres.ts'
 import type { SimCallbacks, SimLocalServer } from './adapter.ts'
 import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
+import type { ManagedNames } from './managed-names.ts'
 import { isReady, promoteServer, reloadServer, startServer, stopServer } from './running.ts'
 import type { SimSql } from './sql.ts'
 
@@ -27,6 +28,7 @@ interface Others {
   readonly postgres: SimLocalServer
   readonly sql: SimSql
   readonly callbacks: SimCallbacks
+  readonly names: ManagedNames
 }
 
 /** Starts, stops and promotes a virtual server. */
@@ -35,13 +37,15 @@ export class SimLifecycle implements ServerLifecycle {
   readonly #postgres: SimLocalServer
   readonly #sql: SimSql
   readonly #callbacks: SimCallbacks
+  readonly #names: ManagedNames
   #launch: Launch | null = null
   #refusedSince: Instant | null = null
 
-  constructor(local: Local, { postgres, sql, callbacks }: Others) {
+  constructor(local: Local, { postgres, sql, callbacks, names }: Others) {
     this.#local = local
     this.#postgres = postgres
     this.#sql = sql
+    this.#names = names
     this.#callbacks = callbacks
   }
 
@@ -57,7 +61,9 @@ export class SimLifecycle implements ServerLifecycle {
     files.upstream = upstreamHost(request.upstream)
     files.usesSlot = usesSlot(request.upstream)
     this.#postgres.becomes(request.role)
+    if (server.postmaster?.inRecovery !== false && !server.postmaster?.isPromoting) this.#names.chosen = undefined
     if (request.reload) {
+      this.#names.write(request.role)
       reloadServer(this.#local)
       this.#callbacks.fire()
       return 'running'
@@ -147,6 +153,7 @@ export class SimLifecycle implements ServerLifecycle {
       this.#postgres.enters('start failed')
       return 'failed'
     }
+    this.#names.write(this.#postgres.role)
     const outcome = await startServer(this.#local, request.timeoutMs, signal, () => launch.isWaitOver)
     if (outcome === 'running') {
       this.#postgres.enters('running')

@@ -1,5 +1,6 @@
 import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { ObservationOutcome, ServerSql } from '../../../src/ports/postgres-sql.ts'
+import { SyncEnforcement } from '../../../src/postgres/core/sync-enforcement.ts'
 import type { SimLocalServer } from './adapter.ts'
 import { askServer, type Local, limit } from './context.ts'
 import { observation } from './observe.ts'
@@ -14,6 +15,7 @@ export class SimSql implements ServerSql {
   readonly serverVersion = 150004
   readonly #local: Local
   readonly #postgres: SimLocalServer
+  readonly #enforcement = new SyncEnforcement(() => ({ state: 'S', parent: 1 }))
   #seen: Promise<ObservationOutcome> | null = null
 
   constructor(local: Local, postgres: SimLocalServer) {
@@ -35,7 +37,7 @@ export class SimSql implements ServerSql {
     if (this.#local.server.connectionsFull && this.#local.server.isWritable)
       return { kind: 'unreachable', reason: 'sorry, too many clients already', sqlState: '53300' }
     const seen = await this.#ask(signal, (pm) => observation(pm, at))
-    if (seen) return { kind: 'observed', observation: seen }
+    if (seen) return { kind: 'observed', observation: this.#enforcement.mark(seen, this.#local.clock.now()) }
     const { postmaster } = this.#local.server
     if (postmaster?.phase === 'starting' && this.#postgres.state === 'running') this.#postgres.enters('starting')
     return {

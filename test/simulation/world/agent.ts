@@ -62,7 +62,7 @@ export class Agent {
     }
     this.dcs = createSimDcs(client, this.#log())
     const local = { process: this.process, clock: host.clock, server: host.server, around: world.around }
-    this.postgres = simPostgres(local)
+    this.postgres = simPostgres(local, () => this.ha.memory.settings)
     const dynamicConfig = host.dynamicConfig ?? world.options.dynamicConfig
     const { timing: inForce } = adjustedTiming(dynamicConfig, MINIMUM_TIMING)
     this.dcs.configure({
@@ -156,6 +156,7 @@ export class Agent {
     const beforeCycle = (): Promise<void> => this.fastFailover.beforeCycle()
     const afterCycle = async (): Promise<void> => {
       this.fastFailover.afterCycle()
+      this.postgres.applySettings()
       this.host.dynamicConfig = this.ha.memory.store.dynamicConfig
     }
     try {
