@@ -94,6 +94,7 @@ async function doDuty(c: Cycle, facts: Survey): Promise<CycleResult> {
 
 /** Upkeep that begins a long action gives the cycle its result. */
 async function upkeep(c: Cycle, { server, lock }: Facts, done: CycleResult): Promise<CycleResult> {
+  if (server === 'restoring') return done
   if (done.rule === 'following-leader') await reconnectAfterRestart(c)
   // A restart during an election would take a candidate or a voter away.
   const mayRestart = server === 'running' && (lock === 'renewed' || lock === 'held by another')

@@ -830,6 +830,19 @@ test('a replica that its agent is starting, or that waits for its first copy, is
   assert.deepEqual(told({ members }), ['note n2: not ready: starting', 'note n3: not ready: it has no data yet'])
 })
 
+test('a paused cluster without a primary is told to start its last one or to finish its restore, not to resume', () => {
+  const commands = (members: NonNullable<Scene['members']>): readonly string[] => {
+    const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
+    const keys = { ...NOBODY, status: { optime: WAL, last_leader: last } }
+    const { problems } = stateOf(factsOf({ members, config: { pause: true }, keys }))
+    return problems.flatMap(({ command }) => command?.match(/restart|resume|n\d$/g) ?? [])
+  }
+  const stopped = replica({ state: 'stopped', xlog: null })
+  assert.deepEqual(commands({ n1: stopped, n3: stopped }), ['restart', 'n1'])
+  assert.deepEqual(commands({ n1: stopped, n2: leader({}, { holds_lock: false }) }), ['resume'])
+  assert.deepEqual(commands({ n1: stopped, n2: replica({ problems: [{ code: 'manual_recovery', text: 'x' }] }) }), [])
+})
+
 test('no start is promised in a pause, and no reason is an empty sentence', () => {
   const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
   assert.equal(stateOf(factsOf(scene)).problems[0]?.todo, 'The agent does not start it while the cluster is paused.')

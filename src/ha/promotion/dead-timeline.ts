@@ -5,7 +5,7 @@ import { type Timeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { streamedTimeline, walPosition } from '../local-server.ts'
 import { adviceOn, mayHoldRealData } from '../recovery/data-verdict.ts'
-import { noteFollowing } from '../recovery/divergence.ts'
+import { noteFollowing, repairAwaitsResume } from '../recovery/divergence.ts'
 import type { Ha } from '../world.ts'
 
 const REASON_MAX = 160
@@ -50,10 +50,12 @@ export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 
     log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
 }
 
-function unrepairedText(ha: Pick<Ha, 'memory' | 'problems'>): string | null {
+function unrepairedText(ha: Pick<Ha, 'postgres' | 'memory' | 'problems'>): string | null {
   const { divergence, position, start } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.state === 'failed'
   const verdict = divergence.judged?.verdict
+  if (divergence.state === 'needed' && divergence.obstacle === null && repairAwaitsResume(ha))
+    return "its data are not in the leader's history. The agent rewinds or replaces them when the pause ends"
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
   const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
   const advice = adviceOn(verdict, 'A new copy helps: matriarchctl reinit')

@@ -2,6 +2,7 @@ import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Recovery } from '../../ports/postgres-recovery.ts'
 import type { Memory } from '../memory.ts'
 import type { Divergence } from '../state/divergence.ts'
+import type { Ha } from '../world.ts'
 
 const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
 
@@ -130,6 +131,11 @@ async function canRepair({ recovery, memory }: MayRepair, signal: AbortSignal): 
   const obstacle = await recovery.rewindObstacle(signal)
   if (obstacle !== null) noteObstacle(memory, obstacle)
   return obstacle === null
+}
+
+/** In a pause the agent rewinds only a primary that it has demoted on request. Any other member may have data that the DBA still needs. */
+export function repairAwaitsResume({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): boolean {
+  return memory.settings.paused && postgres.role !== 'demoted'
 }
 
 /** Something is to be done about the local history, and it can be done. */

@@ -33,6 +33,7 @@ import {
   noteObstacle,
   noteRepaired,
   reopenFailedRepair,
+  repairAwaitsResume,
   requestDivergenceCheck,
 } from './divergence.ts'
 import { compareWith, keepVerdictCurrent } from './examine.ts'
@@ -99,6 +100,7 @@ export async function repairDivergence(c: RepairScope): Promise<CycleResult | nu
   const source = divergenceSource(c)
   if (!source) return null
   await compareIfDue(c, source)
+  if (repairAwaitsResume(c)) return null
   const unusable = await findUnusableData(c)
   return unusable ? replaceUnusableData(c, source, unusable) : beginRepair(c, source)
 }

@@ -10,6 +10,7 @@ import { seekPromotion } from '../promotion/promotion.ts'
 import { followRemotePrimary } from '../promotion/standby-leader.ts'
 import { watchPromotion } from '../promotion/stuck-promotion.ts'
 import { followLeader } from '../recovery/follow.ts'
+import { awaitManualRecovery } from '../recovery/manual-recovery.ts'
 import { leaveStopped, recover } from '../recovery/recover.ts'
 import { giveUpStart, watchStart } from '../recovery/starting.ts'
 import type { Cycle } from '../world.ts'
@@ -106,6 +107,10 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   'stopped in a pause': {
     says: 'The server is down in a pause. The agent releases the lock, and leaves the server stopped.',
     does: leaveStopped,
+  },
+  'manual recovery': {
+    says: 'The server is in a recovery that the agent did not start. The agent releases the lock, and changes nothing until the recovery ends.',
+    does: awaitManualRecovery,
   },
   'idle lock': {
     says: 'The member has the lock in a pause, but its server is a standby. The agent releases the lock, unless a request names this member.',

@@ -21,6 +21,8 @@ export const SERVER_CONDITIONS = [
   /** The data directory is empty, unreadable or another cluster's. */
   'unusable',
   'stopped',
+  /** The server is in a recovery that the DBA has started, such as a PITR. */
+  'restoring',
   /** This includes a standby that is still starting, because it may need a new upstream before it can open. */
   'running',
 ] as const
@@ -74,6 +76,7 @@ const RULES = [
   ['bootstrapping', (f) => f.server === 'bootstrapping'],
   ['without data', (f) => f.server === 'unusable'],
   ['failed to start', (f) => f.server === 'failed to start'],
+  ['manual recovery', (f) => f.server === 'restoring'],
   ['stopped in a pause', (f) => f.server === 'stopped' && f.isPaused],
   ['stopped', (f) => f.server === 'stopped'],
   ['deposed', (f) => mayWrite(f) && !leads(f) && f.lock !== 'unconfirmed' && !f.isPaused],

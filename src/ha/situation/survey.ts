@@ -12,6 +12,7 @@ import type { Obstacle } from '../bootstrap/standing.ts'
 import { runForLock } from '../leadership/election.ts'
 import { isPrimary } from '../local-server.ts'
 import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
+import { isLeftToRecover } from '../recovery/manual-recovery.ts'
 import { learnWalOnDisk } from '../recovery/start.ts'
 import { hasStartFailed, isOpening } from '../recovery/starting.ts'
 import { endWaitToFollow } from '../recovery/starting-standby.ts'
@@ -55,6 +56,7 @@ async function examineServer(c: Cycle): Promise<Pick<Survey, 'server' | 'action'
   if (hasStartFailed(c)) return { server: 'failed to start' }
   const obstacle = await examineData(c)
   if (obstacle) return { server: 'unusable', obstacle }
+  if (await isLeftToRecover(c)) return { server: 'restoring' }
   await learnWalOnDisk(c)
   await settleDoubt(c)
   if (postgres.isAlive()) return { server: 'running' }
@@ -84,7 +86,7 @@ async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['loc
 /** A paused agent neither starts nor promotes a server unasked, so it must not keep the lock from a member that the DBA promotes. */
 async function hasUseForLock(c: Cycle, server: Facts['server']): Promise<boolean> {
   const { settings } = c
-  if (server === 'bootstrapping' || server === 'unusable' || server === 'failed to start') return false
+  if (['bootstrapping', 'unusable', 'failed to start', 'restoring'].includes(server)) return false
   if (!settings.paused || server === 'busy' || server === 'unkillable') return true
   if (server === 'stopped') return false
   // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.

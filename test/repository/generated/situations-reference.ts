@@ -51,6 +51,11 @@ const STORIES: readonly (readonly [Facts, ...Event[]])[] = [
     ['DBA promotes it in a pause', { role: 'primary', lock: 'held by another' }],
     ['resume', { isPaused: false }],
   ],
+  [
+    { ...STANDBY, server: 'stopped', isPaused: true },
+    ['DBA starts a PITR', { server: 'restoring' }],
+    ['recovery ends', PRIMARY],
+  ],
 ]
 
 const id = (situation: string): string => situation.replaceAll(' ', '_')

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import { Scene } from '../testing/scene.ts'
+
+function restoring(leader: string | null, pause: boolean): Scene {
+  const s = new Scene().leader(leader).config({ pause })
+  s.server.difference = 'restart'
+  Object.assign(s.ha.configuration, { isInManualRecovery: async () => true })
+  return s
+}
+
+const changes = (s: Scene): readonly string[] => s.calls.filter((call) => /follow|promote|^rewind|^stop/.test(call))
+
+test('a restore by hand is not restarted in a pause, and not promoted when the pause ends', async () => {
+  for (const s of [restoring('b', true), restoring(null, true), restoring(null, false)]) {
+    Object.assign(s.ha.slots, { sync: () => assert.fail('its slots are changed') })
+    assert.equal((await s.cycle()).rule, 'no-action')
+    assert.deepEqual(changes(s), [])
+  }
+})
+
+test('outside a pause a restore by hand becomes a standby of another leader, not a second primary', async () => {
+  const s = restoring('b', false)
+  await s.cycle()
+  assert.match(changes(s).join(), /follow/)
+})
+
+function diverged(): Scene {
+  const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2 }).config({ pause: true })
+  const history = [{ timeline: timeline(1), switchpoint: lsn(900), reason: 'before 2030-01-01' }]
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history }
+  return s
+}
+
+test('a diverged standby is only reported in a pause, and rewound afterwards', async () => {
+  const s = diverged()
+  for (let i = 0; i < 3; i++) await s.cycle()
+  assert.deepEqual(changes(s), [])
+  assert.match(s.ha.problems.list[0]?.text ?? '', /not in the leader's history.*when the pause ends/)
+  s.config({})
+  for (let i = 0; i < 2; i++) await s.cycle()
+  assert.ok(s.did('rewind'))
+})
+
+test('a standby that the DBA stops in a pause stays stopped, although its history was to be compared', async () => {
+  const s = new Scene().leader(null).config({ pause: true })
+  s.ha.memory.divergence = { ...s.ha.memory.divergence, state: 'check' }
+  s.stopped('shut down in recovery').ha.postgres.becomes('replica')
+  assert.equal((await s.cycle()).rule, 'paused-not-running')
+})
+
+test('no standby is restarted in a pause to copy a logical slot', async () => {
+  for (const pause of [true, false]) {
+    const s = new Scene().leader('b').config({ pause })
+    Object.assign(s.ha.slots, { sync: async () => ['cdc'] })
+    assert.equal((await s.cycle()).rule, pause ? 'following-leader' : 'copying-slots')
+  }
+})
