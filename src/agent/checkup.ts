@@ -1,6 +1,7 @@
 import { repositoryAccess } from '../backup/access.ts'
 import { backupTool } from '../backup/tools/choose.ts'
 import { TASKS } from '../cluster/background-tasks.ts'
+import { leaderMember } from '../cluster/keys/view.ts'
 import type { ProblemCode } from '../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -115,6 +116,7 @@ export class Checkups {
       is_fenced: hasGuard(config()) || config().watchdog.mode === 'required',
       is_standby_cluster: Boolean(ha.memory.settings.standbyCluster),
       repository,
+      rewind_refusal: await this.#tryRewindLogin(),
       local_commit_sources: commits?.localCommitSources ?? [],
       problems: ha.problems.list,
     }
@@ -136,6 +138,18 @@ export class Checkups {
     this.#isPending = false
     if (problems.list !== before) wake()
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
+  }
+
+  /** Asks the leader what a diverged member asks it before a rewind or a new copy. */
+  async #tryRewindLogin(): Promise<string | null> {
+    const { ha, config, server, signal } = this.#parts
+    const { name, postgresql } = config()
+    if (!postgresql.useRewind && !postgresql.removeOnDivergedTimelines) return null
+    const { view } = ha.memory.store
+    const member = view && leaderMember(view)
+    if (!member || member.name === name) return null
+    const source = await server.ports.recovery.rewindSource({ kind: 'member', member }, signal)
+    return source.kind === 'unreachable' && source.refused ? source.reason : null
   }
 
   async #readRepository(): Promise<Checkup['repository']> {

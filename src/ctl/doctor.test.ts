@@ -169,3 +169,7 @@ test('a switchover is not refused for a defect that the leader has not checked i
   assert.equal(await switchoverOf([{}, lacks, {}], ['--candidate', 'db2'], pending), 'db2')
   assert.equal(await switchoverOf([{}, lacks, {}], [], pending), 'db3', 'one without a defect is still preferred')
 })
+
+test('a replica whose rewind could not log in is a warning', async () => {
+  assert.deepEqual(await doctor(checkup({ rewind_refusal: 'cannot log in as postgres' })), [1, 'warning rewind_login'])
+})

@@ -27,6 +27,8 @@ export type Checkup = {
   readonly is_standby_cluster: boolean
   /** As this member reads the repository; `null`: the cluster has no section `backup`. */
   readonly repository: { readonly backups: number; readonly problem: string | null } | null
+  /** Why the leader refuses the logins that this replica would need for a rewind. */
+  readonly rewind_refusal?: string | null
   /** What makes `synchronous_commit` off or local by default. */
   readonly local_commit_sources: readonly string[]
   readonly problems: readonly { readonly code: string; readonly text: string }[]

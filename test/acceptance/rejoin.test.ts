@@ -174,6 +174,7 @@ told(
   async () => {
     const { old, next, from } = await diverged()
     const { authentication } = old.config['postgresql'] as { authentication: ConfigDocument }
+    const checkup = async (): Promise<string> => (await old.rest('GET', '/checkup', undefined, LIMIT_MS))?.text ?? ''
     authentication['rewind'] = { username: 'rewinder', password: 'of last year' }
     try {
       await old.start()
@@ -191,6 +192,7 @@ told(
       const log = old.logSince(from)
       assert.match(log, /ERROR: This member cannot follow the leader: .*cannot log in as rewinder/)
       assert.doesNotMatch(log, /of last year/)
+      assert.match(await checkup(), /"rewind_refusal": ?"cannot log in as rewinder/)
       assert.ok(log.split('\n').length < 600, 'nothing is repeated without a pause')
     } finally {
       delete authentication['rewind']
@@ -198,6 +200,7 @@ told(
     }
     old.signalAgent('SIGHUP')
     assert.equal(await cluster.healthy(LIMIT_MS), next)
+    assert.match(await checkup(), /"rewind_refusal": ?null/)
     await assertOneHistory(next)
   },
 )

@@ -217,6 +217,13 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
         text: `${name} is '${server.settings[name]}', and '${value}' on ${model.name}`,
         todo: "Set it only with matriarchctl edit-config, not in a member's file or by ALTER SYSTEM. Restart where that is pending.",
       })),
+  ({ rewind_refusal }) =>
+    typeof rewind_refusal === 'string' && {
+      code: 'rewind_login',
+      severity: 'warning',
+      text: `it could not rejoin after a failover with diverged WAL: ${rewind_refusal}`,
+      todo: 'Give that role a password, put it into postgresql.authentication on every member, and admit the role from the other members in pg_hba.conf.',
+    },
   ({ is_fenced }) =>
     !is_fenced && {
       code: 'not_fenced',

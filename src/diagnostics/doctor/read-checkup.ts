@@ -17,6 +17,7 @@ export function readCheckup(document: Json | undefined): Checkup | null {
     repository: all.has('repository')
       ? { backups: repository.number('backups') ?? 0, problem: repository.text('problem') }
       : null,
+    rewind_refusal: all.text('rewind_refusal'),
     local_commit_sources: all.texts('local_commit_sources'),
     problems: parseProblems(all.json('problems')),
   }
