@@ -40,8 +40,10 @@ export interface Recovery {
    */
   saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null>
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome>
-  /** Crash recovery in single-user mode: afterwards pg_rewind accepts the data. */
+  /** Crash recovery in single-user mode: afterwards pg_rewind accepts the data. It recycles no WAL. */
   recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'>
+  /** How many finished segments wait for `archive_command`. */
+  countUnarchived(signal: AbortSignal): Promise<number>
   /** Archives the segments that the stopped server had not. */
   archiveBacklog(signal: AbortSignal): Promise<void>
   /** Whether this server archives its WAL, by its configuration. */

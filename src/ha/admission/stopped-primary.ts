@@ -1,7 +1,6 @@
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
-import { endOfShutdown } from '../demotion/handover.ts'
 import { hasCrashed } from '../recovery/recovery-plan.ts'
 import { noteCatchUp } from '../sync/readiness.ts'
 import type { Ha } from '../world.ts'
@@ -14,9 +13,14 @@ export type StoppedPrimary = Pick<
   'name' | 'memory' | 'clock' | 'journal' | 'log' | 'peers' | 'dataDirectory' | 'recovery' | 'fence' | 'lifecycle'
 >
 
+/** An archiver that keeps up can be at work on one segment. */
+const UNARCHIVED_MAX = 1
+
 /**
- * Starts a stopped primary as a hot standby if the standbys lack its WAL. It keeps the lock, and is promoted when they have caught up.
- * @param wal where it ends after a crash; `null`: not measured
+ * Starts a crashed primary as a hot standby if the standbys lack its WAL. It keeps the lock, and is promoted when they have caught up.
+ * No acknowledged commit depends on that, so it is left out where it has a price. A standby empties the unlogged tables that a clean
+ * shutdown has kept, and an archive backlog has to be copied before a standby starts.
+ * @param wal where it ends; `null`: not measured
  * @returns `null`: the caller starts it as a primary, on its timeline
  */
 export async function startReadOnlyIfAhead(
@@ -28,10 +32,9 @@ export async function startReadOnlyIfAhead(
   const { memory, name } = ha
   const leader = { name, view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }
   if (!needsStandbys(leader)) return null
-  const control = await ha.dataDirectory.controlData(signal)
-  const shutdown = await endOfShutdown(ha, signal)
-  const last = shutdown ? { lsn: shutdown.previous, timeline: control?.checkpointTimeline ?? null } : wal
-  const end = last && { lsn: last.lsn, timeline: last.timeline, cameBy: null }
+  if (!hasCrashed(await ha.dataDirectory.controlData(signal))) return null
+  if ((await ha.recovery.countUnarchived(signal)) > UNARCHIVED_MAX) return null
+  const end = wal && { lsn: wal.lsn, timeline: wal.timeline, cameBy: null }
   const judge = (standbys: readonly Standby[], waitedMs: number): CatchUpVerdict =>
     judgeCatchUp({ ...leader, end, standbys, waitedMs, stalledMs: waitedMs })
   const answered = await askStandbys(
@@ -42,7 +45,7 @@ export async function startReadOnlyIfAhead(
   const { kind, because } = judge(answered, GRACE_MS)
   if (kind !== 'wait') return null
   // Without the shutdown checkpoint of a crash recovery, open subtransactions can keep a standby from ever accepting connections.
-  if (hasCrashed(control) && (await ha.recovery.recoverAlone(signal)) === 'failed') return null
+  if ((await ha.recovery.recoverAlone(signal)) === 'failed') return null
   if (signal.aborted) return 'failed'
   if (memory.settings.paused) return null
   ha.log.warning(`PostgreSQL starts read-only: ${because}`)

@@ -10,7 +10,6 @@ import { type LongAction, longAction } from '../../cluster/reports/long-action.t
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { type StoppedPrimary, startReadOnlyIfAhead } from '../admission/stopped-primary.ts'
 import { type DemotionTerms, demote, endLongAction } from '../demotion/demotion.ts'
 import { objectionToStop } from '../demotion/gentle-stop.ts'
 import { objectionBeforeStop } from '../demotion/handover.ts'
@@ -137,7 +136,7 @@ async function stayLeader(c: Refuser, because: string): Promise<void> {
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */
 async function resume(
-  c: Refuser & StoppedPrimary & Pick<Cycle, 'settings' | 'postgres'>,
+  c: Refuser & Pick<Cycle, 'settings' | 'postgres' | 'dataDirectory' | 'fence' | 'lifecycle'>,
   because: string,
 ): Promise<void> {
   await stayLeader(c, because)
@@ -146,7 +145,6 @@ async function resume(
   if (!permission || !isLeader(c) || c.signal.aborted) return
   noteStartOrdered(c.memory)
   const timeoutMs = c.settings.primaryStartTimeoutMs || null
-  if (await startReadOnlyIfAhead(c, null, timeoutMs, c.signal)) return
   await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, c.signal)
 }
 

@@ -615,6 +615,7 @@ export class Scene {
         roleOf: async () => server.remoteRole,
         rewind: async () => act('rewind', { kind: 'done' }),
         recoverAlone: async () => act('single user recovery', 'done'),
+        countUnarchived: async () => 0,
         archiveBacklog: async () => act('archive backlog', undefined),
         isArchiving: async () => false,
         archiveLatestCheckpoint: async () => act('archive checkpoint', true),

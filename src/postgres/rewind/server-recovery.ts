@@ -21,7 +21,7 @@ import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { syncData } from '../data-change/sync-data.ts'
-import type { LocalDataDirectory } from '../data-directory.ts'
+import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { errorText } from '../files.ts'
 import { examineFormerPrimary } from '../former-primary/prepare-standby.ts'
@@ -32,7 +32,7 @@ import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfi
 import { readDoubtNote, writeDoubtNote } from '../wal/doubt-note.ts'
 import { measureWal } from '../wal/measure-wal.ts'
 import { startingPosition } from '../wal/starting-position.ts'
-import { archiveCommand, archiveSegment } from './archive.ts'
+import { archiveCommand, archiveSegment, readySegments } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { findLastChange } from './last-change.ts'
 import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
@@ -279,7 +279,6 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     try {
       await this.#parts.guard.tidyUp()
       if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
-      await this.#parts.backlog.secure(signal)
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
       return await singleUserRecovery(this.#parts, signal)
@@ -290,8 +289,15 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     }
   }
 
+  async countUnarchived(signal: AbortSignal): Promise<number> {
+    const { length } = await readySegments(walDirectory(this.#parts.dataDirectory.path))
+    // A crash recovery in single-user mode leaves marks also where nothing is archived.
+    return length > 0 && (await this.isArchiving(signal)) ? length : 0
+  }
+
   async archiveBacklog(signal: AbortSignal): Promise<void> {
-    await this.#parts.backlog.secure(signal)
+    // A half-rewound directory has the source's marks.
+    if (!(await this.#parts.note().read())) await this.#parts.backlog.secure(signal)
   }
 
   async isArchiving(signal: AbortSignal): Promise<boolean> {

@@ -66,6 +66,15 @@ test('a hanging archive_command does not hold up a rewind, and gets the WAL when
   assert.ok(content.equals(await readFile(join(archive, last))))
 })
 
+test('a crash recovery in single-user mode leaves the backlog in pg_wal, marked for the archiver', async () => {
+  const { old, wal, backlog } = await crashedWithBacklog()
+  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  const ready = await readySegments(wal)
+  for (const name of backlog) assert.ok(ready.includes(name) && (await exists(join(wal, name))), name)
+  assert.equal(await old.recovery.countUnarchived(never), ready.length)
+  assert.equal(await exists(old.config().divergedWal.dir), false)
+})
+
 test('a backlog whose copying does not end holds up no start, and none of it is given up', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
   const system = await old.dataDirectory.systemIdentifier(never)

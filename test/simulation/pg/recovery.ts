@@ -79,6 +79,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
       return rewindTo(local, source, signal)
     },
     recoverAlone: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
+    countUnarchived: async () => 0,
     archiveBacklog: async () => {},
     isArchiving: async () => false,
     archiveLatestCheckpoint: async () => false,

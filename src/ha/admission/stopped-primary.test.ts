@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { printJson } from '../../cluster/text/json.ts'
+import { Scene } from '../testing/scene.ts'
+
+async function steps(s: Scene): Promise<readonly string[]> {
+  await s.cycle()
+  await setImmediate()
+  return s.calls.filter((call) => /^(start|single user|archive)/.test(call))
+}
+
+/** Its only synchronous standby does not answer. */
+function strictLeader(clusterState: string, unarchived: number): Scene {
+  const s = new Scene().primary().config({ synchronous_mode: true, synchronous_mode_strict: true })
+  s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))
+  Object.assign(s.ha.recovery, { countUnarchived: async () => unarchived })
+  return s.stopped(clusterState)
+}
+
+test('a crashed leader whose archive keeps up waits for its standby in recovery', async () => {
+  const expected = ['single user recovery', 'start following nobody as replica']
+  assert.deepEqual(await steps(strictLeader('in production', 1)), expected)
+})
+
+test('a crashed leader with an archive backlog starts as a primary', async () => {
+  assert.deepEqual(await steps(strictLeader('in production', 2)), ['start as primary'])
+})
+
+test('a leader that was shut down cleanly starts as a primary', async () => {
+  assert.deepEqual(await steps(strictLeader('shut down', 0)), ['start as primary'])
+})
+
+test('after a reboot the backlog is saved before the crash recovery unless the member still holds the lock', async () => {
+  const rebooted = (leader: string | null): Scene => new Scene().leader(leader).stopped('in production')
+  assert.deepEqual(await steps(rebooted('a')), ['single user recovery'])
+  assert.deepEqual(await steps(rebooted(null)), ['archive backlog', 'single user recovery'])
+  assert.deepEqual(await steps(rebooted('b')), ['archive backlog', 'single user recovery'])
+})
