@@ -12,7 +12,7 @@ import { progressVerdict } from '../ha/progress/watch.ts'
 import { Witness } from '../ha/progress/witness.ts'
 import { isOnDeadTimeline } from '../ha/promotion/dead-timeline.ts'
 import { reinitialize } from '../ha/requests/reinitialize.ts'
-import { beginRestart, restartObstacle } from '../ha/requests/restart.ts'
+import { beginRestart, restartObjections } from '../ha/requests/restart.ts'
 import { planRestart } from '../ha/requests/scheduled-restart.ts'
 import { loadView } from '../ha/view-loading.ts'
 import { decided, type Ha, saw } from '../ha/world.ts'
@@ -191,8 +191,11 @@ function memberStatus({
 
 /** A restart on request: begins between two cycles, and is waited for (spec rest-api.md 11.1). */
 async function restartNow(ha: Ha, request: RestartRequest, signal: AbortSignal): Promise<RestartAnswer> {
-  const obstacle = restartObstacle(ha, conditionsOf(request))
-  if (obstacle !== null) return { ok: false, text: obstacle }
+  const { unmet, answer } = restartObjections(ha, conditionsOf(request))
+  if (answer !== null) {
+    ha.log.info(`PostgreSQL is not restarted: ${unmet.join('; ')}`)
+    return { ok: false, text: answer }
+  }
   const begun = await ha.mutex.run(async () => beginRestart(ha, request.timeoutMs ?? null))
   if (begun.kind === 'busy') return { ok: false, text: `${begun.running.text} already in progress` }
   ha.wake()

@@ -6,7 +6,7 @@ import type { ShutdownPositions } from '../../ports/postgres-data.ts'
 import { isLeader } from '../lock/lease.ts'
 import { deleteLock, renewLock } from '../lock/lock.ts'
 import { publishMember } from '../member-key.ts'
-import { asAsynchronous, type LeavingSync } from '../requests/restart.ts'
+import { type AbsenceScope, whileAbsent } from '../requests/absence.ts'
 import { writeLastLsn } from '../status.ts'
 import { freshCycle, newCycle, type StoreReader } from '../view-loading.ts'
 import { deadlineEvent } from '../waiting.ts'
@@ -33,7 +33,7 @@ function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
 
 /** The agent ends in good order. Call it when no cycle runs any more. */
 export async function shutdown(
-  ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
+  ha: AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { memory, actions, lifecycle, postgres, fence, log } = ha
@@ -49,7 +49,7 @@ export async function shutdown(
   const stays = leader && memory.settings.failsafeMode
   const stop = (): Promise<void> => stopServer(ha, leader, signal)
   // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
-  await (postgres.isAlive() ? asAsynchronous(ha, signal, stop) : stop())
+  await (postgres.isAlive() ? whileAbsent(ha, signal, stop) : stop())
   if (stays) await waitForSuccessor(ha, signal)
 }
 
@@ -84,7 +84,7 @@ async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal,
 }
 
 async function stopServer(
-  ha: LeavingSync & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
+  ha: AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>,
   leader: boolean,
   signal: AbortSignal,
 ): Promise<void> {

@@ -1,5 +1,5 @@
 import { type FailoverRequest, pending, printFailoverRequest } from '../../cluster/keys/failover-request.ts'
-import { plannedTime } from '../requests/schedule.ts'
+import { plannedTime } from '../requests/orders.ts'
 import { type Cycle, inStore } from '../world.ts'
 
 /** The request whose time has come. One that is planned for later does not steer a race that begins before. */

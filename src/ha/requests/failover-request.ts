@@ -1,11 +1,5 @@
 import { isStarting } from '../../cluster/instance.ts'
-import {
-  actionName,
-  bareAction,
-  type FailoverRequest,
-  pending,
-  titleCase,
-} from '../../cluster/keys/failover-request.ts'
+import { actionName, type FailoverRequest, pending } from '../../cluster/keys/failover-request.ts'
 import { type LongAction, longAction } from '../../cluster/reports/long-action.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -23,7 +17,8 @@ import { type CycleResult, result } from '../messages.ts'
 import { awaitReplay } from '../promotion/replay-wait.ts'
 import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
 import { type Cycle, did } from '../world.ts'
-import { whenDue } from './schedule.ts'
+import { handoverOrder } from './orders.ts'
+import { scheduleOrder } from './schedule.ts'
 
 const HURRIED_QUERY_MS = 700
 
@@ -32,21 +27,13 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   const { view, settings, name } = c
   const request = pending(view.failover)
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
-  const action = actionName(request)
-  if (request.scheduledAt !== null) {
-    if (settings.paused) return null
-    const due = whenDue(c, request.scheduledAt, bareAction(action))
-    if (due === 'not-yet') return null
-    if (due !== 'now') return dismiss(c, null)
-  }
-  if (request.leader !== null && request.leader !== name)
-    return dismiss(c, `${action}: leader name does not match: ${request.leader} != ${name}`)
-  if (request.candidate === name)
-    return dismiss(c, `${action}: I am already the leader, no need to ${bareAction(action)}`)
-  if (request.candidate === null && settings.paused)
-    return dismiss(c, `${titleCase(action)} is possible only to a specific candidate in a paused state`)
+  const order = handoverOrder(request, name, settings.paused)
+  const verdict = scheduleOrder(c, order)
+  if (verdict.kind === 'wait' || verdict.kind === 'hold') return null
+  if (verdict.kind !== 'run') return dismiss(c, verdict.kind === 'drop' ? verdict.because : null)
+  // The other members are asked only for an order that would otherwise run.
   if (!(await isSwitchoverPossible(c)))
-    return dismiss(c, `${action}: no healthy members found, ${bareAction(action)} is not possible`)
+    return dismiss(c, `${actionName(request)}: no healthy members found, ${order.what} is not possible`)
   return accept(c, request, await observation(c))
 }
 

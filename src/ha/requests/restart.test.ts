@@ -4,7 +4,7 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
 import { Scene } from '../testing/scene.ts'
-import { beginRestart, restartObstacle } from './restart.ts'
+import { beginRestart, restartObjections } from './restart.ts'
 
 const ALWAYS: RestartConditions = { role: null, postgresVersion: null, restartPending: false }
 const NONE = 'restart conditions are not satisfied'
@@ -16,32 +16,29 @@ test('who asks for a restart of the primary hears which required router is not t
   await primary.cycle()
   await replica.cycle()
   assert.equal(
-    restartObstacle(primary.ha, ALWAYS),
+    restartObjections(primary.ha, ALWAYS).answer,
     'restart is not possible: routing.required names app2, and no such router is there',
   )
-  assert.equal(restartObstacle(replica.ha, ALWAYS), null)
+  assert.equal(restartObjections(replica.ha, ALWAYS).answer, null)
 })
 
-test('a restart can be bound to a role, to an older version and to a change that waits for it; the last reason is told', async () => {
+test('a restart can be bound to a role, to an older version and to a change that waits for it; every reason is told', async () => {
   const s = new Scene().leader('b')
-  const cases: readonly (readonly [Partial<RestartConditions>, string | null])[] = [
-    [{}, null],
-    [{ role: 'replica' }, null],
-    [{ role: 'primary' }, 'host role mismatch'],
-    [{ postgresVersion: '15.1' }, null],
-    [{ postgresVersion: '15.0' }, 'postgres version mismatch'],
-    [{ postgresVersion: 'fifteen' }, 'postgres version mismatch'],
-    [{ restartPending: true }, 'pending restart flag is not set'],
-    [{ role: 'primary', restartPending: true }, 'pending restart flag is not set'],
+  const cases: readonly (readonly [Partial<RestartConditions>, ...string[]])[] = [
+    [{}],
+    [{ role: 'replica' }],
+    [{ role: 'primary' }, 'its role is not primary'],
+    [{ postgresVersion: '15.1' }],
+    [{ postgresVersion: '15.0' }, 'its version is not below 15.0'],
+    [{ postgresVersion: 'fifteen' }, 'its version is not below fifteen'],
+    [{ restartPending: true }, 'no setting waits for a restart'],
+    [{ role: 'primary', restartPending: true }, 'its role is not primary', 'no setting waits for a restart'],
   ]
-  for (const [conditions, reason] of cases) {
-    s.log.length = 0
-    assert.equal(restartObstacle(s.ha, { ...ALWAYS, ...conditions }), reason === null ? null : NONE)
-    assert.deepEqual(s.log, reason === null ? [] : [`INFO not proceeding with the restart: ${reason}`])
-  }
+  for (const [conditions, ...unmet] of cases)
+    assert.deepEqual(restartObjections(s.ha, { ...ALWAYS, ...conditions }), { unmet, answer: unmet[0] ? NONE : null })
   const pendingRestart = { max_connections: { old_value: '100', new_value: '101' } }
   Object.assign(s.ha.configuration, { pendingRestart })
-  assert.equal(restartObstacle(s.ha, { ...ALWAYS, restartPending: true }), null)
+  assert.equal(restartObjections(s.ha, { ...ALWAYS, restartPending: true }).answer, null)
 })
 
 test('a synchronous standby steps down before it restarts, and is a candidate again afterwards', async () => {
@@ -70,7 +67,7 @@ test('a synchronous standby steps down before it restarts, and is a candidate ag
   assert.ok(begun.kind === 'begun' && (await begun.ended) === 'running')
   assert.deepEqual(tagsWhileRestarting, [{ clonefrom: true, nosync: true, sync_priority: 0 }])
   assert.equal(looks, 3)
-  assert.ok(s.said('INFO Waiting for primary to release us from synchronous standby'))
+  assert.ok(s.said('INFO This standby stops when the leader has taken it out of the sync key'))
   await s.cycle()
   assert.deepEqual(JSON.parse(s.keys.get('members/a') ?? '').tags, { clonefrom: true })
 })
@@ -83,10 +80,11 @@ test('a standby waits to be released no longer than two loop_wait, and not at al
   const slow = beginRestart(s.ha, null)
   assert.ok(slow.kind === 'begun' && (await slow.ended) === 'running')
   assert.equal(s.nowMs - startedMs, 20_000)
+  s.log.length = 0
   s.answers.load = 'unknown'
   const alone = beginRestart(s.ha, null)
   assert.ok(alone.kind === 'begun' && (await alone.ended) === 'running')
-  assert.ok(s.said('WARNING Could not get cluster state, skipping synchronous standby disable'))
+  assert.ok(s.said('WARNING This standby may still be synchronous'))
   assert.equal(s.nowMs - startedMs, 20_000)
 })
 
@@ -106,4 +104,21 @@ test('only one long action at a time: a restart waits for nobody', () => {
   const s = new Scene().leader('b')
   s.ha.actions.begin(longAction('reinitialize'), () => new Promise(() => {}))
   assert.deepEqual(beginRestart(s.ha, null), { kind: 'busy', running: longAction('reinitialize') })
+})
+
+test('a scheduled restart runs once, and not at all after another restart or with an unmet condition', async () => {
+  for (const [changes, restarts] of [
+    [{}, 1],
+    [{ postmasterStartTime: '2026-01-01 00:00:00+00' }, 0],
+    [{ role: 'primary' }, 0],
+  ] as const) {
+    const s = new Scene().leader('b')
+    const plan = { at: new Date(s.wallMs).toISOString(), request: {}, timeoutMs: null }
+    s.ha.memory.scheduledRestart = { ...ALWAYS, ...plan, postmasterStartTime: s.server.startTime, ...changes }
+    for (let i = 0; i < 3; i++) await s.cycle()
+    assert.deepEqual(
+      [s.calls.filter((call) => call === 'restart').length, s.ha.memory.scheduledRestart],
+      [restarts, null],
+    )
+  }
 })

@@ -1,0 +1,77 @@
+/**
+ * A restart, a switchover and a manual failover are all orders, and one function judges them.
+ * An order runs only within its window, because the operator has announced the outage for that time. It gets one chance: if a
+ * condition is unmet then, the order is dropped, so that it cannot interrupt clients later.
+ */
+import { actionName, bareAction, type FailoverRequest, titleCase } from '../../cluster/keys/failover-request.ts'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
+import type { RestartConditions } from '../state/scheduled-restart.ts'
+
+export interface Order {
+  readonly what: string
+  /** When its window opens; `null`: it is always open. */
+  readonly at: string | null
+  /** The conditions that do not hold now. Before the window opens they may still change. */
+  readonly unmet: readonly string[]
+  /** What it asks for has happened in another way since it was given. */
+  readonly isFulfilled?: boolean
+}
+
+export type OrderVerdict =
+  | { readonly kind: 'run' | 'hold' }
+  | { readonly kind: 'wait'; readonly because: string; readonly ms: number }
+  | { readonly kind: 'drop' | 'expire'; readonly because: string }
+
+/** In units of `loop_wait`: more than one, so that a cycle falls into every window. */
+const WINDOW = 1.5
+
+export function judgeOrder(
+  { what, at, unmet, isFulfilled }: Order,
+  wallMs: number,
+  settings: Pick<ClusterSettings, 'paused' | 'loopWaitMs'>,
+): OrderVerdict {
+  if (at !== null && settings.paused) return { kind: 'hold' }
+  if (isFulfilled) return { kind: 'drop', because: `another ${what} has taken place meanwhile` }
+  const opens = at === null ? wallMs : plannedTime(at)
+  if (opens === null || wallMs > opens + WINDOW * settings.loopWaitMs)
+    return { kind: 'expire', because: `Found a stale ${what} value, cleaning up: ${at}` }
+  const ms = opens - wallMs
+  if (ms > 0) return { kind: 'wait', ms, because: `Awaiting ${what} at ${at} (in ${Math.round(ms / 1000)} seconds)` }
+  return unmet[0] === undefined ? { kind: 'run' } : { kind: 'drop', because: unmet[0] }
+}
+
+/** Wall-clock milliseconds of a planned moment; `null` without a time zone, or when it cannot be read. */
+export function plannedTime(at: string): number | null {
+  const parsed = parseTimestamp(at)
+  return parsed && epochMs(parsed)
+}
+
+/** The `failover` key as an order to the lock holder. REST answers quote these reasons. */
+export function handoverOrder(request: FailoverRequest, holder: string, isPaused: boolean): Order {
+  const { leader, candidate, scheduledAt } = request
+  const action = actionName(request)
+  const unmet = [
+    (leader ?? holder) !== holder && `${action}: leader name does not match: ${leader} != ${holder}`,
+    candidate === holder && `${action}: I am already the leader, no need to ${bareAction(action)}`,
+    candidate === null && isPaused && `${titleCase(action)} is possible only to a specific candidate in a paused state`,
+  ]
+  return { what: bareAction(action), at: scheduledAt, unmet: unmet.filter((one) => one !== false) }
+}
+
+export function unmetConditions(
+  { role, postgresVersion: below, restartPending }: RestartConditions,
+  server: { readonly role: string; readonly version: number; readonly needsRestart: boolean },
+): readonly string[] {
+  return [
+    role !== null && role !== server.role && `its role is not ${role}`,
+    below !== null && server.version >= versionNumber(below) && `its version is not below ${below}`,
+    restartPending && !server.needsRestart && 'no setting waits for a restart',
+  ].filter((one) => one !== false)
+}
+
+/** `15.2` -> 150002, `9.6.24` -> 90624; 0 when it is not a version. */
+function versionNumber(text: string): number {
+  const [major = 0, second = 0, third = 0] = /^\d+(\.\d+){1,2}$/.test(text) ? text.split('.').map(Number) : []
+  return major * 10000 + (major >= 10 ? second : second * 100 + third)
+}
