@@ -31,9 +31,9 @@ test('a leader that was shut down cleanly starts as a primary', async () => {
   assert.deepEqual(await steps(strictLeader('shut down', 0)), ['start as primary'])
 })
 
-test('after a reboot the backlog is saved before the crash recovery unless the member still holds the lock', async () => {
+test('after a reboot the backlog is saved before the crash recovery only if another member leads', async () => {
   const rebooted = (leader: string | null): Scene => new Scene().leader(leader).stopped('in production')
   assert.deepEqual(await steps(rebooted('a')), ['single user recovery'])
-  assert.deepEqual(await steps(rebooted(null)), ['archive backlog', 'single user recovery'])
+  assert.deepEqual(await steps(rebooted(null)), ['single user recovery'])
   assert.deepEqual(await steps(rebooted('b')), ['archive backlog', 'single user recovery'])
 })

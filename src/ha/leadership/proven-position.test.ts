@@ -242,7 +242,10 @@ test('a crashed primary does not add WAL by recovery while another member has mo
 test('a crashed primary recovers as a standby while the position of a synchronous standby is unknown', async () => {
   const s = crashedPrimary(quorum('a', 'b,c')).peer('b')
   await s.cycle()
-  assert.deepEqual([s.did('single user recovery'), s.did('archive backlog')], [false, true])
+  assert.deepEqual([s.did('single user recovery'), s.did('archive backlog')], [false, false])
+  const replaced = crashedPrimary(new Scene().leader('b')).peer('c', { lsn: lsn(1001) })
+  await replaced.cycle()
+  assert.deepEqual([replaced.did('single user recovery'), replaced.did('archive backlog')], [false, true])
   const known = crashedPrimary(quorum('a', 'b,c')).peer('b').peer('c')
   await known.cycle()
   assert.ok(known.did('single user recovery'))

@@ -49,7 +49,7 @@ import {
   type UnusableData,
 } from './replace-data.ts'
 import { noteCrashRecovery, noteStandbyStart, noteStartOrdered } from './start.ts'
-import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
+import { checkWalBeforeStart, saveBacklogIfReplaced, type WalCheckScope } from './wal-check.ts'
 
 /** What taking back data that have left the leader's history takes. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
@@ -78,8 +78,7 @@ function beginCrashRecovery(
       noteCrashRecovery(c.memory, 'declined')
       return 'done'
     }
-    // A new copy may replace these data next. The lock holder keeps its data, and the cluster waits for it.
-    if (!holdsLock(c)) await c.recovery.archiveBacklog(signal)
+    await saveBacklogIfReplaced(c, signal)
     return c.recovery.recoverAlone(signal)
   })
 }
@@ -145,9 +144,11 @@ async function beginRepair(c: RepairScope, source: Upstream): Promise<CycleResul
       )
     case 'new copy':
       noteLoss(c, repair.kind)
-      return beginOrBusy(c, longAction('reinitialize-diverged'), result('reinitialize-diverged'), (signal) =>
-        reinitializeFrom(c, source, signal),
-      )
+      return beginOrBusy(c, longAction('reinitialize-diverged'), result('reinitialize-diverged'), async (signal) => {
+        // Its crash recovery may have run before another member took the lock.
+        if (!c.postgres.isAlive()) await saveBacklogIfReplaced(c, signal)
+        return reinitializeFrom(c, source, signal)
+      })
     case 'none':
       noteObstacle(c.memory, repair.because)
       return null

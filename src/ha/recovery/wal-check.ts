@@ -1,3 +1,4 @@
+import { isLocked } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { askMembers } from '../leadership/ask-members.ts'
@@ -44,7 +45,17 @@ export async function checkWalBeforeStart(
   if (before !== 'unreadable primary' && (doubt !== null || before === 'unreadable')) await setDoubt(c, doubt)
   if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
-  // A standby may recycle segments that the archive lacks. The cluster waits for the lock holder, which copies them beside its start.
-  if (!holdsLock(c)) await recovery.archiveBacklog(signal)
+  await saveBacklogIfReplaced(c, signal)
   return { mayRecover: false, wal }
+}
+
+/**
+ * A standby that follows another leader may recycle segments that the archive lacks, so they are all saved first. Without such a
+ * leader the cluster may be waiting for this member, and its start copies them in the background.
+ */
+export async function saveBacklogIfReplaced(
+  c: Pick<Cycle, 'name' | 'view' | 'memory' | 'recovery'>,
+  signal: AbortSignal,
+): Promise<void> {
+  if (isLocked(c.view) && !holdsLock(c)) await c.recovery.archiveBacklog(signal)
 }
