@@ -29,7 +29,8 @@ export function makeDebianFiles({ dataDir, configDir }: Directories): void {
     include_dir: 'conf.d',
   }
   const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`)
-  writeFileSync(join(configDir, 'postgresql.conf'), lines.join(''))
+  // Without a base file Patroni would take the leader's, and the members of a test have different paths.
+  for (const name of ['postgresql.conf', 'postgresql.base.conf']) writeFileSync(join(configDir, name), lines.join(''))
   writeFileSync(settings.hba_file, 'local all all peer\n')
   writeFileSync(settings.ident_file, '')
 }

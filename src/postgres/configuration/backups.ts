@@ -43,11 +43,16 @@ export async function restoreConfiguration(files: ConfigurationFileSet, original
     const path = join(configDir, name)
     if (await exists(path)) continue
     const backup = await readOrNull(join(dataDir, `${name}.backup`))
-    const text = backup ?? (name === 'pg_ident.conf' ? '' : null)
+    const text = backup ? withoutDataDirectory(backup) : name === 'pg_ident.conf' ? '' : null
     // Debian's file includes `conf.d`, and PostgreSQL does not start without that directory.
     if (/^include_dir = 'conf\.d'/m.test(String(text))) await mkdir(join(configDir, 'conf.d'), { recursive: true })
     if (text !== null) await replaceFile(path, text, await fileModeFor(path, dataDir, originalUmask))
   }
+}
+
+/** Debian's file names the data directory of the source, and that setting overrides `postgres -D`. */
+function withoutDataDirectory(file: Buffer): Buffer {
+  return Buffer.from(file.toString('latin1').replace(/^data_directory\s*=/gm, '#$&'), 'latin1')
 }
 
 async function readOrNull(path: string): Promise<Buffer | null> {

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { askCopy, stopCopy } from '../../../src/pg-tools/copy.ts'
 import { startIsolated } from '../../../src/pg-tools/isolation.ts'
-import { restoreConfiguration } from '../../../src/postgres/configuration/backups.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { forTemporaryServer } from '../../../src/upgrade/check/server-settings.ts'
 import { makeDebianFiles } from '../../harness/layout.ts'
@@ -59,11 +58,11 @@ test('single-user crash recovery reads the files in config_dir', async () => {
   assert.equal((await member.dataDirectory.controlData(never))?.clusterState, 'shut down')
 })
 
-test('a copy starts on a host whose config_dir is empty', async () => {
-  const { postgresql } = member.config()
-  await rm(postgresql.configDir, { recursive: true })
-  await mkdir(postgresql.configDir)
-  await restoreConfiguration({ postgresql, hbaIsForeign: false, identIsForeign: false }, 0o022)
+test('a new replica starts with an empty config_dir and another data_dir than its source', async () => {
   assert.equal(await member.lifecycle.startAsPrimary({ timeoutMs: null }, never), 'running')
-  await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  const at = await herd.member('node-2')
+  const configDir = join(at.root, 'etc')
+  await mkdir(configDir)
+  const replica = await herd.replicaOf(member, 'node-2', { at, postgresql: { configDir } })
+  assert.equal(await replica.ask('SHOW data_directory'), at.dataDir)
 })
