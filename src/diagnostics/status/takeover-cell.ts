@@ -1,10 +1,8 @@
 /** The words for the forecast that `status` and the dashboard share. */
 import { namesText } from '../../cluster/text/quantities.ts'
+import { ONLY_BY_SWITCHOVER } from './forecast.ts'
 import type { Witness } from './raft-group.ts'
 import type { ClusterState, MemberState } from './state.ts'
-
-/** An older matriarchctl prints "yes" for such a member, followed by these words from the comma on. */
-export const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
 
 /** The answer under "Could take over". A yes keeps its reservation, such as a missing logical slot. */
 export function takeoverCell({ takeover, warmRatio }: Pick<MemberState, 'takeover' | 'warmRatio'>): string {

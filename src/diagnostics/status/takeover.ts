@@ -6,9 +6,8 @@ import { namesText } from '../../cluster/text/quantities.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
 import { type ClusterFacts, dcsObstacle, heardMembers, hearsStore, leaderOf, slotWords, successors } from './facts.ts'
-import { OBSTACLES, outcomeOf } from './forecast.ts'
+import { OBSTACLES, ONLY_BY_SWITCHOVER, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
-import { ONLY_BY_SWITCHOVER } from './takeover-cell.ts'
 
 /** Whether this member could become the leader. Scripts read `can` before a switchover. */
 export interface Takeover {
