@@ -22,7 +22,7 @@ import { scheduleOrder } from './schedule.ts'
 
 const HURRIED_QUERY_MS = 700
 
-/** The lock owner looks whether it is asked to go (spec ha.md 12.2). `null`: no, or not now. */
+/** The lock owner looks whether it is asked to go. `null`: no, or not now. */
 export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
   const { view, settings, name } = c
   const request = pending(view.failover)

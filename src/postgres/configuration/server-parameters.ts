@@ -27,7 +27,7 @@ export interface ServerParameters {
   readonly recoveryConf: Parameters
 }
 
-/** From the merged configuration to what this server of this version should run with (spec postgres.md 2.2). */
+/** From the merged configuration to what this server of this version should run with. */
 export function serverParameters(input: ParametersInput): ServerParameters {
   const { config, version } = input
   const major = majorOf(version)
@@ -104,7 +104,7 @@ export interface RaisedParameters {
 
 /**
  * What a standby must start with: the control file remembers what the primary ran with, and a hot standby with less
- * would refuse to start (spec postgres.md 2.2).
+ * would refuse to start.
  * @param items of pg_controldata
  */
 export function raisedForStandby(
@@ -138,7 +138,7 @@ export function raisedForStandby(
 
 /**
  * Whether a restored cluster must recover without serving queries: replay may meet a raised parameter that a hot
- * standby refuses, and nobody would be there to restart it (spec postgres.md 2.2).
+ * standby refuses, and nobody would be there to restart it.
  */
 export function needsColdRecovery(
   custom: { readonly keepExistingRecoveryConf: boolean; readonly recoveryConf: Parameters | null },
@@ -152,7 +152,7 @@ export function needsColdRecovery(
   return parseBool(valueOf(recovery, 'pause_at_recovery_target')) === false
 }
 
-/** `--name=value` for the postmaster, in the order of the table (spec postgres.md 1.5 step 6). These beat ALTER SYSTEM. */
+/** `--name=value` for the postmaster, in the order of the table. These beat ALTER SYSTEM. */
 export function commandLineOptions(parameters: Parameters): string[] {
   return COMMAND_LINE_PARAMETERS.flatMap((name) => {
     const value = valueOf(parameters, name)

@@ -65,7 +65,7 @@ export class SimLocalServer extends ServerStatus implements LocalServer {
   readonly #listeners = new Set<() => void>()
   readonly #unsubscribe: () => void
 
-  /** Adopts what it finds, as an agent does that starts beside a server (spec ha.md 1.4). */
+  /** Adopts what it finds, as an agent does that starts beside a server. */
   constructor(local: Local) {
     super(() => local.clock.now())
     this.#local = local
