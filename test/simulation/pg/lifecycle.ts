@@ -13,10 +13,9 @@ import type {
 import type { SimCallbacks, SimLocalServer } from './adapter.ts'
 import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import type { ManagedNames } from './managed-names.ts'
+import { stepForDamaged } from './marked-data.ts'
 import { isReady, promoteServer, reloadServer, startServer, stopServer } from './running.ts'
 import type { SimSql } from './sql.ts'
-
-const PATIENCE_MS = 60_000
 
 interface Launch {
   cancelled: boolean
@@ -149,7 +148,7 @@ export class SimLifecycle implements ServerLifecycle {
     this.#launch = launch
     this.#postgres.enters('starting')
     await pause(this.#local, 10, signal)
-    if (launch.cancelled || signal.aborted || !launch.mayLaunch()) {
+    if (launch.cancelled || signal.aborted || !launch.mayLaunch() || this.#isUnfinished(false)) {
       this.#postgres.enters('start failed')
       return 'failed'
     }
@@ -169,7 +168,6 @@ export class SimLifecycle implements ServerLifecycle {
     if (found !== 'replica' || this.#postgres.role !== 'standby_leader') this.#postgres.becomes(found)
   }
 
-  /** A half-rewound directory is not started; when nobody repaired it for a while it makes room for a copy. */
   #isUnfinished(following: boolean): boolean {
     const { server, clock } = this.#local
     if (!server.files?.damaged) {
@@ -177,8 +175,9 @@ export class SimLifecycle implements ServerLifecycle {
       return false
     }
     this.#refusedSince ??= clock.now()
-    if (following && elapsedMs(this.#refusedSince, clock.now()) >= PATIENCE_MS) server.files = null
-    return true
+    const step = stepForDamaged(following ? 'leader' : 'hands off', elapsedMs(this.#refusedSince, clock.now()))
+    if (step === 'move aside') server.files = null
+    return step !== 'forget the marker'
   }
 }
 

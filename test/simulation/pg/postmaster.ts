@@ -61,6 +61,7 @@ export class Postmaster {
     const ms = duration(around, around.tempo.start) + (clean ? 0 : duration(around, around.tempo.crashRecovery))
     if (this.inRecovery) files.state = 'in archive recovery'
     else if (!clean) files.state = 'in crash recovery'
+    if (files.damaged) around.observer.startedHalfRewound?.(this.server)
     disk.sync(this.process, files.damaged ? 50 : ms, () => {
       if (this.phase !== 'starting') return
       if (files.damaged) return this.end()

@@ -4,6 +4,7 @@ import type { LocalPosition, Recovery } from '../../../src/ports/postgres-recove
 import { askServer, type Local, limit, pause, readFile, serverOf } from './context.ts'
 import { canReach, recoverAlone, rewindTo } from './copying.ts'
 import type { SimDataDirectory } from './data-directory.ts'
+import { stepForDamaged } from './marked-data.ts'
 import { historyOf } from './wal.ts'
 
 export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Recovery {
@@ -22,6 +23,10 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
     rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),
     removeOnRewindFailure: true,
     removeOnDivergedTimelines: true,
+    unfinished: {
+      isMarked: async () => server.files?.damaged ?? false,
+      settle: async (replacements) => (stepForDamaged(replacements, null) === 'leave' ? 'rewind' : null),
+    },
     async localPosition(signal) {
       if (server.postmaster !== null) {
         const running = await askServer(local, limit(local, signal), 1.5, (pm) => ({

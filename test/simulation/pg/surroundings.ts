@@ -36,6 +36,8 @@ export interface PgObserver {
   branchCreated(branch: Branch, how: 'bootstrap' | 'promotion' | 'restart beside its timeline'): void
   /** A standby was given WAL that does not continue its own, because the timeline number agreed. */
   historiesMixed(standby: PgServer, upstream: PgServer): void
+  /** A real server would not notice, and would serve pages of two histories. */
+  startedHalfRewound?(server: PgServer): void
 }
 
 export interface PgSurroundings {

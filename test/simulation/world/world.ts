@@ -87,6 +87,8 @@ export class World {
           this.trace.add(branch.owner, `*** timeline ${branch.timeline} begins at ${branch.forkLsn}: ${how}`)
           this.timelines.created(branch)
         },
+        startedHalfRewound: ({ host }) =>
+          this.violations.report('no mixed histories', `${host} starts on half-rewound data`),
         historiesMixed: (standby, upstream) => {
           if (this.exemptions.allows('mixed histories')) return
           this.violations.report('no mixed histories', `${standby.host} follows ${upstream.host} on another history`)
