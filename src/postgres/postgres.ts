@@ -49,12 +49,13 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {
-        if (!postgres.isAlive())
-          await ports.recovery.unfinished.clearBootstrap().then(() => settleWalMove(dataDirectory.path))
+        if (!postgres.isAlive() && !context.settings().paused) await ports.recovery.unfinished.clearBootstrap()
+        if (!postgres.isAlive()) await settleWalMove(dataDirectory.path)
       } catch (error) {
         context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
       await lifecycle.adopt(signal)
+      await ports.timelineLimit.bindServer()
       await configuration.adopt(signal)
       void ports.backlog.copies.archive()
     },
@@ -123,5 +124,6 @@ function createPorts(context: Context) {
     walKeeper,
     configuration,
     archiveWatch,
+    timelineLimit,
   }
 }

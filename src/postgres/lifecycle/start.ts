@@ -19,6 +19,7 @@ import { forgetFormerPrimary, prepareStandby } from '../former-primary/prepare-s
 import { type PlannedLaunch, ReplayFailure } from '../former-primary/replay.ts'
 import { signalProcess } from '../processes/process-table.ts'
 import type { Postmaster, WatchedServer } from '../processes/watched-server.ts'
+import { MEMBER_VARIABLE } from '../restore-command/wrapper.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { placeWal } from '../wal/wal-place.ts'
@@ -220,7 +221,7 @@ function serverCommand(
   const { dataDir, configDir, configBaseName } = config().postgresql
   const foreign = server.foreignPid()
   const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
-  return { argv, env: foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) } }
+  return { argv, env: { [MEMBER_VARIABLE]: '1', ...(foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) }) } }
 }
 
 /** @returns why there is no process; `false`: it was not to be */

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { copyFile, mkdir, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
-import { leaveRoot } from '../../../test/support/postgres.ts'
+import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import { exists } from '../files.ts'
@@ -20,7 +22,7 @@ const SMALL: MemberChanges = {
 }
 let archive: string
 let first: TestMember
-/** Both are stopped on timeline 1. The archive has timeline 3, which they can reach, with the table `later`. */
+/** All are stopped on timeline 1. The archive has timeline 3, which they can reach, with the table `later`. */
 const behind: TestMember[] = []
 
 before(async () => {
@@ -29,7 +31,7 @@ before(async () => {
   archive = join(first.root, 'archive')
   await mkdir(archive)
   const settings = { ...SMALL, postgresql: { recoveryConf: { restore_command: `cp ${archive}/%f %p` } } }
-  for (const name of ['node-2', 'node-3']) behind.push(await herd.replicaOf(first, name, settings))
+  for (const name of ['node-2', 'node-3', 'node-4']) behind.push(await herd.replicaOf(first, name, settings))
   for (const member of behind) await member.lifecycle.stop(STOP, never)
   const other = await herd.replicaOf(first, 'node-5', SMALL)
   await hasReplayed(other, first)
@@ -85,4 +87,37 @@ test('a DCS that was restored from an older snapshot hides no timeline', async (
   cluster = on(3, true)
   const limit = (): Promise<string> => readFile(join(member.dataDir, LIMIT_FILE), 'utf8')
   await until(async () => (await limit()) === '3\n', 'the next primary limits the timelines again', 30_000)
+})
+
+test('the limit holds for the running standby of an earlier agent, and not for its snapshot that is started by hand', async () => {
+  const member = behind[2] ?? assert.fail()
+  const env = { ...process.env, PATH: `${await postgresBinDir()}:${process.env['PATH']}`, PGDATA: member.dataDir }
+  const shell = (line: string): Promise<unknown> => promisify(execFile)('sh', ['-ec', line], { cwd: member.root, env })
+  const asked = async (): Promise<number> => (await readFile(join(member.root, 'log'), 'utf8')).split('cp: ').length
+  await first.lifecycle.stop(STOP, never)
+  await shell(`echo 1 > data/${LIMIT_FILE}; mv ${archive} away; pg_ctl -l log -o --cluster_name=demo start`)
+  await member.adopt()
+  const askedAgain = async (): Promise<void> => {
+    const before = await asked()
+    await until(async () => (await asked()) > before + 5, 'it has polled the archive', 30_000)
+  }
+  await askedAgain()
+  await shell(`mv away ${archive}`)
+  await askedAgain()
+  assert.equal(await exists(join(member.dataDir, 'pg_wal', '00000002.history')), false)
+  await shell('ln data/postmaster.pid pid; pg_ctl -m immediate stop; mv pid data/postmaster.pid; mv data snapshot')
+  for (const signal of ['standby', 'recovery']) {
+    // The old postmaster may linger as a zombie, which PostgreSQL would take for a running server.
+    await shell(
+      `rm -rf data; cp -a snapshot data; (echo 2147483646; sed 1d snapshot/postmaster.pid) > data/postmaster.pid`,
+    )
+    await shell(`rm data/standby.signal; touch data/${signal}.signal; pg_ctl -l log start`)
+    await until(
+      () => hasLater(member).catch(() => false),
+      `with ${signal}.signal it has the commits of timeline 3`,
+      30_000,
+    )
+    assert.equal(await member.timelineLimit.bindServer(), false)
+    await shell('pg_ctl -m immediate stop')
+  }
 })

@@ -5,6 +5,7 @@
  * Invariant: the wrapper of restore_command fetches no history file above the number in the limit file, and that number is a timeline
  * of this cluster. A new leader's history arrives by streaming, which the limit does not delay.
  */
+import { link, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
@@ -15,11 +16,12 @@ import { valueOf } from '../configuration/parameters.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, exists, readText, updateFile } from '../files.ts'
 import { forgetPassedTimelines } from '../lifecycle/passed-timelines.ts'
+import { argumentsOf, identityText } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { setForeignTimelinesAside } from '../wal/foreign-timeline.ts'
 import { fetchFromArchive } from './fetch.ts'
 import type { TimelineParts } from './timelines.ts'
-import { LIMIT_FILE } from './wrapper.ts'
+import { LIMIT_FILE, MEMBER_LINK } from './wrapper.ts'
 
 interface LimitParts extends TimelineParts {
   readonly server: WatchedServer
@@ -39,6 +41,8 @@ export class TimelineLimit {
   #ofBackup = 0
   #writing: Promise<void> = Promise.resolve()
   #failure: string | null = null
+  /** The postmaster for which `MEMBER_LINK` was made. */
+  #linked: string | null = null
 
   constructor(parts: LimitParts) {
     this.#parts = parts
@@ -51,7 +55,8 @@ export class TimelineLimit {
     while (!signal.aborted) {
       const facts = JSON.stringify(cluster())
       const isDue = facts !== last.facts || elapsedMs(last.at, clock.now()) >= settings().loopWaitMs
-      if (isDue && (server.state === 'running' || server.state === 'starting') && server.isAlive()) {
+      const isUp = server.state === 'running' || server.state === 'starting'
+      if (isUp && (await this.bindServer()) && isDue) {
         last = { facts, at: clock.now() }
         await this.#findHistory(signal)
           .then(() => this.#write())
@@ -61,6 +66,32 @@ export class TimelineLimit {
       const isIdle = server.role === 'primary' && !this.#command
       await clock.sleep(isIdle ? Math.max(TICK_MS, settings().loopWaitMs) : TICK_MS, signal)
     }
+  }
+
+  /**
+   * Subjects the running server to the limit, unless it may be a DBA's recovery. After an upgrade of the agent this has to come before
+   * the server reloads its restore_command. @returns whether it is a member's server
+   */
+  async bindServer(): Promise<boolean> {
+    const { server, settings, dataDirectory } = this.#parts
+    const postmaster = server.current()
+    if (!postmaster) return false
+    if (postmaster.isLaunchedHere || this.#linked === identityText(postmaster)) return true
+    const isManaged = this.#cluster() !== 'unknown' && !settings().paused
+    const isOfEarlierAgent = argumentsOf(postmaster.pid).some((word) => word.startsWith('--cluster_name='))
+    if (!isManaged && !isOfEarlierAgent) return false
+    if (!(await exists(join(dataDirectory.path, 'standby.signal')))) return server.role === 'primary'
+    const [path, staged] = [join(dataDirectory.path, MEMBER_LINK), join(dataDirectory.path, `${MEMBER_LINK}.new`)]
+    try {
+      await rm(staged, { force: true })
+      await link(join(dataDirectory.path, 'postmaster.pid'), staged)
+      // A rename onto another link to the same file leaves both names.
+      await rename(staged, path).then(() => rm(staged, { force: true }))
+      this.#linked = identityText(postmaster)
+    } catch (error) {
+      this.#complain(error)
+    }
+    return true
   }
 
   async beforeStart(signal: AbortSignal): Promise<void> {

@@ -9,7 +9,7 @@ import { MARK } from '../../cluster/wal/timeline.ts'
 import { notePromotion } from '../lifecycle/promotion-note.ts'
 import { processStat } from '../processes/process-table.ts'
 import { endCall, programOf, restoreCall } from './calls.ts'
-import { LIMIT_FILE, SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
+import { LIMIT_FILE, MEMBER_VARIABLE, SKIP_FILE, unwrapped, wrapped } from './wrapper.ts'
 
 const cwd = mkdtempSync(join(tmpdir(), 'mt-restore-'))
 after(() => rmSync(cwd, { recursive: true, force: true }))
@@ -82,7 +82,11 @@ test('a history file above the limit is not fetched, and a promotion gets a mark
     mkdirSync(join(data, 'pg_wal'))
     const fetch = (name: string): string => {
       const line = wrapped('printf asked; [ %f != 0000000C.history ]', 120000).replaceAll('%f', name)
-      const { status, stdout, stderr } = spawnSync(shell, ['-c', line], { cwd: data, encoding: 'utf8' })
+      const { status, stdout, stderr } = spawnSync(shell, ['-c', line], {
+        cwd: data,
+        env: { ...process.env, [MEMBER_VARIABLE]: '1' },
+        encoding: 'utf8',
+      })
       return `${status} ${stdout}${stderr}`.trim()
     }
     assert.equal(fetch('0000000B.history'), '0 asked')
@@ -94,6 +98,19 @@ test('a history file above the limit is not fetched, and a promotion gets a mark
     assert.deepEqual(['0000000B.history', '0000000C.history'].map(fetch), ['1 asked', '1 asked'])
     assert.equal(readFileSync(join(data, 'pg_wal/0000000B.history'), 'utf8'), MARK)
     assert.equal(existsSync(join(data, 'pg_wal/0000000C.history')), false)
+  }
+})
+
+test('the line of release 5.2 is recognized, and replaced by the current one', () => {
+  const line = `: %f; _f=%f; case $_f in *.history) if read _n 2>&- <pg_wal/matriarch.timeline; then [ -e pg_wal/$_f ] && exit 1; if [ $((0x\${_f%%.*})) -gt "$_n" ]; then [ -e matriarch.promotion ] || exit 1; trap '[ $? != 0 ] || { echo "# passed over: this number may be in use elsewhere" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac; trap "exit 131" QUIT; while kill -0 $PPID && [ ! -e matriarch.no-archive.$PPID ]; do (eval 'true'; exit); set -- $?; [ ! -e matriarch.no-archive.$PPID ] || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; sleep 1; done; exit 1`
+  assert.equal(wrapped(line, 150000), wrapped('true', 150000))
+})
+
+test('a skip file in a snapshot does not end a PITR that gets the same process ID', () => {
+  for (const shell of SHELLS) {
+    const data = mkdtempSync(join(cwd, 'data-'))
+    for (const name of ['recovery.signal', `${SKIP_FILE}${process.pid}`]) writeFileSync(join(data, name), '')
+    assert.equal(spawnSync(shell, ['-c', filled(wrapped('true', 150000))], { cwd: data }).status, 0)
   }
 })
 

@@ -8,20 +8,36 @@ import type { ServerVersion } from '../version.ts'
  * Invariant: for a WAL segment, the line says "no such file" (exit code 1) in the command's place only while the file
  * `matriarch.no-archive.<pid of the startup process>` exists. Otherwise it passes an exit code of up to 125 on, and repeats a command that
  * has a higher one: a broken archive then looks like one that hangs, and never like the end of the WAL.
- * The line needs neither the agent nor a script, and a copy of that file means nothing to another server.
+ * The line needs neither the agent nor a script. It is in every snapshot of the standby, where it must hide no timeline.
  */
 export const SKIP_FILE = 'matriarch.no-archive.'
 /** What the line runs between two attempts. */
 export const RETRY_PAUSE = 'sleep 1'
 
-/** Holds the highest timeline that may come from the archive (timeline-limit.ts). No backup contains it. */
+/** Holds the highest timeline that may come from the archive (timeline-limit.ts). It counts only for a member's server. */
 export const LIMIT_FILE = 'pg_wal/matriarch.timeline'
+/** A server that the agent starts has this in its environment, which no copy of the files includes. */
+export const MEMBER_VARIABLE = 'PG_HA'
+/**
+ * For a server that runs already, the agent makes this hard link to `postmaster.pid`. Every start creates that file anew, so the link
+ * says nothing about a later server, in a copy or in place. Base backups and pg_rewind leave out a name with this prefix.
+ */
+export const MEMBER_LINK = 'pgsql_tmp.member'
 
 /**
  * After exit code 1 PostgreSQL takes the history file in pg_wal, if there is one. A promotion still has to learn which numbers are in
  * use: for those it gets a mark, which it passes over and cannot follow.
  */
 const LIMIT = [
+  // It has few blanks, because every byte here is one less for the user's command before PostgreSQL 14.
+  `;_f=%f;if [ "$${MEMBER_VARIABLE}" ]||[ ${MEMBER_LINK} -ef postmaster.pid ]`,
+  `then case $_f in *y)read _n 2>&-<${LIMIT_FILE}&&{ [ -e pg_wal/$_f ]&&exit 1`,
+  `[ $((0x\${_f%%.*})) -gt "$_n" ]&&{ [ -e matriarch.promotion ]||exit 1`,
+  `trap '[ $? = 0 ]&&{ echo "${MARK.trim()}">pg_wal/$_f;exit 1;}' 0;};};esac;fi`,
+].join(';')
+/** In a container a copy may get the same process IDs. Outside standby mode, its skip file would end the recovery early. */
+const NO_SKIP_IN_PITR = `; [ -e recovery.signal -a ! -e standby.signal ] && rm -f ${SKIP_FILE}$PPID`
+const LIMIT_OF_5_2 = [
   `; _f=%f; case $_f in *.history) if read _n 2>&- <${LIMIT_FILE}; then [ -e pg_wal/$_f ] && exit 1`,
   `if [ $((0x\${_f%%.*})) -gt "$_n" ]; then [ -e matriarch.promotion ] || exit 1`,
   `trap '[ $? != 0 ] || { echo "${MARK.trim()}" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac`,
@@ -31,8 +47,9 @@ const IS_WANTED = `[ ! -e ${SKIP_FILE}$PPID ]`
 const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${IS_WANTED}; do (eval '`
 /** `exit` keeps the subshell alive beside the command: it can be killed even where the command hangs in the kernel. */
 const TAIL = `'; exit); set -- $?; ${IS_WANTED} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
-/** The second is that of release 5.1, and of a command that is too long for the first. */
-const HEADS = [`: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]
+/** A command that is too long for one gets the next. The last is that of release 5.1. */
+const HEADS = [`: %f${LIMIT}${NO_SKIP_IN_PITR}${HEAD}`, `: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]
+const KNOWN_HEADS = [...HEADS, `: %f${LIMIT_OF_5_2}${HEAD}`]
 const QUOTE = `'"'"'`
 /** Older versions cut a command off at 1024 bytes, with the names filled in. */
 const OLD_BYTES_MAX = 1020
@@ -47,7 +64,7 @@ export function wrapped(command: string, version: ServerVersion): string {
 
 /** The command as the user wrote it. */
 export function unwrapped(command: string): string {
-  const head = HEADS.find((one) => command.startsWith(one))
+  const head = KNOWN_HEADS.find((one) => command.startsWith(one))
   if (!head || !command.endsWith(TAIL)) return command
   return command.slice(head.length, -TAIL.length).replaceAll(QUOTE, "'")
 }
