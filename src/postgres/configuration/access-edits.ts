@@ -1,6 +1,7 @@
 import { basename } from 'node:path'
 import { exists, readText } from '../files.ts'
-import { haveSameRules } from './edits.ts'
+import { haveSameRules, rulesIn } from './edits.ts'
+import { HEADER } from './layout.ts'
 import type { ManagedFiles } from './managed-files.ts'
 
 /** Access rules that were edited by hand may keep an intruder out. Invariant: they are reported while they last, and after they were replaced. */
@@ -22,8 +23,8 @@ export class AccessEdits {
     return this.#managed.inTurn(async () => {
       const present = await readText(path)
       const own = [this.#managed.textOf(path), accepted].filter((text) => text !== null)
-      // The rules of initdb have never been in force.
-      const mayBeEdit = isRunning || accepted !== null
+      // The stock rules of initdb, or of a package in `config_dir`, have never been in force for this cluster.
+      const mayBeEdit = isRunning || (accepted !== null && present?.includes(HEADER))
       if (present !== null && mayBeEdit && !own.some((text) => haveSameRules(text, present)))
         this.#edits.set(path, present)
       else if (isRunning) this.#edits.delete(path)
@@ -37,6 +38,10 @@ export class AccessEdits {
     this.#edits.delete(path)
     if (haveSameRules(this.#dropped.get(path) ?? '', text)) this.#dropped.delete(path)
     if (edit === undefined || haveSameRules(edit, text)) return
+    // An adoption keeps the server's rules, and adds those that the agents need.
+    const isAdoption = this.#managed.textOf(path) === null && !edit.includes(HEADER)
+    const rules = new Set(rulesIn(text))
+    if (isAdoption && rulesIn(edit).every((rule) => rules.has(rule))) return
     await this.#managed.keep(path, edit)
     this.#dropped.set(path, edit)
   }

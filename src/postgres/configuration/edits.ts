@@ -19,9 +19,17 @@ export function editedHaSettings(written: string, present: string | null, isSync
     .filter((name) => isRecoverySetting(name) || FOR_HA.includes(name) || (isSyncMode && FOR_SYNC_MODE.includes(name)))
 }
 
-/** Comments and spacing do not count. The order does, because the first matching rule wins. */
+/** The lines of an access file, without comments and spacing. */
+export function rulesIn(text: string): readonly string[] {
+  const words = (line: string): readonly string[] => line.match(/#.*|(?:"[^"]*"|[^\s#])+/g) ?? []
+  const rule = (line: string): string =>
+    words(line)
+      .filter((word) => !word.startsWith('#'))
+      .join(' ')
+  return text.split('\n').map(rule).filter(Boolean)
+}
+
+/** The order counts, because the first matching rule wins. */
 export function haveSameRules(one: string, other: string): boolean {
-  const rules = (text: string): string =>
-    (text.match(/"[^"\n]*"|#.*|[^\s"#]+/g) ?? []).filter((word) => !word.startsWith('#')).join(' ')
-  return rules(one) === rules(other)
+  return rulesIn(one).join('\n') === rulesIn(other).join('\n')
 }
