@@ -18,6 +18,9 @@ const AUXILIARY = [
 const USERS = [
   'postgres: demo: app shop 10.0.0.9(40000) idle',
   'postgres: app shop [local] INSERT',
+  'postgres: demo: writer shop 10.0.0.9(40000) COMMIT',
+  'postgres: logger shop ::1(40000) idle',
+  '/usr/lib/postgresql/15/bin/postgres -D /pgdata',
   'postgres: writers shop [local] idle',
 ]
 

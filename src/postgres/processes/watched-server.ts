@@ -346,16 +346,12 @@ function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[
   return found
 }
 
-/** As PostgreSQL of all versions calls its own processes; before 10 with "process" behind some names. */
-const AUXILIARY =
-  'archiver|startup|autovacuum launcher|autovacuum worker|checkpointer|logger|stats collector|wal receiver|wal writer|writer'
-const OTHERS =
-  'syslogger|walreceiver|wal sender process|walsender|walwriter|background writer|logical replication launcher|' +
-  'logical replication (?:worker|tablesync worker|parallel apply worker|apply worker) for subscription|' +
-  'datachecksums launcher|datachecksums worker|slotsync worker|walsummarizer|io worker|bgworker:'
-const NOT_A_USER = new RegExp(`^postgres:(?: .+:)? (?:(?:${AUXILIARY})(?: process  )?|${OTHERS})(?: |$)`)
+/** PostgreSQL puts the client's address into the title of every process that serves a connection, and into no other title. */
+const CLIENT_ADDRESS = / \[local\]|\S\(\d+\)/
+const WAL_SENDER = /: (?:walsender|wal sender process) /
 
-/** A user session, replication not counted: it could still write. */
+/** Whether this process could still acknowledge a commit to a client. A new backend has the postmaster's title until it sets its own. */
 export function isUserBackend(title: string): boolean {
-  return title !== '' && !NOT_A_USER.test(title)
+  if (!title.startsWith('postgres: ')) return title !== ''
+  return CLIENT_ADDRESS.test(title) && !WAL_SENDER.test(title)
 }
