@@ -22,7 +22,14 @@ const SUSPECT: Suspect = {
 }
 
 const CASES: readonly (readonly [string, Partial<Suspect>, string])[] = [
-  ['the same start time is enough', { startedAt: 1_000_002.5, executable: '/bin/sh', workingDirectory: '/' }, 'ours'],
+  [
+    'another program elsewhere, at the same start time',
+    { startedAt: 1_000_001, executable: '/bin/sh', workingDirectory: '/' },
+    'foreign',
+  ],
+  ['only the start time can be read', { startedAt: 1_000_001, executable: null, workingDirectory: null }, 'ours'],
+  ['a second path of the directory', { startedAt: 1_000_001, workingDirectory: '/mnt/pgdata' }, 'ours'],
+  ['start time and directory are enough', { startedAt: 1_000_002.5, executable: '/bin/sh' }, 'ours'],
   ['a start time 3 s away is not', { startedAt: 1_000_003, executable: '/bin/sh' }, 'foreign'],
   ['another start time, but binary and directory fit', {}, 'ours'],
   ['the old name of the binary fits', { executable: '/opt/postmaster' }, 'ours'],

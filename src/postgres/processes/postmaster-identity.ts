@@ -20,20 +20,31 @@ export interface Expected {
   readonly dataDir: string
 }
 
-/** `unsure`: everything that could be read speaks for it. */
+/** `unsure`: it runs PostgreSQL, but its directory cannot be read. */
 export type Verdict = 'ours' | 'unsure' | 'foreign'
 
+/** `postmaster.pid` has whole seconds, and the postmaster reads the clock a moment after its start. */
+const SAME_START_SECONDS = 3
+
 /**
- * Whether a process is the postmaster that wrote the file, or one that happens to have its number since.
- * A postmaster that this agent started is its direct child, but it is known by its handle and
- * never comes here: any other child, the agent itself and its parent are foreign.
+ * Whether a process is the postmaster that wrote the file, or has only reused its PID. A mistake either sends signals to a stranger or
+ * leaves a primary unfenced.
+ *
+ * Each single sign can mislead: the clock may have been set, the program may have a wrapper, and the directory may have a second path.
+ * So the majority of the signs that can be read decides.
  */
 export function judgePostmaster(file: PostmasterFile, suspect: Suspect, expected: Expected): Verdict {
-  const { pid, parent } = suspect
-  if (pid === expected.agentPid || pid === expected.agentParent || parent === expected.agentPid) return 'foreign'
-  if (suspect.startedAt !== null && Math.abs(suspect.startedAt - file.startedAt) < 3) return 'ours'
-  if (suspect.executable === null) return 'foreign'
-  if (![expected.binaryName, 'postmaster'].includes(basename(suspect.executable))) return 'foreign'
-  if (suspect.workingDirectory === null) return 'unsure'
-  return suspect.workingDirectory === expected.dataDir ? 'ours' : 'foreign'
+  const { pid, parent, startedAt, executable, workingDirectory } = suspect
+  const runsPostgres = executable === null ? null : [expected.binaryName, 'postmaster'].includes(basename(executable))
+  const signs = [
+    runsPostgres,
+    workingDirectory === null ? null : workingDirectory === expected.dataDir,
+    startedAt === null ? null : Math.abs(startedAt - file.startedAt) < SAME_START_SECONDS,
+  ]
+  const margin = signs.filter((sign) => sign === true).length - signs.filter((sign) => sign === false).length
+  // A restarted container hands out the same few PIDs again, and the agent's tools look like a postmaster.
+  const isOfAgent = [pid, parent].includes(expected.agentPid) || pid === expected.agentParent
+  if (isOfAgent || margin < 0) return 'foreign'
+  if (margin > 0) return 'ours'
+  return runsPostgres && workingDirectory === null ? 'unsure' : 'foreign'
 }
