@@ -15,11 +15,11 @@ const STATEMENT_LIMIT_MS = 2500
 const DROP = `SELECT active, CASE WHEN NOT active THEN pg_catalog.pg_drop_replication_slot(slot_name)::text IS NOT NULL END AS dropped
 FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
 
-const CREATE_PHYSICAL = `SELECT pg_catalog.pg_create_physical_replication_slot($1, true)
-WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'physical' AND slot_name = $1)`
-
-const CREATE_LOGICAL = `SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)
-WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND slot_name = $1)`
+const CREATE_PHYSICAL =
+  'SELECT slot_name FROM pg_catalog.pg_create_physical_replication_slot($1, immediately_reserve => true)'
+const CREATE_LOGICAL = 'SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)'
+/** A slot that has appeared since the plan was made is no failure. The next plan compares it with its definition. */
+const EXISTS_ALREADY = '42710'
 
 /** Dropped by the same statement, or with its session. */
 const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
@@ -30,7 +30,7 @@ const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
 
 /** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
 const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
-AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
+WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
 
 const ADVANCE_PHYSICAL = `SELECT pg_catalog.pg_replication_slot_advance(s.slot_name, m.lsn)
 FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.text[]), pg_catalog.unnest($2::pg_catalog.pg_lsn[])) AS m (name, lsn)
@@ -85,7 +85,7 @@ export class SlotSteps {
         return false
       case 'create-physical': {
         const outcome = await this.#parts.sql.query(CREATE_PHYSICAL, [step.name], signal)
-        if (outcome.kind !== 'rows')
+        if (outcome.kind !== 'rows' && outcome.sqlState !== EXISTS_ALREADY)
           this.#failures.push(`Failed to create physical replication slot '${step.name}': ${failureText(outcome)}`)
         return true
       }
@@ -138,6 +138,7 @@ export class SlotSteps {
       [name, plugin],
       signal,
     )
+    if (outcome.kind !== 'rows' && outcome.sqlState === EXISTS_ALREADY) return
     if (outcome.kind !== 'rows')
       this.#failures.push(
         `Failed to create logical replication slot '${name}' plugin='${plugin}': ${failureText(outcome)}`,
