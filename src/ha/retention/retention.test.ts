@@ -76,6 +76,20 @@ test('with member_slots_ttl 0 only permanent slots are published, and nothing is
   assert.deepEqual(status().retainSlots, [])
 })
 
+test('a restarted agent goes on retaining the slots that the DCS lists, until they expire', async () => {
+  const { s, status } = primary({ member_slots_ttl: 60 }, ['b', 'c', 'gone'])
+  s.keys.set('status', printJson({ optime: 1000, retain_slots: ['gone'] }))
+  for (const [passedMs, isRetained] of [
+    [0, true],
+    [60_000, false],
+    [1000, false],
+  ] as const) {
+    s.nowMs += passedMs
+    await s.cycle()
+    assert.equal(status().retainSlots.includes('gone'), isRetained)
+  }
+})
+
 test('a new leader gives each retained slot its whole time again', async () => {
   const { s, status } = primary({ member_slots_ttl: 60 }, ['b', 'c', 'gone'])
   s.leader(null).keys.set('status', printJson({ optime: 1000, retain_slots: ['gone'] }))

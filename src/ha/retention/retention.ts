@@ -2,33 +2,34 @@ import { slotName } from '../../cluster/connections/slot-name.ts'
 import { streams } from '../../cluster/keys/member.ts'
 import { isNostream } from '../../cluster/keys/tags.ts'
 import { isObject } from '../../cluster/text/json.ts'
-import { elapsedMs } from '../../cluster/time.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Cycle } from '../world.ts'
 
 /**
- * Slots of members that are away are kept for `member_slots_ttl`, also across a change of leader: the names travel in
- * `status.retain_slots`.
+ * The slot of an absent member keeps its WAL for `member_slots_ttl`, so that the member can return without a new copy.
+ * `status.retain_slots` says which slots those are, and outlives the leader and its agent. Only the clocks are local.
  */
 export function retainedSlots(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'identity' | 'log'>,
-  published: readonly string[],
+  existing: readonly string[],
 ): readonly string[] {
-  const seen = new Map(c.memory.slotsSeen)
+  const { view, memory } = c
   const now = c.clock.now()
   const ttlMs = c.settings.memberSlotsTtlMs
-  const ofMembers = new Set(c.view.members.filter(streams).map((member) => slotName(member.name)))
-  if (!isNostream(c.identity().tags)) ofMembers.add(slotName(c.name))
-  for (const name of published) {
-    if (ofMembers.has(name) && !isPermanentPhysical(c, name)) seen.set(name, now)
-  }
-  for (const [name, at] of seen) {
-    if (elapsedMs(at, now) < ttlMs) continue
-    seen.delete(name)
-    if (!ofMembers.has(name))
+  const own = isNostream(c.identity().tags) ? [] : [c.name]
+  const present = [...own, ...view.members.filter(streams).map(({ name }) => name)].map((name) => slotName(name))
+  const inUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
+  const asOfNow = (names: readonly string[]): [string, Instant][] => names.map((name) => [name, now])
+  const clocks = [...new Map([...asOfNow(view.status.retainSlots), ...memory.slotsSeen, ...asOfNow(inUse)])]
+  const retained = clocks.filter(([, at]) => elapsedMs(at, now) < ttlMs).map(([name]) => name)
+  // An expired clock stays while the DCS lists its slot, or a failed write would start it again.
+  memory.slotsSeen = new Map(
+    clocks.filter(([name]) => retained.includes(name) || view.status.retainSlots.includes(name)),
+  )
+  for (const [name] of clocks)
+    if (!memory.slotsSeen.has(name) && !present.includes(name))
       c.log.info(`Replication slot '${name}' for absent cluster member is expired after ${ttlMs / 1000} sec.`)
-  }
-  c.memory.slotsSeen = seen
-  return [...seen.keys()].sort()
+  return retained.sort()
 }
 
 function isPermanentPhysical(c: Pick<Cycle, 'settings'>, name: string): boolean {
