@@ -11,7 +11,7 @@ import { withList } from '../../config/yaml/yaml-edit.ts'
 import { isPrivateFolder } from '../../files/own-folder.ts'
 import { putFile } from '../../files/put-file.ts'
 import { pollUntil } from '../../ports/clock.ts'
-import { createOrAlter, QUIET_STATEMENTS } from '../../postgres/bootstrap/roles.ts'
+import { createOrAlter } from '../../postgres/bootstrap/roles.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { sqlConnector } from '../../postgres/connection/connection.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
@@ -111,7 +111,6 @@ async function createRoles(document: JsonObject, connection: SqlConnection): Pro
   // The server gets a hash: there is no password that it could log.
   const secret = (password: string): string => scramSecret(password) ?? password
   const authentication = at(document, 'postgresql', 'authentication')
-  for (const statement of QUIET_STATEMENTS) await rowsOf(connection, statement)
   for (const [kind, right] of [
     ['superuser', 'SUPERUSER'],
     ['replication', 'REPLICATION'],

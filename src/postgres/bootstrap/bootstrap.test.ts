@@ -37,25 +37,27 @@ test('a SCRAM secret is what RFC 5802 makes of password and salt', () => {
 test('4.4 the superuser is created or altered only with name and password', () => {
   assert.equal(superuserStatements(config({ superuser: user('postgres') }), plain), null)
   assert.equal(superuserStatements(config({}), plain), null)
-  const [statement = ''] = superuserStatements(config({ superuser: user('o"x', "it's \\") }), plain)?.statements ?? []
-  assert.match(statement, /ALTER ROLE "o""x" WITH SUPERUSER LOGIN PASSWORD {2}E'it''s \\\\'/)
-  assert.match(statement, /synchronous_commit = 'local'/)
+  const statement =
+    superuserStatements(config({ superuser: user('o"x', "it's \\") }), plain)?.statements.join('\n') ?? ''
+  assert.match(statement, /ALTER ROLE "o""x" LOGIN SUPERUSER PASSWORD {2}E'it''s \\\\'/)
+  assert.match(statement, /synchronous_commit TO local/)
 })
 
 test('4.4 replicas need a replication user, and from 11 on a rewind user where it is another one', () => {
   const roles = (users: Parameters<typeof config>[0], version: number) =>
     replicaUserStatements(config(users), version, plain).map(({ role, statements }) => `${role} ${statements.length}`)
-  assert.deepEqual(roles({}, 150000), ['replicator 1'])
-  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 150000), ['replicator 1', 'rewinder 5'])
-  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 100000), ['replicator 1'])
-  assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }, 150000), ['replicator 1'])
+  assert.deepEqual(roles({}, 150000), ['replicator 6'])
+  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 150000), ['replicator 6', 'rewinder 10'])
+  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 100000), ['replicator 6'])
+  assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }, 150000), ['replicator 6'])
 })
 
 test('literals are right with any characters', () => {
   assert.equal(quoteLiteral("a'b"), "'a''b'")
   assert.equal(quoteLiteral('a\\b'), " E'a\\\\b'")
-  const [statement = ''] = superuserStatements(config({ superuser: user('a', '$role$ END') }), plain)?.statements ?? []
-  assert.match(statement, /^DO \$rolex\$/)
+  const statement =
+    superuserStatements(config({ superuser: user('$role$ END', 'a') }), plain)?.statements.join('\n') ?? ''
+  assert.match(statement, /^DO \$rolex\$/m)
 })
 
 test('4 a custom method needs a section with a command; anything else is initdb', () => {

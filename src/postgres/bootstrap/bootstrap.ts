@@ -20,14 +20,7 @@ import { commandWords } from '../tools/shell-words.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
 import { releasingLocalCommits } from './local-commits.ts'
-import {
-  QUIET_STATEMENTS,
-  RESET_STATEMENTS,
-  type RoleStatements,
-  replicaUserStatements,
-  type Secret,
-  superuserStatements,
-} from './roles.ts'
+import { type RoleStatements, replicaUserStatements, type Secret, superuserStatements } from './roles.ts'
 import { knownSecret, scramSecret } from './scram.ts'
 
 interface BootstrapParts extends Context {
@@ -151,18 +144,14 @@ export class ClusterBootstrap implements Bootstrap {
 
   /** @returns whether the role is as wanted now; the statement itself is never shown, it holds a password */
   async #ensureRole(sql: SqlConnection, wanted: RoleStatements, signal: AbortSignal): Promise<boolean> {
-    for (const statement of QUIET_STATEMENTS) await this.#run(sql, statement, signal)
-    let done = true
     for (const statement of wanted.statements) {
       const outcome = await this.#run(sql, statement, signal)
       if (outcome.kind === 'rows') continue
       const why = `${failureText(outcome)}${outcome.kind === 'error' ? ` (${outcome.sqlState})` : ''}`
       this.#parts.log.error(`Failed to create or alter role ${wanted.role}: ${why}`)
-      done = false
-      break
+      return false
     }
-    for (const statement of RESET_STATEMENTS) await this.#run(sql, statement, signal)
-    return done
+    return true
   }
 
   /** Whether the server would make a SCRAM secret of a password: then we can do it. */

@@ -11,14 +11,14 @@ const REWIND_FUNCTIONS: readonly string[] = [
   'pg_read_binary_file(text, bigint, bigint, boolean)',
 ]
 
-/** Settings that keep a password in a statement out of the server's logs; by session, put back afterwards. */
-const QUIET: readonly (readonly [setting: string, value: string])[] = [
-  ['log_statement', 'none'],
-  ['log_min_duration_statement', '-1'],
-  ['log_min_error_statement', 'log'],
-  ['pg_stat_statements.track_utility', 'off'],
-  ['pgaudit.log', 'none'],
-]
+/**
+ * Turns off, for the rest of the session, each setting by which this server could record a statement that has a password in it. The join
+ * leaves out the settings that its version or its extensions lack.
+ */
+export const STOP_RECORDING = `SELECT pg_catalog.set_config(name, silent, false) FROM pg_catalog.pg_settings JOIN (VALUES
+  ('log_min_duration_sample', '-1'), ('log_min_duration_statement', '-1'), ('log_min_error_statement', 'panic'),
+  ('log_statement', 'none'), ('log_transaction_sample_rate', '0'), ('pg_stat_statements.track', 'none'), ('pgaudit.log', 'none'),
+  ('track_activities', 'off')) AS wanted (name, silent) USING (name)`
 
 export interface RoleStatements {
   /** Whom it is about: what a message may say instead of the statement. */
@@ -49,26 +49,21 @@ export function replicaUserStatements(config: Config, version: ServerVersion, se
   return wanted
 }
 
-/** What makes the session quiet, and what ends that. */
-export const QUIET_STATEMENTS: readonly string[] = QUIET.map(
-  ([setting, value]) => `SET ${setting} TO ${quoteLiteral(value)}`,
-)
-export const RESET_STATEMENTS: readonly string[] = QUIET.map(([setting]) => `RESET ${setting}`)
-
-/** What gives a user these rights and his password, whether he is there or not. */
-export function createOrAlter(user: PgUser, options: readonly string[], secret: Secret): RoleStatements {
+/**
+ * Gives a role these attributes and its password, whether it exists or not. The password stays outside the DO block, because PostgreSQL
+ * logs a statement that fails inside one. The commit waits for no standby, since the standbys may need this role to connect.
+ */
+export function createOrAlter(user: PgUser, attributes: readonly string[], secret: Secret): RoleStatements {
   const role = user.username ?? ''
-  const login = options.includes('NOLOGIN') ? [] : ['LOGIN']
-  const password = user.password === null ? [] : [`PASSWORD ${quoteLiteral(secret(user.password))}`]
-  const clause = [...options, ...login, ...password].join(' ')
-  const body = `BEGIN
-  SET local synchronous_commit = 'local';
-  PERFORM * FROM pg_catalog.pg_authid WHERE rolname = ${quoteLiteral(role)};
-  IF FOUND THEN
-    ALTER ROLE ${quoteIdentifier(role)} WITH ${clause};
-  ELSE
-    CREATE ROLE ${quoteIdentifier(role)} WITH ${clause};
-  END IF;
-END;`
-  return { role, statements: [`DO ${dollarQuoted(body, 'role')}`] }
+  const name = quoteIdentifier(role)
+  const password = user.password === null ? [] : ['PASSWORD', quoteLiteral(secret(user.password))]
+  const statements = [
+    STOP_RECORDING,
+    'BEGIN',
+    'SET LOCAL synchronous_commit TO local',
+    `DO ${dollarQuoted(`BEGIN CREATE ROLE ${name}; EXCEPTION WHEN duplicate_object THEN NULL; END`, 'role')}`,
+    ['ALTER ROLE', name, 'LOGIN', ...attributes, ...password].join(' '),
+    'COMMIT',
+  ]
+  return { role, statements }
 }

@@ -21,7 +21,7 @@ async function setUp(group: number, answers: Readonly<Record<string, SqlOutcome>
     connector: {
       connection: ({ dbname }: ConnectionKeywords) => ({
         query: async (sql: string, parameters: readonly unknown[]) => {
-          if (!/^(SET|RESET) /.test(sql)) run.push([dbname, sql, ...parameters].join(': '))
+          if (!sql.includes('set_config')) run.push([dbname, sql, ...parameters].join(': '))
           return answers[sql.split(' ')[1] ?? ''] ?? DONE
         },
         close: () => {},

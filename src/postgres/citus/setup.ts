@@ -2,7 +2,7 @@ import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import type { Config } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
-import { QUIET_STATEMENTS } from '../bootstrap/roles.ts'
+import { STOP_RECORDING } from '../bootstrap/roles.ts'
 import { printConninfo } from '../connection/conninfo.ts'
 import { userKeywords } from '../connection/credentials.ts'
 import { failureText, type SqlConnection } from '../connection/sql.ts'
@@ -59,7 +59,7 @@ function statements(config: Config, sql: SqlSessions): readonly Statement[] {
     ...(secrets === ''
       ? []
       : [
-          ...QUIET_STATEMENTS.map((quiet): Statement => [quiet]),
+          [STOP_RECORDING] as const,
           ['INSERT INTO pg_catalog.pg_dist_authinfo VALUES (0, current_user, $1)', [secrets]] as const,
         ]),
     ...(citus?.group === 0
