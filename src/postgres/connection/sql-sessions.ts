@@ -57,8 +57,8 @@ const STARTED_WITH_LESS = `SELECT name
   FROM ROWS FROM (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::bigint[])) AS needed(name, least)
   WHERE pg_catalog.current_setting(name)::bigint < least`
 
-/** A transaction that writes WAL, waits for no standby, and is allowed to everybody. */
-export const WRITE_WAL = `DO $$BEGIN SET LOCAL synchronous_commit = 'off'; PERFORM pg_catalog.txid_current(); END;$$`
+/** Taking a transaction ID forces a commit record, and needs no privilege. That commit waits for no standby. */
+export const WRITE_WAL = `SELECT pg_catalog.txid_current() FROM pg_catalog.set_config('synchronous_commit', 'off', true)`
 
 type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
 
