@@ -11,12 +11,12 @@ import { type CycleResult, result } from './messages.ts'
 import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion/first-checkpoint.ts'
-import { maintainHistory } from './promotion/history.ts'
 import { finishSlowPromotion } from './promotion/stuck-promotion.ts'
 import { handleRequestAsLeader, interruptForFailover, manualFailover } from './requests/failover-request.ts'
 import { notePrimaryRecord } from './retention/archive-need.ts'
 import type { Facts } from './situation/situation.ts'
 import type { Survey } from './situation/survey.ts'
+import { publishHistory } from './status.ts'
 import { syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
 
@@ -43,7 +43,7 @@ export async function serveAsPrimary(c: Cycle, { lock }: Facts): Promise<CycleRe
   const ended = await unlessDiskHangs(c, async (signal) => {
     const step = { ...c, signal }
     await syncStep(step)
-    await maintainHistory(step)
+    await publishHistory(step)
     return step.view
   })
   if (!ended) return result('waiting-for-disk')

@@ -8,6 +8,7 @@ import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../c
 import type { Observation } from '../ports/postgres-sql.ts'
 import { observation, type ServerScope, slotPositions, walPosition } from './local-server.ts'
 import { publishFailsafeRecord } from './lock/failsafe.ts'
+import { lacksTimeline, maintainHistory } from './promotion/history.ts'
 import { retainedSlots } from './retention/retention.ts'
 import { type Cycle, type Ha, inStore } from './world.ts'
 
@@ -28,14 +29,15 @@ export async function statusForRenewal(c: StatusScope): Promise<Status | undefin
   return status ?? undefined
 }
 
-async function currentStatus(c: StatusScope): Promise<Status | null> {
+async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status | null> {
   const seen = await observation(c)
   if (!seen) return null
   const slots = c.settings.useSlots ? slotPositions(c, seen) : null
   const { shutdownLsn } = c.view.status
   const permanentOnly = c.settings.memberSlotsTtlMs <= 0
+  const isTooEarly = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
   return {
-    lastLsn: seen.inRecovery ? positionBefore(c, walPosition(seen)) : walPosition(seen),
+    lastLsn: isTooEarly ? positionBefore(c, walPosition(seen)) : walPosition(seen),
     // The successor may still die before its promotion ends.
     ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
@@ -92,6 +94,14 @@ export async function publishStatus(c: StatusScope): Promise<void> {
     }
   }
   await publishFailsafeRecord(c)
+}
+
+/** A new primary publishes its history first, and then the position that the renewal has held back. */
+export async function publishHistory(c: StatusScope & Pick<Cycle, 'dataDirectory'>): Promise<void> {
+  const seen = await observation(c)
+  const isDue = (await maintainHistory(c)) === 'settled' && seen !== null && lacksTimeline(c.view, seen)
+  const status = isDue ? await currentStatus(c, true) : null
+  if (status) await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
 }
 
 /**

@@ -1,24 +1,35 @@
-import { type HistoryRecord, withPassedOver } from '../../cluster/keys/history.ts'
+import { clusterTimeline, type HistoryRecord, withPassedOver } from '../../cluster/keys/history.ts'
+import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 import { observation, type ServerScope } from '../local-server.ts'
 import { type Cycle, inStore } from '../world.ts'
 
-/** Keeps the `history` key in step with the local timeline history. */
+/** Until the `history` key says where the primary's timeline began, an old primary's diverged WAL would count as progress on it. */
+export function lacksTimeline({ history }: Cycle['view'], seen: Observation): boolean {
+  return !seen.inRecovery && seen.timeline > Math.max(1, clusterTimeline(history))
+}
+
+/**
+ * Keeps the `history` key in step with the local timeline history.
+ * @returns `retry` if the write has failed within `ttl` of the promotion. A key that can never be written must not hold up `status`
+ */
 export async function maintainHistory(
   c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'dataDirectory'>,
-): Promise<void> {
+): Promise<'retry' | 'settled'> {
   const seen = await observation(c)
-  if (!seen || seen.timeline === 0) return
+  if (!seen || seen.timeline === 0) return 'settled'
   const known = c.view.history
   const stored = known?.records ?? []
   const damaged = known !== null && !known.whole
   if (seen.timeline === 1) {
     if (stored.length > 0 || damaged) await inStore(c, (budget) => c.dcs.writeHistory([], budget))
-    return
+    return 'settled'
   }
   const last = stored.at(-1)
-  if (!damaged && last && last.timeline === seen.timeline - 1 && last.at !== null && last.leader !== null) return
+  if (!damaged && last && last.timeline === seen.timeline - 1 && last.at !== null && last.leader !== null)
+    return 'settled'
   const local = await c.dataDirectory.timelineHistory(seen.timeline)
-  if (!local || local.switches.length === 0) return
+  if (!local || local.switches.length === 0) return 'settled'
   const byTimeline = new Map(stored.map((record) => [record.timeline, record]))
   const records = withPassedOver(local.switches, seen.timeline).map((line): HistoryRecord => {
     const found = byTimeline.get(line.timeline)
@@ -34,5 +45,8 @@ export async function maintainHistory(
   })
   const { maxTimelinesHistory } = c.settings
   const kept = maxTimelinesHistory > 0 ? records.slice(-maxTimelinesHistory) : records
-  await inStore(c, (budget) => c.dcs.writeHistory(kept, budget))
+  const written = await inStore(c, (budget) => c.dcs.writeHistory(kept, budget))
+  const promoted = parseTimestamp(local.modifiedAt)
+  const isRecent = promoted !== null && Math.abs(c.clock.wallMs() - (epochMs(promoted) ?? 0)) < c.settings.ttlMs
+  return written.kind !== 'done' && isRecent ? 'retry' : 'settled'
 }
