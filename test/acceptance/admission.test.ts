@@ -276,6 +276,29 @@ told('after a switchover no commit is acknowledged without a standby', async () 
   await admitted(standby)
 })
 
+told(
+  'without strict mode a successor in a restartpoint commits, and promises those commits to no standby',
+  async () => {
+    const [leader, standby] = await pair()
+    const thaw = await freeze(standby, 'checkpointer')
+    try {
+      const switchover = leader.rest('POST', '/switchover', { leader: leader.name, candidate: standby.name }, LIMIT_MS)
+      await admitted(standby)
+      await standby.sql('INSERT INTO orders DEFAULT VALUES')
+      await switchover
+      await until('the name is shown', LIMIT_MS, () =>
+        value(standby, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
+      )
+      const from = standby.logSize()
+      await until('three cycles', LIMIT_MS, () => standby.logSince(from).split('the leader with the lock').length > 3)
+      assert.equal(await code(leader, '/sync'), 503)
+    } finally {
+      thaw()
+    }
+    await pair()
+  },
+)
+
 told('a returning standby enters the sync key only when commits really wait for it', async () => {
   const [leader, standby] = await pair()
   await standby.stop(LIMIT_MS)
