@@ -88,10 +88,7 @@ export interface LaunchRequest {
 /** Asked at the last moment before there is a process: a primary must not come up when its lease has ended meanwhile. */
 export type MayLaunch = () => boolean
 
-export interface RestartRequest extends LaunchRequest, Pick<StopRequest, 'beforeSignal' | 'stallLimitMs'> {
-  /** Called after the stop. Unless it returns `null`, it has started the server in another way. */
-  readonly startInstead?: (signal: AbortSignal) => Promise<StartOutcome | null>
-}
+export type RestartRequest = LaunchRequest & Pick<StopRequest, 'beforeSignal' | 'stallLimitMs'>
 
 /** `starting`: the time was over before it was decided, the server is still coming up. */
 export type StartOutcome = 'running' | 'starting' | 'failed'

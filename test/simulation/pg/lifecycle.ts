@@ -96,7 +96,7 @@ export class SimLifecycle implements ServerLifecycle {
     const stop: StopRequest = { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook }
     if (!(await stopServer(this.#local, stop, signal)) || launch.cancelled) return 'failed'
     this.#takeRoleOfFiles()
-    return (await request.startInstead?.(signal)) ?? this.start(request, signal, launch)
+    return this.start(request, signal, launch)
   }
 
   async cancelStart(): Promise<void> {
