@@ -1,0 +1,3 @@
+import { compareWithReleases } from '../meanings/compare.ts'
+
+compareWithReleases(['9bc3db8', 'fee2955', '3666aeb3'])

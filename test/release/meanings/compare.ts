@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { buildRelease, lacksCommit } from '../../harness/checkouts.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import { until } from '../../harness/wait.ts'
+import { withLogs } from '../../support/story.ts'
+import { CORRECTIONS } from './corrections.ts'
+import { changes, readCommands, readRoutes } from './readings.ts'
+import { LIMIT_MS, STATES } from './states.ts'
+
+interface Release {
+  readonly commit: string
+  readonly cluster: Cluster
+  readonly ctl: string
+}
+
+async function newCluster(t: TestContext): Promise<Cluster> {
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    scope: 'meanings',
+    members: ['n1', 'n2'],
+    timing: { ttl: 900, loopWait: 2, retryTimeout: 60 },
+    purpose: 'release',
+    // Without it, doctor exits with 2 in every state.
+    parameters: { fsync: 'on' },
+  })
+  t.after(() => cluster.destroy())
+  return cluster
+}
+
+async function prepare(t: TestContext, commit: string): Promise<Release> {
+  const cluster = await newCluster(t)
+  const folder = join(cluster.folder, 'release')
+  await buildRelease(commit, folder)
+  for (const member of cluster.members) member.useAgent([join(folder, 'bin/matriarch'), '{cfg}'])
+  return { commit, cluster, ctl: join(folder, 'bin/matriarchctl') }
+}
+
+async function assertSameMeanings(state: string, release: Release, current: Cluster): Promise<true> {
+  const corrections = CORRECTIONS.filter(
+    ({ releases, states }) => releases.includes(release.commit) && states.some((one) => one === state),
+  )
+  const unexplained = (found: readonly string[]): readonly string[] =>
+    found.filter((line) => !corrections.some(({ change }) => change.test(line)))
+  const ofRoutes = changes(await readRoutes(release.cluster), await readRoutes(current))
+  assertNone("today's routes", unexplained(ofRoutes))
+  const released = await readCommands(release.cluster, release.ctl)
+  const found = [...changes(released, await readCommands(current, current.programs.ctl)), ...ofRoutes]
+  const outdated = corrections.filter(({ change }) => !found.some((line) => change.test(line)))
+  assertNone("today's build", [...unexplained(found), ...outdated.map(({ change }) => `no longer applies: ${change}`)])
+  assertNone(
+    'its matriarchctl with new agents',
+    unexplained(changes(released, await readCommands(current, release.ctl))),
+  )
+  const ofNewCtl = await readCommands(release.cluster, current.programs.ctl)
+  assertNone('a new matriarchctl with its agents', unexplained(changes(released, ofNewCtl)))
+  return true
+}
+
+function assertNone(subject: string, lines: readonly string[]): void {
+  assert.ok(lines.length === 0, `${subject}:\n${lines.join('\n')}\n`)
+}
+
+/** The clusters run side by side and are read until they agree: a value that is still settling passes later, and a changed one never. */
+export function compareWithReleases(commits: readonly string[]): void {
+  const skip = commits.map(lacksCommit).find(Boolean) ?? false
+  test("scripts read the same values and exit codes from today's build as from a release", {
+    skip,
+    concurrency: true,
+  }, async (t) => {
+    const current = await newCluster(t)
+    const releases: Release[] = []
+    for (const commit of commits) releases.push(await prepare(t, commit))
+    const clusters = [current, ...releases.map(({ cluster }) => cluster)]
+    for (const [state, enter] of Object.entries(STATES)) {
+      await Promise.all(
+        clusters.map((one) => enter(one).catch((error: unknown) => Promise.reject(withLogs(error, one)))),
+      )
+      const compare = (release: Release): Promise<void> =>
+        t.test(`${release.commit}, ${state}`, async () => {
+          await until('the readings agree', LIMIT_MS, () => assertSameMeanings(state, release, current))
+        })
+      await Promise.all(releases.map(compare))
+    }
+  })
+}
