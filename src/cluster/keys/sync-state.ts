@@ -48,7 +48,20 @@ export function isSyncMember(sync: SyncState, name: string): boolean {
   return isVoter(sync, name) || isSyncLeader(sync, name)
 }
 
+/**
+ * An electing set is any so many members of the key. The primary sees to it that at most `quorum` of them lack an acknowledged commit,
+ * so a candidate that has all the WAL of an electing set has every such commit.
+ */
+export function electionSize(quorum: number): number {
+  return quorum + 1
+}
+
+/** How many more members of the key it takes to make these an electing set. */
+export function missingElectors(sync: SyncState, members: readonly string[]): number {
+  return Math.max(0, electionSize(sync.quorum) - members.filter((name) => isSyncMember(sync, name)).length)
+}
+
 /** From other members, for an election in quorum mode. */
 export function votesNeeded(sync: SyncState, name: string): number {
-  return isSyncLeader(sync, name) ? 0 : sync.quorum + (isSyncMember(sync, name) ? 0 : 1)
+  return isSyncLeader(sync, name) ? 0 : missingElectors(sync, [name])
 }

@@ -1,4 +1,4 @@
-import { isSyncLeader, isSyncMember, type SyncState } from '../../cluster/keys/sync-state.ts'
+import { isSyncLeader, isSyncMember, missingElectors, type SyncState } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -41,124 +41,102 @@ export type Standing =
   | 'equal-with-priority'
   | 'equal-in-preferred-site'
 
-/** What one answer means for the member that asked. */
-interface Weighed {
-  readonly name: string
-  readonly standing: Standing
-  /** `blocks`: this member must not lead. `votes`: the other confirms that this member has every commit. */
-  readonly effect: 'blocks' | 'votes' | 'none'
-  readonly notes: readonly Note[]
-}
+type Answering = Extract<PeerStatus, { kind: 'reachable' }>
 
 export interface Comparison {
   readonly won: boolean
   /** Why not; `null` when it won. */
   readonly because: string | null
-  readonly votes: number
-  /** What each answer meant, in the words of the log, up to the one that decided. */
+  /** Whether its votes alone prove that this member has every acknowledged commit. */
+  readonly hasElectingSet: boolean
+  /** The reasons, for the log. */
   readonly notes: readonly Note[]
 }
 
 /**
- * Compares this member with those that answered. A member that does not answer neither blocks
- * nor votes; a primary that still runs blocks every other member.
+ * A member may lead if no answer shows a better candidate, and if it can prove that it has every acknowledged commit.
  *
- * Quorum, by example: `sync` names leader a, voters b, c, d, and 2 votes. The leader a is lost, d does not answer. Member b hears
- * that c is behind: 1 vote, not enough, since a commit may be on c and d alone. It waits for d.
+ * In quorum mode the proof is an electing set (`electionSize`) of members whose WAL it has. Suppose that commits waited for any one
+ * of b, c and d, and that d is silent. Then b must wait even if it is ahead of c, because a commit may be on d alone.
  */
 export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison {
-  const { quorum } = own
-  const notes: Note[] = []
-  // A member that the key does not name starts one vote behind: it needs the word of one more.
-  let votes = quorum && isSyncMember(quorum, own.name) ? 0 : -1
-  let isAnyAhead = false
-  for (const peer of answers) {
-    const { standing, effect, notes: said } = weigh(peer, own)
-    notes.push(...said)
-    if (effect === 'blocks') return { won: false, because: said.at(-1)?.text ?? null, votes, notes }
-    if (effect === 'votes') votes += 1
-    if (peer.kind === 'reachable' && standing !== 'passed-over' && isAhead(peer, own)) isAnyAhead = true
-  }
-  const won = !quorum || votes >= quorum.quorum || (!isAnyAhead && isSyncLeader(quorum, own.name))
-  const because = won ? null : `${Math.max(votes, 0)} of ${quorum.quorum} votes are not enough`
-  return { won, because, votes, notes }
+  const peers = answers.filter((peer) => peer.kind === 'reachable')
+  const notes = peers.flatMap((peer) => disregard(peer, own)).map(info)
+  const [objection] = peers.flatMap((peer) => objectionOf(peer, own) ?? [])
+  if (objection) return { won: false, because: objection.text, hasElectingSet: false, notes: [...notes, objection] }
+  const { quorum: sync } = own
+  if (!sync) return { won: true, because: null, hasElectingSet: false, notes }
+
+  const electors = peers
+    .filter((peer) => isSyncMember(sync, peer.name) && !isAhead(peer, own) && isConfirming(peer, own))
+    .map(({ name }) => name)
+  if (electors.length > 0) notes.push(info(`This member has all that ${electors.join(', ')} may have acknowledged`))
+  const missing = missingElectors(sync, [own.name, ...electors])
+  // The leader of the key wrote every commit itself. A standby with more WAL shows that it has lost some since.
+  const isIntactLeader = isSyncLeader(sync, own.name) && peers.every((peer) => !isAhead(peer, own) || isPassedOver(peer, own))
+  const won = missing === 0 || isIntactLeader
+  const because = won ? null : `${Math.max(sync.quorum - missing, 0)} of ${sync.quorum} votes are not enough`
+  return { won, because, hasElectingSet: missing === 0, notes }
 }
 
-/** How one answer stands against this member, for the journal. */
+/** How one answer stands against this member. */
 export function standing(peer: PeerStatus, own: Ballot): Standing {
-  return weigh(peer, own).standing
-}
-
-function weigh(peer: PeerStatus, own: Ballot): Weighed {
-  const { name } = peer
-  const info = (text: string): Note => ({ level: 'info', text })
-  const weighed = (found: Standing, effect: Weighed['effect'] = 'none', ...notes: readonly Note[]): Weighed => ({
-    name,
-    standing: found,
-    effect,
-    notes,
-  })
-  if (peer.kind === 'unreachable') return weighed('unreachable')
-  // Whatever its tags say: two primaries are two primaries.
-  if (!peer.inRecovery)
-    return weighed('primary', 'blocks', { level: 'warning', text: `Primary (${name}) is still alive` })
-  if (isPassedOver(peer, own)) {
-    const text = `Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`
-    return weighed('passed-over', 'none', info(text))
-  }
+  if (peer.kind === 'unreachable') return 'unreachable'
+  // A second primary would be split-brain, whatever the tags of the first one say.
+  if (!peer.inRecovery) return 'primary'
+  if (isPassedOver(peer, own)) return 'passed-over'
+  // A member that may not lead is no rival, but it still votes. Its WAL is fetched by `catchUpFirst`.
   const unable = inability(peer)
-  // A member that may not lead has confirmed commits like any other, so it votes. Its WAL is fetched by `catchUpFirst`.
-  if (unable) {
-    const found = unable.rule === 'watchdog-failed' ? 'watchdog-failed' : 'not-allowed'
-    return isAhead(peer, own) || !isVoting(peer, own) ? weighed(found) : weighed(found, 'votes', gotVote(peer))
-  }
-  if (isAhead(peer, own)) {
-    const ahead = info(`Wal position of ${name} is ahead of my wal position`)
-    // A synchronous standby has all that the leader has acknowledged. What the leader has beyond that, no client was told of.
-    return name.toLowerCase() === own.syncLeader?.toLowerCase()
-      ? weighed('ahead', 'none', ahead, info('Ignoring the former leader being ahead of us'))
-      : weighed('ahead', 'blocks', ahead)
-  }
-  return weighEqualOrBehind(peer, own, weighed)
+  if (unable) return unable.rule === 'watchdog-failed' ? 'watchdog-failed' : 'not-allowed'
+  if (isAhead(peer, own)) return 'ahead'
+  if (peer.lsn !== own.lsn || peer.timeline !== own.timeline) return 'behind'
+  return tieBreak(peer, own)
 }
 
-type Answering = Extract<PeerStatus, { kind: 'reachable' }>
-
-function weighEqualOrBehind(
-  peer: Answering,
-  own: Ballot,
-  weighed: (found: Standing, effect?: Weighed['effect'], ...notes: readonly Note[]) => Weighed,
-): Weighed {
-  const priority = failoverPriority(peer.tags)
-  const isLevel = peer.lsn === own.lsn && peer.timeline === own.timeline
+function tieBreak(peer: Answering, own: Ballot): Standing {
   const advantage = siteAdvantage(own.siteRanks, peer.name, own.name)
-  const isPreferred = advantage === 0 ? own.priority < priority : advantage > 0 && !isAhead(own, peer)
-  const preferredStanding = advantage === 0 ? 'equal-with-priority' : 'equal-in-preferred-site'
-  const levelStanding = isPreferred ? preferredStanding : 'equal'
-  const found = isLevel ? levelStanding : 'behind'
-  if (peer.lsn === 0) return weighed(found)
-  const notes: Note[] = []
-  if (peer.lsn === own.lsn && isPreferred) {
-    if (peer.name === own.formerLeader) {
-      const text = `Ignoring former leader ${peer.name} having priority ${priority} higher than this nodes ${own.priority} priority`
-      if (advantage === 0) notes.push({ level: 'info', text })
-    } else if (!own.barred?.includes(peer.name) && (!own.quorum || isSyncMember(own.quorum, peer.name))) {
-      const text =
-        advantage > 0
-          ? `${peer.name} has the same WAL position and is in the preferred site`
-          : `${peer.name} has equally tolerable WAL position and priority ${priority}, while this node has priority ${own.priority}`
-      return weighed(found, 'blocks', { level: 'info', text })
-    }
-  }
-  return isVoting(peer, own) ? weighed(found, 'votes', ...notes, gotVote(peer)) : weighed(found, 'none', ...notes)
+  if (advantage !== 0) return advantage > 0 && !isAhead(own, peer) ? 'equal-in-preferred-site' : 'equal'
+  return failoverPriority(peer.tags) > own.priority ? 'equal-with-priority' : 'equal'
 }
 
-function isVoting(peer: Answering, own: Ballot): boolean {
-  return own.quorum !== null && isSyncMember(own.quorum, peer.name) && isConfirming(peer, own)
+/** Why this member must stand back for the peer. Tools match these texts. */
+function objectionOf(peer: Answering, own: Ballot): Note | null {
+  const { name } = peer
+  const found = standing(peer, own)
+  if (found === 'primary') return { level: 'warning', text: `Primary (${name}) is still alive` }
+  if (inability(peer) || disregard(peer, own).length > 0) return null
+  if (found === 'ahead') return info(aheadText(name))
+  // Giving way to a member that will not take the lock would leave the cluster without a primary.
+  const isCandidate = name !== own.formerLeader && !own.barred?.includes(name) && (!own.quorum || isSyncMember(own.quorum, name))
+  const tie = tieBreak(peer, own)
+  if (!isCandidate || peer.lsn === 0 || peer.lsn !== own.lsn || tie === 'equal') return null
+  return info(
+    tie === 'equal-in-preferred-site'
+      ? `${name} has the same WAL position and is in the preferred site`
+      : `${name} has equally tolerable WAL position and priority ${failoverPriority(peer.tags)}, while this node has priority ${own.priority}`,
+  )
 }
 
-function gotVote({ name }: Answering): Note {
-  return { level: 'info', text: `Got quorum vote from ${name}` }
+/** Why a peer that looks like the better candidate does not hold this member back. The list is empty for any other peer. */
+function disregard(peer: Answering, own: Ballot): readonly string[] {
+  const { name } = peer
+  const found = standing(peer, own)
+  if (found === 'passed-over')
+    return [`Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`]
+  // No client was told of the WAL that only the former leader has.
+  if (found === 'ahead' && name.toLowerCase() === own.syncLeader?.toLowerCase())
+    return [aheadText(name), 'Ignoring the former leader being ahead of us']
+  if (found === 'equal-with-priority' && name === own.formerLeader)
+    return [`The higher failover_priority of ${name} does not count, because it is the former leader`]
+  return []
+}
+
+function aheadText(name: string): string {
+  return `Wal position of ${name} is ahead of my wal position`
+}
+
+function info(text: string): Note {
+  return { level: 'info', text }
 }
 
 /** Whether a member that is behind shows by that that this one has every commit that it has confirmed. */

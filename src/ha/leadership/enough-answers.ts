@@ -36,7 +36,7 @@ function hasVotes(facts: RaceFacts): boolean {
   if (!isQuorumActive(facts)) return true
   const { view } = facts
   const found = comparison(facts, view.members.map(knownMember), null)
-  return found !== null && found.result.won && found.result.votes >= view.sync.quorum
+  return found?.result.hasElectingSet ?? false
 }
 
 /** A member with a higher priority, or in a preferred site, has not answered yet. */
