@@ -8,6 +8,7 @@ import { publishMember } from '../../ha/member-key.ts'
 import { forgetDivergence } from '../../ha/recovery/divergence.ts'
 import { noteStartOrdered, permissionToLaunch } from '../../ha/recovery/start.ts'
 import { restartRetention } from '../../ha/retention/retention.ts'
+import { resetNames } from '../../ha/sync/names.ts'
 import { type Cycle, did, holdsLock, inStore } from '../../ha/world.ts'
 import { type Budget, pollUntil, withBudget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
@@ -88,7 +89,7 @@ export async function claimStore(c: Cycle, system: string): Promise<boolean> {
   await write((budget) => dcs.writeHistory([], budget))
   if (view.sync.leader !== null) {
     await write((budget) => dcs.writeSync({ leader: name, voters: [], quorum: 0 }, view.sync.version, budget))
-    await c.configuration.setSynchronousStandbyNames(null, signal)
+    await resetNames({ ...c, signal }, 'release commits')
   }
   // The others give their data up when this key says that the primary runs: it must not say so from before.
   return (await publishMember(c, signal)) === 'done'

@@ -1,4 +1,3 @@
-import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { isLocked, isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
 import { NameSet } from '../../cluster/name-set.ts'
@@ -24,7 +23,7 @@ import {
 } from '../recovery/clone.ts'
 import type { Bootstrapping } from '../state/bootstrapping.ts'
 import { writeSync } from '../sync/key.ts'
-import { setNames } from '../sync/names.ts'
+import { resetNames } from '../sync/names.ts'
 import { freshCycle, reloadView, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock, inStore, saw } from '../world.ts'
 import { type AttemptFacts, chooseSource, nextStep, rivalOf, stageOf } from './bootstrap-plan.ts'
@@ -188,7 +187,7 @@ async function raceForInitialize(c: Founder & Pick<Cycle, 'settings' | 'signal'>
   }
   return beginOrBusy(c, longAction('bootstrap'), result('bootstrap'), async (signal) => {
     // Until it has the lock it may give way to an earlier cluster, so no client's commit may be acknowledged.
-    await setNames({ ...c, signal }, STRICT_PLACEHOLDER)
+    await resetNames({ ...c, signal }, 'hold commits')
     if (!(await bootstrap.create(signal))) change(memory, { result: false })
   })
 }
@@ -246,7 +245,7 @@ async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
   change(memory, { active: false })
   await guardLease(c)
   await reloadView(c)
-  await setNames(c, isSynchronous && minimumSync(settings) > 0 ? STRICT_PLACEHOLDER : null)
+  await resetNames(c, isSynchronous && minimumSync(settings) > 0 ? 'hold commits' : 'release commits')
   await checkpointAfterPromotion(c)
   callbacks.fire('on_start', postgres.role)
   did(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })

@@ -8,7 +8,7 @@ import { renewLock } from '../lock/lock.ts'
 import { requestDivergenceCheck } from '../recovery/divergence.ts'
 import { type RepairScope, repairDivergence } from '../recovery/rejoin.ts'
 import { writeLastLsn } from '../status.ts'
-import { setNames } from '../sync/names.ts'
+import { resetNames } from '../sync/names.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { awaitPromotion } from '../waiting.ts'
@@ -158,7 +158,7 @@ async function prepareRestart(
 }
 
 async function comeBack(c: RepairScope & Pick<Cycle, 'configuration'>, { plan, signal }: Demotion): Promise<void> {
-  if (syncMode(c.settings) !== 'off') await setNames(c, null)
+  if (syncMode(c.settings) !== 'off') await resetNames(c, 'release commits')
   if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
   const fresh = await freshCycle(c, signal)
   if (fresh && (await needsRepair(fresh))) return

@@ -73,7 +73,8 @@ export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison
   if (electors.length > 0) notes.push(info(`This member has all that ${electors.join(', ')} may have acknowledged`))
   const missing = missingElectors(sync, [own.name, ...electors])
   // The leader of the key wrote every commit itself. A standby with more WAL shows that it has lost some since.
-  const isIntactLeader = isSyncLeader(sync, own.name) && peers.every((peer) => !isAhead(peer, own) || isPassedOver(peer, own))
+  const isIntactLeader =
+    isSyncLeader(sync, own.name) && peers.every((peer) => !isAhead(peer, own) || isPassedOver(peer, own))
   const won = missing === 0 || isIntactLeader
   const because = won ? null : `${Math.max(sync.quorum - missing, 0)} of ${sync.quorum} votes are not enough`
   return { won, because, hasElectingSet: missing === 0, notes }
@@ -107,7 +108,8 @@ function objectionOf(peer: Answering, own: Ballot): Note | null {
   if (inability(peer) || disregard(peer, own).length > 0) return null
   if (found === 'ahead') return info(aheadText(name))
   // Giving way to a member that will not take the lock would leave the cluster without a primary.
-  const isCandidate = name !== own.formerLeader && !own.barred?.includes(name) && (!own.quorum || isSyncMember(own.quorum, name))
+  const isCandidate =
+    name !== own.formerLeader && !own.barred?.includes(name) && (!own.quorum || isSyncMember(own.quorum, name))
   const tie = tieBreak(peer, own)
   if (!isCandidate || peer.lsn === 0 || peer.lsn !== own.lsn || tie === 'equal') return null
   return info(

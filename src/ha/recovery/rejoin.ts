@@ -21,7 +21,7 @@ import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { type StandbyRole, type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { setNames } from '../sync/names.ts'
+import { resetNames } from '../sync/names.ts'
 import { chooseUpstream, divergenceSource, remoteMember } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
@@ -238,7 +238,7 @@ function isReadySource(member: Member): boolean {
 async function startAsStandby(c: RejoinScope, timeoutMs: number | null): Promise<CycleResult> {
   const { settings, memory } = c
   const start = standbyStart(c)
-  if (start.begun.rule === 'start-secondary' && syncMode(settings) !== 'off') await setNames(c, null)
+  if (start.begun.rule === 'start-secondary' && syncMode(settings) !== 'off') await resetNames(c, 'release commits')
   const now = c.clock.now()
   // The end of the server that could not start wakes the loop: without a pause it would be started again at once, for ever.
   if (memory.start.failed && !holdsLock(c) && now < memory.start.againAt) {

@@ -1,16 +1,19 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
+import type { Key } from '../sync/plan.ts'
 import type { NameUse } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 
 /** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/readiness.ts. */
 export interface SyncReadiness {
-  /** The `synchronous_standby_names` under which the standbys below were ready. */
+  /** The `synchronous_standby_names` that the server has shown since `changedAtLsn`. */
   readonly names: string | null
   /** Where the WAL was when the names last changed: every commit after that waits under the new ones. */
   readonly changedAtLsn: Lsn | null
-  /** Standbys for which it is certain that commits wait, each with the process that sends to it: `b/4711`. */
-  readonly ready: ReadonlySet<string>
+  /** The `synchronous_standby_names` that the planner last wrote. A reload is outstanding while the server shows another. */
+  readonly requested: string | null
+  /** The `sync` key that this primary last accepted or tried to write. */
+  readonly key: Key | null
   /** The log has said that there are too few standbys for strict mode. */
   readonly strictWarned: boolean
   /** How many restarts and shutdowns ask at this moment that this member is no synchronous standby. */

@@ -1,21 +1,20 @@
-import { parseStandbyNames, type StandbyNames } from '../../cluster/connections/standby-names.ts'
+import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
 import { replicatefrom } from '../../cluster/keys/tags.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { NameSet } from '../../cluster/name-set.ts'
-import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
+import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { observation, walPosition } from '../local-server.ts'
 import type { Cycle, Ha } from '../world.ts'
-import { isQuorumMode } from './active.ts'
-import { knownSync, writeSync } from './key.ts'
-import { assignNames, memberNames } from './names.ts'
-import { forgetReadiness, noteNameUses, notePromoting } from './readiness.ts'
+import { knownSync, revokeVoters } from './key.ts'
+import { memberNames } from './names.ts'
+import { noteAwaited, noteNameUses, notePromoting } from './readiness.ts'
 import type { SyncScope } from './scope.ts'
 import { canConfirm, foreignSenderText, holdsSlotOf, judgeName, type NameUse } from './sender-identity.ts'
 
 /**
- * Takes a name that a foreign WAL sender uses out of `synchronous_standby_names`. Ending the sender would not do: it reconnects,
+ * Finds the names that a foreign WAL sender uses, which the planner then drops. Ending the sender would not do: it reconnects,
  * and confirms every commit that waits. It may have confirmed commits in place of any standby, so all of them leave the `sync`
  * key, and return by the usual steps once they have caught up.
  * @returns false: the key could not be written, and the next cycle tries again
@@ -36,15 +35,9 @@ export async function excludeForeignSenders(c: SyncScope): Promise<boolean> {
   const foreign = counted.names().filter((name) => isRefuted(uses.get(name.toLowerCase())))
   if (foreign.length === 0) return true
   c.log.warning(`A foreign WAL sender may have confirmed commits as ${foreign.join(', ')}: emptying the sync key`)
-  if (voters.length > 0 && (await writeSync(c, c.name, new NameSet(), 0)) !== 'done') return false
-  await waitOnlyFor(c, listed.without(foreign), live)
-  forgetReadiness(c.memory)
-  return true
-}
-
-function waitOnlyFor(c: SyncScope, names: NameSet, live: StandbyNames | null): Promise<void> {
-  const count = Math.max(Math.min(live?.count ?? 0, names.size), minimumSync(c.settings))
-  return assignNames(c, { kind: isQuorumMode(c) ? 'quorum' : 'priority', count, names })
+  // A new primary would otherwise keep the name while it waits for its standbys.
+  noteAwaited(c.memory, null)
+  return (await revokeVoters(c)) === 'done'
 }
 
 function isRefuted(use: NameUse | undefined): boolean {

@@ -1,3 +1,5 @@
+/** The owner of `synchronous_standby_names`. On a leader the planner (plan.ts) chooses every value. */
+
 import { applicationName } from '../../cluster/connections/application-name.ts'
 import { parseStandbyNames, printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { NameSet } from '../../cluster/name-set.ts'
@@ -7,51 +9,69 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { observation, type ServerScope, walPosition } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import { type Cycle, did } from '../world.ts'
-import { noteNames } from './readiness.ts'
+import { isQuorumMode } from './active.ts'
+import type { Setting } from './plan.ts'
+import { noteKey, noteNames, noteRequested } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
 
 /** How long the server may take to read a changed parameter. */
 const RELOAD_MS = 1000
-const POLL_MS = 50
+export const POLL_MS = 50
 /** A failover waits for the proof that commits will wait. A checkpointer that is still at work after `BUSY_MS` may be so for minutes. */
 const PROOF_POLL_MS = 11
 const BUSY_MS = 40
 
-/** Makes commits wait for `count` of these, `null`: for nobody; in force when this returns, as far as the server is a primary. */
-export async function setNames(c: Pick<Cycle, 'signal' | 'configuration'>, text: string | null): Promise<void> {
+type Writer = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
+
+/**
+ * For a server on which no voter relies: a new or upgraded cluster, a standby, or a primary without a `sync` key.
+ * What the planner knew of the server ends here.
+ */
+export async function resetNames(c: Writer, commits: 'hold commits' | 'release commits'): Promise<void> {
+  noteKey(c.memory, null)
+  noteRequested(c.memory, null)
+  await c.configuration.setSynchronousStandbyNames(commits === 'hold commits' ? STRICT_PLACEHOLDER : null, c.signal)
+}
+
+/** Writes the planner's setting and requests a reload. */
+export async function requestNames(c: SyncScope, setting: Setting): Promise<void> {
+  const text = printNames(c, setting)
+  noteRequested(c.memory, text ?? '')
   await c.configuration.setSynchronousStandbyNames(text, c.signal)
 }
 
 /** Whom PostgreSQL means by the application name of a standby; that name itself where no member has it. */
 export function memberNames({ view, sql }: Pick<Cycle, 'view' | 'sql'>): (application: string) => string {
   const version = sql.serverVersion
-  const members = new Map(view.members.map(({ name }) => [applicationName(name, version).toLowerCase(), name]))
+  const known = [...view.sync.voters, ...view.members.map(({ name }) => name)]
+  const members = new Map(known.map((name) => [applicationName(name, version).toLowerCase(), name]))
   return (application) => members.get(application.toLowerCase()) ?? application
 }
 
-export interface WantedNames {
-  readonly kind: 'priority' | 'quorum'
-  readonly count: number
-  readonly names: NameSet
+/** A text with `*`, or one that cannot be parsed, guarantees no member a commit. */
+export function readNames(c: Pick<Cycle, 'view' | 'sql'>, text: string): Setting {
+  const parsed = parseStandbyNames(text)
+  if (!parsed || parsed.hasStar) return { names: new NameSet(), count: 0 }
+  const names = new NameSet(parsed.members.map(memberNames(c)))
+  return { names, count: parsed.count }
 }
 
-/** Sets synchronous_standby_names and waits until the server has it (spec ha.md 16.3). */
-export async function assignNames(
-  c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'configuration' | 'journal' | 'postgres' | 'sql'>,
-  wanted: WantedNames,
-): Promise<void> {
+export function printNames(c: Pick<Cycle, 'view' | 'settings' | 'sql'>, { names, count }: Setting): string | null {
+  const kind = isQuorumMode(c) ? 'quorum' : 'priority'
+  return printStandbyNames({ kind, count, members: names.names() }, c.sql.serverVersion)
+}
+
+/** Requests the setting, and gives the server a moment to show it. */
+export async function assignNames(c: SyncScope, setting: Setting): Promise<void> {
   const { sql, clock } = c
-  const text = printStandbyNames(
-    { kind: wanted.kind, count: wanted.count, members: wanted.names.names() },
-    sql.serverVersion,
-  )
+  const text = printNames(c, setting)
   did(c, 'set synchronous_standby_names', { text })
-  await setNames(c, text)
+  await requestNames(c, setting)
   await pollUntil(clock, { everyMs: POLL_MS, limitMs: RELOAD_MS, signal: c.signal }, async () => {
     sql.forgetObservation()
     const seen = await observation(c)
     return !seen || seen.inRecovery || seen.synchronousStandbyNames === (text ?? '')
   })
-  if (!text?.includes(STRICT_PLACEHOLDER)) await noteNamesChanged(c)
 }
 
 /** Whether this standby's commits will wait from the moment of its promotion. An agent that took the lock earlier may just have set the names. */
@@ -76,7 +96,8 @@ export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, is
   await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
     const look = await observation(c)
-    const isBusy = look?.activity?.checkpointerWait !== 'CheckpointerMain' && elapsedMs(since, c.clock.now()) >= BUSY_MS
+    const readsReloads = ['CheckpointerMain', 'CheckpointWriteDelay'].includes(look?.activity?.checkpointerWait ?? '')
+    const isBusy = !readsReloads && elapsedMs(since, c.clock.now()) >= BUSY_MS
     return isEnforcing(c, look) || (isBusy && !isRequired)
   })
   const seen = await observation(c)
@@ -85,7 +106,7 @@ export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, is
   return false
 }
 
-/** Forgets who was ready under the names before, and makes standbys report under the new ones (spec ha.md 16.2). */
+/** Notes the WAL position from which commits wait under new names, and writes WAL so that standbys report that they have passed it. */
 export async function noteNamesChanged(
   c: Pick<Cycle, 'view' | 'memory' | 'signal' | 'postgres' | 'sql'>,
 ): Promise<void> {
@@ -96,8 +117,7 @@ export async function noteNamesChanged(
   const state = seen.syncDoubt ? `${text} (${seen.syncDoubt})` : text
   if (state === c.memory.sync.names) return
   hurryCheckpoint(c, seen)
-  const listed = new NameSet(parseStandbyNames(text)?.members.map(memberNames(c)))
-  noteNames(c.memory, state, walPosition(seen), (name) => listed.has(name))
+  noteNames(c.memory, state, walPosition(seen))
   await c.sql.nudgeWal(c.signal)
   c.sql.forgetObservation()
 }

@@ -1,4 +1,3 @@
-import { NO_STANDBY_NAMES, parseStandbyNames, type StandbyNames } from '../../cluster/connections/standby-names.ts'
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import type { Member } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
@@ -10,24 +9,18 @@ import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { observation, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumMode } from './active.ts'
-import { orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
+import { isSiteExcluded, orderBySite, type SitedStandby, type SitePolicy, votersBySite } from './by-site.ts'
 import { compareBySlots, type SlottedStandby } from './by-slots.ts'
 import { speaksFor } from './foreign-senders.ts'
-import { memberNames, noteNamesChanged } from './names.ts'
-import { noteReady } from './readiness.ts'
-import type { SyncScope } from './scope.ts'
+import { memberNames, noteNamesChanged, printNames, readNames } from './names.ts'
+import type { SyncFacts } from './plan.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
 
-/** What PostgreSQL shows of synchronous replication at one moment (spec ha.md 16.2). */
-export interface SyncObservation {
-  /** Parsed value that is live. */
-  readonly live: StandbyNames
-  readonly liveText: string
-  readonly liveNames: NameSet
-  /** Replicas that should be synchronous. */
-  readonly active: NameSet
-  /** Those of them of which it is certain that commits wait for them. */
-  readonly confirmed: NameSet
+export interface SyncObservation
+  extends Pick<SyncFacts, 'goal' | 'barred' | 'setting' | 'isSettingFinal' | 'caughtUp'> {
+  /** The value of `synchronous_standby_names`. */
+  readonly text: string
+  readonly inRecovery: boolean
 }
 
 interface Candidate {
@@ -43,32 +36,33 @@ export async function observeSync(
   await noteNamesChanged(c)
   const seen = await observation(c)
   if (!seen) return null
-  const parsed = parseStandbyNames(seen.synchronousStandbyNames)
-  if (!parsed) c.log.warning(`Unable to parse synchronous_standby_names: ${seen.synchronousStandbyNames}`)
-  const live = parsed ? { ...parsed, members: parsed.members.map(memberNames(c)) } : NO_STANDBY_NAMES
+  const text = seen.synchronousStandbyNames
+  const setting = readNames(c, text)
   const usable = eligible(c, seen).filter(({ condition }) => condition.kind !== 'removed')
   const policy = sitePolicy(c)
   const wanted = wantedSync(c.settings)
   const candidates = orderBySite(policy, withinLag(c, seen, usable).map(withSite))
   const chosen = isQuorumMode(c) ? forQuorum(c, votersBySite(policy, candidates, wanted)) : candidates.slice(0, wanted)
-  const confirmed = chosen
-    .filter(({ member }) => isEnforced(c, seen) || isVoter(c.view.sync, member.name))
-    .filter((candidate) => isConfirmed(c, live, candidate))
+  const goal = new NameSet(wanted > 0 ? chosen.map(({ member }) => member.name) : [])
+  const { names, requested, changedAtLsn } = c.memory.sync
+  const isLoaded = (requested ?? text) === text
+  const isEnforced = isLoaded && !seen.inRecovery && !seen.syncDoubt && names === text
+  // A WAL sender reloads by itself, and shows by its state that it has done so.
+  const caughtUp = usable.filter(
+    (one) => withSlots(one).isSynchronous && one.lsn >= (changedAtLsn ?? walPosition(seen)),
+  )
   return {
-    live,
-    liveText: seen.synchronousStandbyNames,
-    liveNames: new NameSet(live.members),
-    active: new NameSet(chosen.map(({ member }) => member.name)),
-    confirmed: new NameSet(confirmed.map(({ member }) => member.name)),
+    text,
+    inRecovery: seen.inRecovery,
+    goal: { names: goal, count: Math.min(wanted, goal.size) },
+    barred: new NameSet(c.view.members.filter(({ data }) => isSiteExcluded(policy, data.site)).map(({ name }) => name)),
+    setting,
+    isSettingFinal: isLoaded && text === (printNames(c, setting) ?? ''),
+    caughtUp: isEnforced ? new NameSet(caughtUp.map(({ member }) => member.name)) : null,
   }
 }
 
-/** Whether every commit after `changedAtLsn` has waited under the names that the server shows. */
-export function isEnforced({ memory }: Pick<Cycle, 'memory'>, seen: Observation): boolean {
-  return !seen.syncDoubt && memory.sync.names === seen.synchronousStandbyNames
-}
-
-export function sitePolicy(c: Pick<Cycle, 'settings' | 'identity'>): SitePolicy {
+function sitePolicy(c: Pick<Cycle, 'settings' | 'identity'>): SitePolicy {
   return { mode: c.settings.synchronousCrossSite, primarySite: c.identity().site ?? null }
 }
 
@@ -77,7 +71,7 @@ function withSite(candidate: Candidate): Candidate & SitedStandby {
   return { ...candidate, site: member.data.site, isDoubtful: isStalled(condition) || condition.kind === 'probation' }
 }
 
-export function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
+function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
   if (seen.synchronousCommit === 'remote_apply') return sender.replayLsn
   return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
 }
@@ -86,7 +80,7 @@ export function standbySamples(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>,
   seen: Observation,
 ): readonly StandbySample[] {
-  const listed = new NameSet(parseStandbyNames(seen.synchronousStandbyNames)?.members.map(memberNames(c)))
+  const listed = readNames(c, seen.synchronousStandbyNames).names
   return eligible(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
 }
 
@@ -181,46 +175,4 @@ function forQuorum(c: Pick<Cycle, 'settings'>, candidates: readonly Candidate[])
     if (!isNofailover(candidate.member.data.tags) || chosen.length < wantedSync(c.settings)) chosen.push(candidate)
   }
   return chosen
-}
-
-/** Once certain, a standby stays so as long as it is the same connection and its name is in the parameter. */
-function isConfirmed(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory'>,
-  live: StandbyNames,
-  { member, sender, lsn }: Candidate,
-): boolean {
-  if (!new NameSet(live.members).has(member.name)) return false
-  const key = `${member.name.toLowerCase()}/${sender.pid}`
-  const caughtUp = lsn >= (c.memory.sync.changedAtLsn ?? 0)
-  const voters = new NameSet(c.view.sync.voters)
-  const quorum = isQuorumMode(c)
-  const ready = quorum
-    ? caughtUp && sender.syncState === 'quorum'
-    : voters.has(member.name) || (caughtUp && sender.syncState === 'sync')
-  if (ready) noteReady(c.memory, key)
-  return c.memory.sync.ready.has(key) && (quorum || sender.syncState === 'sync')
-}
-
-const LOOK_MS = 100
-
-/**
- * Waits until commits are certain to wait for `enough` of these standbys, at most `limitMs`: who has just been listed
- * usually catches up within a moment, and until `sync` names it, it may not take over.
- * @returns those for which they do
- */
-export async function waitForConfirmation(
-  c: SyncScope,
-  active: NameSet,
-  enough: number,
-  limitMs: number,
-): Promise<NameSet> {
-  const { clock, sql } = c
-  const limit = clock.now() + limitMs
-  let confirmed = new NameSet()
-  do {
-    await clock.sleep(LOOK_MS, c.signal)
-    sql.forgetObservation()
-    confirmed = (await observeSync(c))?.confirmed.and(active) ?? confirmed
-  } while (confirmed.size < enough && clock.now() < limit && !c.signal.aborted)
-  return confirmed
 }

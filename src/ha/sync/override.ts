@@ -1,7 +1,5 @@
-import { NameSet } from '../../cluster/name-set.ts'
 import { did } from '../world.ts'
-import { knownSync, writeSync } from './key.ts'
-import { forgetReadiness } from './readiness.ts'
+import { revokeVoters } from './key.ts'
 import type { SyncScope } from './scope.ts'
 
 /**
@@ -12,11 +10,10 @@ import type { SyncScope } from './scope.ts'
 export async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
   const value = c.configuration.syncOverride
   if (value === null) return true
-  if (knownSync(c).voters.length > 0 && (await writeSync(c, c.name, new NameSet(), 0)) !== 'done') return false
+  if ((await revokeVoters(c)) !== 'done') return false
   c.configuration.forgetSyncOverride()
   if (c.configuration.syncOverride !== null) return false
   did(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
-  forgetReadiness(c.memory)
   c.sql.forgetObservation()
   return true
 }

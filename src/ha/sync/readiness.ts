@@ -2,12 +2,14 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Memory } from '../memory.ts'
 import type { CatchUp, SyncReadiness } from '../state/sync-readiness.ts'
+import type { Key } from './plan.ts'
 import type { ReplicationProgress } from './standby-progress.ts'
 
 export const NO_READINESS: SyncReadiness = {
   names: null,
   changedAtLsn: null,
-  ready: new Set(),
+  requested: null,
+  key: null,
   strictWarned: false,
   steppingDown: 0,
   progress: null,
@@ -24,14 +26,16 @@ function change(memory: Known, changes: Partial<SyncReadiness>): void {
   memory.sync = { ...memory.sync, ...changes }
 }
 
-/** @param isListed whether a standby is in the new names too: it stays ready */
-export function noteNames(memory: Known, names: string, changedAtLsn: Lsn, isListed: (name: string) => boolean): void {
-  const ready = [...memory.sync.ready].filter((key) => isListed(key.split('/')[0] ?? ''))
-  change(memory, { names, changedAtLsn, ready: new Set(ready) })
+export function noteNames(memory: Known, names: string, changedAtLsn: Lsn): void {
+  change(memory, { names, changedAtLsn })
 }
 
-export function noteReady(memory: Known, standby: string): void {
-  if (!memory.sync.ready.has(standby)) change(memory, { ready: new Set([...memory.sync.ready, standby]) })
+export function noteRequested(memory: Known, requested: string | null): void {
+  change(memory, { requested, names: null })
+}
+
+export function noteKey(memory: Known, key: Key | null): void {
+  change(memory, { key })
 }
 
 /** @returns whether that is news */
@@ -71,5 +75,5 @@ export function noteCrashedLeader(memory: Known, crashedLeader: string | null): 
 
 /** Every standby has to show again that it has all commits. */
 export function forgetReadiness(memory: Known): void {
-  change(memory, { names: null, ready: new Set() })
+  change(memory, { names: null })
 }

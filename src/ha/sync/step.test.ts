@@ -81,7 +81,7 @@ test('16.5 and 16.6, postgres 8.5 a standby goes into PostgreSQL first and into 
   assert.deepEqual(await s.step(), [], 'nothing is done twice')
   s.streaming = { c: 1000 }
   assert.deepEqual(await s.step(), ['sync a::0', 'names c', 'sync a:c:0'])
-  assert.ok(s.said("INFO Updating /sync key temporarily from ['b'] to []"))
+  assert.ok(s.said('INFO Synchronous standby status assigned to []'))
 })
 
 test('a standby that may lack the WAL after the fork is not listed, because PostgreSQL would count its confirmations', async () => {
@@ -109,17 +109,17 @@ test('a former primary that confirms commits keeps its place while its member ke
 test('16.5 a key of somebody else, and one that promises whom no commit waits for, are put right first', async () => {
   const foreign = new Synchronous({ synchronous_mode: true }).key('c', 'b')
   assert.equal((await foreign.step())[0], 'sync a::0')
-  assert.ok(foreign.said("WARNING Inconsistent state of /sync key detected, leader = c doesn't match a"))
+  assert.ok(foreign.said('WARNING The sync key (leader c) is not what this primary last wrote'))
   const promised = new Synchronous({ synchronous_mode: true }).key('a', 'b')
   assert.deepEqual(await promised.step(), ['sync a::0', 'names b', 'sync a:b:0'])
-  assert.ok(promised.said("Inconsistent state between synchronous_standby_names = [] and /sync = ['b'] key detected"))
+  assert.ok(promised.said('WARNING The sync key allows a failover to (b) with quorum 0, which could lose commits'))
 })
 
 test('16.5 a write of the key that is refused ends the step: somebody else knows better', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'version' }) })
   assert.deepEqual(await s.step(), [])
-  assert.ok(s.said('WARNING Updating sync state failed'))
+  assert.ok(s.said('WARNING Could not write the sync key'))
 })
 
 const CHOICES: readonly (readonly [title: string, (s: Synchronous) => void, chosen: string])[] = [
@@ -190,7 +190,7 @@ test('17.4 quorum: who is left alone in the key must have what those who left it
   await s.step()
   s.streaming = { c: 900 }
   assert.deepEqual(await s.step(), ['names ANY 1 (c)'], 'b may have confirmed what c does not have')
-  assert.ok(s.said('INFO Not yet setting quorum to 0 of (c): too few of them have all commits'))
+  assert.ok(s.said('INFO The sync key waits for proof that (c) have all acknowledged commits'))
   assert.deepEqual(await s.step(), [])
   s.streaming = { c: 1000 }
   assert.deepEqual(await s.step(), ['sync a:c:0'])
@@ -202,8 +202,7 @@ test('17.4 quorum: a key from a backup of the store that promises what nobody ke
   assert.deepEqual(await s.step(), ['sync a::0'], 'commits wait for nobody, so nobody may take over')
   s.key('a', 'b')
   s.streaming = { b: 1000 }
-  assert.equal((await s.step())[0], 'sync a::0')
-  assert.deepEqual(await s.step(), ['names ANY 1 (b)', 'sync a:b:0'])
+  assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b)', 'sync a:b:0'])
 })
 
 test('17.4 quorum: a key that lets fewer elect than before is written whoever has what by now', async () => {
@@ -274,6 +273,55 @@ test('without strict mode a new primary keeps absent standbys for retry_timeout,
     assert.equal(s.live, '')
   }
 })
+
+for (const mode of [true, 'quorum']) {
+  test(`commits wait for a standby as long as a write that makes it electable can still arrive (${mode})`, async () => {
+    const s = new Synchronous({ synchronous_mode: mode }).key('a', null)
+    const { writeSync } = s.ha.dcs
+    Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'unknown', reason: 'timeout' }) })
+    s.streaming = { b: 1000 }
+    await s.step()
+    s.streaming = {}
+    assert.deepEqual(await s.step(), [])
+    Object.assign(s.ha.dcs, { writeSync })
+    assert.deepEqual(await s.step(), ['sync a:b:0', 'sync a::0', 'names none'])
+  })
+
+  test(`a standby is not electable while a reload that drops it is outstanding (${mode})`, async () => {
+    const s = new Synchronous({ synchronous_mode: mode })
+    s.streaming = { b: 1000 }
+    await s.step()
+    Object.assign(s.ha.configuration, {
+      setSynchronousStandbyNames: async (text: string | null) => s.calls.push(`names ${text}`),
+    })
+    s.streaming = {}
+    assert.deepEqual(await s.step(), ['sync a::0', 'names null'])
+    s.streaming = { b: 1000 }
+    assert.deepEqual(await s.step(), [`names ${s.live}`, 'sync a:b:0'])
+  })
+
+  test(`a restored key does not make a standby electable that is still catching up (${mode})`, async () => {
+    const s = new Synchronous({ synchronous_mode: mode })
+    s.streaming = { b: 900 }
+    await s.step()
+    assert.deepEqual(await s.key('a', 'b').step(), ['sync a::0'])
+  })
+
+  test(`after a setting that let others acknowledge, a standby must catch up again (${mode})`, async () => {
+    for (const text of ['', '*', 'b,x', 'ANY 1 (b,x)', '((']) {
+      const s = new Synchronous({ synchronous_mode: mode, synchronous_mode_strict: true })
+      s.streaming = { b: 1000 }
+      await s.step()
+      const settled = s.live
+      s.live = text
+      s.server.lsn = 2000
+      assert.deepEqual(await s.step(), ['sync a::0', `names ${settled}`])
+      assert.ok(s.said('WARNING The sync key allows a failover to (b)'))
+      s.streaming = { b: 2000 }
+      assert.deepEqual(await s.step(), ['sync a:b:0'])
+    }
+  })
+}
 
 /** What a standby does before it is promoted. */
 async function callsBeforePromotion(s: Synchronous, hasGivenUp = false): Promise<readonly string[]> {

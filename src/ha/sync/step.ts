@@ -1,112 +1,108 @@
-import { printStandbyNames, STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
+import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
-import { later } from '../../cluster/time.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import { observation } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
-import { isQuorumActive } from './active.ts'
+import { isQuorumMode } from './active.ts'
 import { excludeForeignSenders } from './foreign-senders.ts'
-import { deleteSync, knownSync, votersOf, writeSync } from './key.ts'
-import { awaitEnforcement, isEnforcing, setNames } from './names.ts'
+import { deleteSync, isStored, knownSync, trustedKey, writeSync } from './key.ts'
+import { awaitEnforcement, isEnforcing, requestNames, resetNames } from './names.ts'
+import { observeSync } from './observe.ts'
 import { revokeAfterOverride } from './override.ts'
-import { priorityStep } from './priority.ts'
-import { quorumStep } from './quorum.ts'
+import { type Policy, planPromotion } from './plan.ts'
+import { noteAwaited, noteTooFewStandbys } from './readiness.ts'
+import { CATCH_UP_MS, reconcile } from './reconcile.ts'
 import type { SyncScope } from './scope.ts'
 import { watchStandbys } from './stalled-standbys.ts'
-import { awaitedMs } from './strict.ts'
-import { mayEndInTornRecord, nameStreamingVoters } from './torn-fork.ts'
+import { mayEndInTornRecord } from './torn-fork.ts'
 
 const POLL_MS = 30
 const POLL_MAX_MS = 500
 
-/** Keeps `sync` and synchronous_standby_names in step with the replicas, once a cycle (spec ha.md 16.1). */
+/** Reconciles the `sync` key and `synchronous_standby_names` with the standbys that stream, once in each cycle of the leader. */
 export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
   const mode = syncMode(c.settings)
   if (mode === 'off') return disable(c)
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
-  const seen = await observation(c)
+  const seen = await observeSync(c)
+  if (!seen) return
+  const isHeld = seen.text.includes(STRICT_PLACEHOLDER)
   // The fork is known only when the promotion has ended.
-  if (seen?.inRecovery && seen.synchronousStandbyNames.includes(STRICT_PLACEHOLDER)) return
-  await nameStreamingVoters(c)
-  await (mode === 'quorum' ? quorumStep(c) : priorityStep(c))
-  // No event tells that a standby has begun to stream, and commits may wait until it is named.
+  if (seen.inRecovery && isHeld) return
+  const isAlone = seen.goal.count === 0
   const waitedMs = awaitedMs(c)
-  if (waitedMs !== null && keepsStandbys(c, c.memory.sync.crashedLeader))
-    c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
+  if (!seen.inRecovery && (!isAlone || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
+  const policy = policyOf(c)
+  const isCatchingUp = await reconcile(c, policy, seen.goal)
+  await reportDelayedCommits(c, policy.isStrict && isAlone)
+  // No event tells that a standby has begun to stream or has caught up, and commits may wait until it is named.
+  const mayVoterReturn = isAlone && isHeld && knownSync(c).voters.length > 0 && c.view.members.length > 1
+  if (policy.awaitsStandbys) c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
+  else if (isCatchingUp || mayVoterReturn) c.alarm.set(later(c.clock.now(), CATCH_UP_MS))
+}
+
+/** A new primary expects no standby if none is left, or if it has already waited for them in vain. */
+function policyOf(c: SyncScope): Policy {
+  const { awaitedSince, crashedLeader } = c.memory.sync
+  return {
+    isQuorum: isQuorumMode(c),
+    isStrict: minimumSync(c.settings) > 0,
+    awaitsStandbys: awaitedSince !== null && keepsStandbys(c, crashedLeader),
+  }
+}
+
+/** How long the standbys have had to connect. The time that the server took to start does not count. */
+function awaitedMs({ memory, postgres, clock }: SyncScope): number {
+  const now = clock.now()
+  return Math.min(elapsedMs(memory.sync.awaitedSince ?? now, now), elapsedMs(postgres.stateSince, now))
+}
+
+/** Tools match this text. */
+async function reportDelayedCommits(c: SyncScope, areDelayed: boolean): Promise<void> {
+  if (!noteTooFewStandbys(c.memory, areDelayed) || !areDelayed) return
+  const text = (await observation(c))?.synchronousStandbyNames
+  const kept =
+    text && !text.includes(STRICT_PLACEHOLDER)
+      ? `Continue using old value of synchronous_standby_names="${text}". `
+      : ''
+  c.log.warning(
+    `No active replication connections from Patroni members and synchronous_mode_strict is requested. ${kept}Commits will be delayed.`,
+  )
 }
 
 type Promoting = SyncScope & Pick<Cycle, 'recovery'>
 type Preparation = 'ready' | 'refused' | 'not enforced'
 
-/** Makes sure that no commit is acknowledged under rules of the leader before (spec ha.md 16.5, 17.3). */
+/**
+ * Writes the key and then the setting for the first commit. The leader of the key can be elected without votes, so the key must
+ * stop naming the former leader before this server acknowledges anything.
+ */
 export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation> {
-  const mode = syncMode(c.settings)
-  if (mode === 'off') {
+  if (syncMode(c.settings) === 'off') {
     await disable(c)
     return 'ready'
   }
-  if (expectsStandbys(c)) return mode === 'quorum' ? prepareQuorum(c) : preparePriority(c)
-  // Names would hold commits until the checkpointer has handled their removal, which can take a whole checkpoint.
-  if (!(await promiseNothing(c))) return 'refused'
-  await setNames(c, null)
-  return 'ready'
-}
-
-/** Without strict mode a leader expects no standby if none is left, or if it has already waited for them in vain. */
-function expectsStandbys(c: Promoting): boolean {
-  const { awaitedSince, crashedLeader } = c.memory.sync
-  return minimumSync(c.settings) > 0 || (awaitedSince !== null && keepsStandbys(c, crashedLeader))
-}
-
-/** With this `sync` key no other member takes over automatically, so a failover loses no commit that only this server has. */
-async function promiseNothing(c: Promoting): Promise<boolean> {
-  return (await writeSync(c, c.name, new NameSet(), 0)) === 'done'
-}
-
-/**
- * The new primary's first commit waits for as many of the others as could otherwise elect somebody else. The key is its own
- * before that: whom it names needs no votes, and the leader of yesterday may be back before the new one has written it; and
- * without any key everybody may take over, whatever was acknowledged.
- */
-async function prepareQuorum(c: Promoting): Promise<Preparation> {
+  const policy = policyOf(c)
+  const { isQuorum, isStrict } = policy
   const sync = knownSync(c)
-  const everybody = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
-  const quorum = isQuorumActive(c) ? sync.quorum : 0
-  const others = everybody.without([c.name])
-  if (sync.leader !== c.name && (await writeSync(c, c.name, others, quorum)) !== 'done') return 'refused'
-  const outsider = others.size === everybody.size ? 1 : 0
-  const count = Math.max(everybody.size - quorum - 1 + outsider, minimumSync(c.settings))
-  return announce(c, 'quorum', others, Math.min(count, Math.max(others.size, minimumSync(c.settings))))
-}
-
-async function preparePriority(c: Promoting): Promise<Preparation> {
-  const sync = knownSync(c)
-  const before = sync.leader === null ? new NameSet() : votersOf(sync).with([sync.leader])
-  // Any one voter of a quorum may lack commits, and in this key it could lead without votes.
-  const names = sync.quorum === 0 ? before.without([c.name]) : new NameSet()
-  if ((await writeSync(c, c.name, names, 0)) !== 'done') return 'refused'
-  return announce(c, 'priority', names, Math.max(names.size, minimumSync(c.settings)))
-}
-
-async function announce(
-  c: Promoting,
-  kind: 'priority' | 'quorum',
-  names: NameSet,
-  count: number,
-): Promise<Preparation> {
-  const members = count > 0 && (await mayEndInTornRecord(c)) ? [] : names.names()
-  const text = printStandbyNames({ kind, count, members }, c.sql.serverVersion)
-  const hadNames = isEnforcing(c, await observation(c))
-  await setNames(c, text)
-  const isStrict = minimumSync(c.settings) > 0
-  if (text === null || hadNames || (await awaitEnforcement(c, isStrict))) return 'ready'
+  const own = trustedKey(c)
+  const before = isSyncLeader(sync, c.name) ? { ...sync, voters: own.voters.names(), quorum: own.quorum } : sync
+  const { key, setting } = planPromotion(policy, before, c.name)
+  const isWritten = isQuorum && isStored(c, own) && isStored(c, key)
+  if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
+  const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
+  const needsProof = setting.count > 0 && !isEnforcing(c, await observation(c))
+  await requestNames(c, isTorn ? { names: new NameSet(), count: 1 } : setting)
+  if (!needsProof || (await awaitEnforcement(c, isStrict))) return 'ready'
   if (isStrict) return 'not enforced'
   c.log.warning(
     'PostgreSQL may not wait for standbys yet, as during a restartpoint. The sync key names none until it does',
   )
-  return (await promiseNothing(c)) ? 'ready' : 'refused'
+  return (await writeSync(c, c.name, new NameSet(), 0)) === 'done' ? 'ready' : 'refused'
 }
 
 /**
@@ -123,8 +119,8 @@ export async function forgetPromises(
 async function disable(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'configuration' | 'dcs' | 'log'>,
 ): Promise<void> {
-  if (knownSync(c).leader === null) return setNames(c, null)
+  if (knownSync(c).leader === null) return resetNames(c, 'release commits')
   if ((await deleteSync(c)) !== 'done') return
-  await setNames(c, null)
+  await resetNames(c, 'release commits')
   c.log.info('Disabled synchronous replication')
 }

@@ -5,21 +5,14 @@
  * Invariant: after such a promotion commits wait for the placeholder, until the agent has seen standbys stream without that gap.
  */
 
-import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
-import { later } from '../../cluster/time.ts'
 import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { observation } from '../local-server.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
-import { isQuorumMode } from './active.ts'
-import { knownSync, votersOf } from './key.ts'
-import { assignNames } from './names.ts'
-import { observeSync } from './observe.ts'
 import type { SyncScope } from './scope.ts'
 
 const MEASURE_MS = 500
-const POLL_MS = 1000
 
 /** Of a standby before its promotion. A wrong yes, as with replay lag, costs one cycle. */
 export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>): Promise<boolean> {
@@ -32,16 +25,4 @@ export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>)
     c.recovery.measureWal(seen.replayedLsn, signal),
   )
   return wal === null || segmentOf(wal.pagesEnd) > segmentOf(wal.lsn - 1)
-}
-
-/** Replaces the placeholder by the voters that stream, if they are enough for the `sync` key as it is. */
-export async function nameStreamingVoters(c: SyncScope & Pick<Cycle, 'alarm'>): Promise<void> {
-  const sync = knownSync(c)
-  const seen = await observation(c)
-  if (sync.voters.length === 0 || !seen?.synchronousStandbyNames.includes(STRICT_PLACEHOLDER)) return
-  const names = (await observeSync(c))?.active.and(votersOf(sync))
-  const count = Math.max(1, sync.voters.length - sync.quorum)
-  if (names && names.size >= count)
-    await assignNames(c, { kind: isQuorumMode(c) ? 'quorum' : 'priority', count, names })
-  else if (c.view.members.length > 1) c.alarm.set(later(c.clock.now(), POLL_MS))
 }

@@ -1,0 +1,146 @@
+/**
+ * Plans the writes of the `sync` key and of `synchronous_standby_names`, for the modes `on` and `quorum` and for strict mode.
+ *
+ * The setting says which standbys can acknowledge a commit: any `count` of its names. The key says which can elect a new primary:
+ * any `quorum` + 1 of its voters, and the one with the most WAL wins. Mode `on` is the case in which `quorum` is 0.
+ *
+ * Invariant: at most `quorum` voters lack an acknowledged commit. Every set that can elect then includes a standby that has them all.
+ * Otherwise a failover could promote a standby without a commit that a client has seen succeed.
+ *
+ * The two cannot be written together, and the primary can fail between any two writes. So the plan has one step at a time, which
+ * keeps the invariant whether it takes effect at once, late or never.
+ */
+
+import { electionSize, type SyncState } from '../../cluster/keys/sync-state.ts'
+import { NameSet } from '../../cluster/name-set.ts'
+
+/** The `sync` key without its leader, which has every commit. */
+export interface Key {
+  readonly voters: NameSet
+  readonly quorum: number
+}
+
+/** The meaning of `synchronous_standby_names`. A `count` without names is the placeholder, under which every commit waits. */
+export interface Setting {
+  readonly names: NameSet
+  readonly count: number
+}
+
+export interface Policy {
+  readonly isQuorum: boolean
+  readonly isStrict: boolean
+  /** This primary is new, and its standbys still have time to connect. */
+  readonly awaitsStandbys: boolean
+}
+
+export interface SyncFacts extends Policy {
+  /** The standbys that should be synchronous, and how many of them a commit should wait for. */
+  readonly goal: Setting
+  /** The standbys that must not acknowledge a commit even if no other can, because of their site. */
+  readonly barred: NameSet
+  readonly key: Key
+  /** False if the DCS shows another key, as after a write with an unknown outcome or a restore of the DCS. */
+  readonly isKeyStored: boolean
+  /** What the server shows. */
+  readonly setting: Setting
+  /** False while a reload is outstanding, or if the text is not what this mode would write. */
+  readonly isSettingFinal: boolean
+  /** The standbys that have every commit from before `setting` took effect. It is `null` until `setting` is certain to govern all commits. */
+  readonly caughtUp: NameSet | null
+}
+
+export type SyncStep =
+  /** `revoke` writes the key because the invariant was found broken. */
+  | { readonly kind: 'write key' | 'revoke'; readonly key: Key }
+  | { readonly kind: 'write setting'; readonly setting: Setting }
+  | { readonly kind: 'await catch-up' | 'done' }
+
+/** Under this key no standby can be elected, so it is safe with every setting. */
+export const NO_VOTERS: Key = { voters: new NameSet(), quorum: 0 }
+
+export function nextStep(facts: SyncFacts): SyncStep {
+  const { key, setting } = facts
+  if (!protects(setting, key)) return { kind: 'revoke', key: NO_VOTERS }
+  if (!isUsable(facts, key)) return { kind: 'write key', key: NO_VOTERS }
+  // A write with an unknown outcome could still arrive after the setting has changed. Repeating it rules that out.
+  if (!facts.isKeyStored) return { kind: 'write key', key }
+  if (facts.goal.count === 0 && key.voters.size > 0 && facts.barred.includes(key.voters))
+    return { kind: 'write key', key: NO_VOTERS }
+
+  const goal = facts.goal.count > 0 ? facts.goal : goalWithoutStandbys(facts)
+  if (goal === null) return { kind: 'done' }
+  const isSet = facts.isSettingFinal && setting.count === goal.count && setting.names.equals(goal.names)
+  // The setting goes first where the key allows it, because clients may be waiting for a standby that is gone.
+  if (!isSet && protects(goal, key)) return { kind: 'write setting', setting: goal }
+  const best = bestKey(facts, goal)
+  if (!isSameKey(best, key)) return { kind: 'write key', key: best }
+  const isComplete = key.voters.equals(goal.names) && key.quorum === mayMiss(goal, goal.names)
+  return { kind: isComplete ? 'done' : 'await catch-up' }
+}
+
+/**
+ * The key and the setting for the first commit of a new primary. The former leader becomes a voter: it has the earlier commits,
+ * but must not be elected without the new ones.
+ */
+export function planPromotion(policy: Policy, before: SyncState, name: string): { key: Key; setting: Setting } {
+  const listed = new NameSet(before.leader === null ? [] : [...before.voters, before.leader])
+  const inherited = { voters: listed.without([name]), quorum: before.quorum }
+  // Names for standbys that will not come would hold commits until the checkpointer has handled their removal.
+  const isKept = isUsable(policy, inherited) && (policy.isStrict || policy.awaitsStandbys)
+  const key = isKept ? inherited : NO_VOTERS
+  const count = Math.max(key.voters.size - key.quorum, policy.isStrict ? 1 : 0)
+  return { key, setting: { names: key.voters, count } }
+}
+
+export function isSameKey(a: Key, b: Key): boolean {
+  return a.quorum === b.quorum && a.voters.equals(b.voters)
+}
+
+/** How many of these voters can lack a commit that is acknowledged under the setting. At worst the other names acknowledge first. */
+function mayMiss({ names, count }: Setting, voters: NameSet): number {
+  if (count > names.size) return 0
+  return voters.size - Math.max(0, count - names.without(voters).size)
+}
+
+function protects(setting: Setting, { voters, quorum }: Key): boolean {
+  return mayMiss(setting, voters) < electionSize(quorum)
+}
+
+/** A quorum must be within reach of the voters. In mode `on` Patroni ignores it, and would promote any one of them. */
+function isUsable({ isQuorum }: Policy, { voters, quorum }: Key): boolean {
+  return quorum === 0 || (isQuorum && quorum > 0 && electionSize(quorum) <= voters.size)
+}
+
+/**
+ * While commits go on waiting for the last standbys, those miss nothing and can still be elected.
+ * @returns `null` if the key and the setting stay as they are
+ */
+function goalWithoutStandbys({ key, setting, barred, isStrict, awaitsStandbys }: SyncFacts): Setting | null {
+  const keepsWaiting =
+    key.voters.size > 0 ? isStrict || awaitsStandbys : !isStrict && awaitsStandbys && setting.names.size > 0
+  const names = keepsWaiting ? setting.names.without(barred) : new NameSet()
+  if (keepsWaiting && names.equals(setting.names)) return null
+  return { names, count: Math.max(Math.min(setting.count, names.size), isStrict ? 1 : 0) }
+}
+
+/** How many of these voters can lack a commit, past or future, until the setting is written again. */
+function mayLack({ key, setting, caughtUp }: SyncFacts, voters: NameSet): number {
+  // The key vouches for all but `quorum` of its own voters, and for no other standby.
+  const byKey = (some: NameSet): number =>
+    some.without(key.voters).size + Math.min(key.quorum, some.and(key.voters).size)
+  if (caughtUp === null) return byKey(voters)
+  return Math.max(byKey(voters.without(caughtUp)), mayMiss(setting, voters))
+}
+
+/**
+ * Of the keys that are safe both now and under the goal, this is the one whose election needs the fewest votes. A standby that
+ * leaves stays a voter as long as it may be the only one with some commit.
+ */
+function bestKey(facts: SyncFacts, goal: Setting): Key {
+  const { key, caughtUp } = facts
+  const proven = goal.names.and(key.voters.or(caughtUp ?? key.voters))
+  const keys = [goal.names, proven, goal.names.or(key.voters)]
+    .map((voters) => ({ voters, quorum: Math.max(mayLack(facts, voters), mayMiss(goal, voters)) }))
+    .filter((one) => one.voters.size > 0 && isUsable(facts, one))
+  return keys.toSorted((a, b) => a.quorum - b.quorum)[0] ?? NO_VOTERS
+}

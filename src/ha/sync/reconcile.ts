@@ -1,0 +1,67 @@
+/** Gathers the facts for the planner (plan.ts) and carries out its steps. */
+
+import { pollUntil } from '../../ports/clock.ts'
+import { insideCycleMs } from '../waiting.ts'
+import { isStored, trustedKey, writeSync } from './key.ts'
+import { assignNames, POLL_MS } from './names.ts'
+import { observeSync } from './observe.ts'
+import { type Key, nextStep, type Policy, type Setting } from './plan.ts'
+import { noteKey } from './readiness.ts'
+import type { SyncScope } from './scope.ts'
+
+/** A standby usually catches up within a moment, and it cannot be elected until the key says so. */
+export const CATCH_UP_MS = 1000
+
+/**
+ * Every step is planned from a new look at the server. The goal stays the same, so that standbys cannot displace each other in turn.
+ * @returns whether the setting has changed, and the key could not follow yet
+ */
+export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Promise<boolean> {
+  let hasAssigned = false
+  const advance = async (): Promise<boolean> => {
+    while (!c.signal.aborted) {
+      const seen = await observeSync(c)
+      if (!seen) break
+      const key = trustedKey(c)
+      noteKey(c.memory, key)
+      const isKeyStored = isStored(c, key)
+      const step = nextStep({ ...policy, ...seen, goal, key, isKeyStored })
+      if (step.kind === 'revoke')
+        c.log.warning(
+          `The sync key allows a failover to (${key.voters.print()}) with quorum ${key.quorum}, which could lose commits under synchronous_standby_names = '${seen.text}'. These standbys leave the key until they have caught up`,
+        )
+      else if (!isKeyStored && c.view.sync.leader !== null)
+        c.log.warning(`The sync key (leader ${c.view.sync.leader}) is not what this primary last wrote: rewriting it`)
+      if ('key' in step) {
+        if (!(await publish(c, policy, step.key))) break
+      } else if ('setting' in step) {
+        // The reload has not taken effect, so the next cycle goes on from here.
+        if (hasAssigned) break
+        hasAssigned = true
+        await assignNames(c, step.setting)
+      } else if (step.kind === 'await catch-up' && !seen.inRecovery) {
+        c.sql.forgetObservation()
+        return false
+      } else break
+    }
+    return true
+  }
+  const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, CATCH_UP_MS), signal: c.signal }
+  if (await pollUntil(c.clock, polling, advance)) return false
+  c.log.info(`The sync key waits for proof that (${goal.names.print()}) have all acknowledged commits`)
+  return hasAssigned
+}
+
+/** Tools match the texts of level INFO. */
+async function publish(c: SyncScope, { isQuorum }: Policy, { voters, quorum }: Key): Promise<boolean> {
+  const isNew = c.view.sync.leader === null
+  if ((await writeSync(c, c.name, voters, quorum)) !== 'done') {
+    c.log.warning('Could not write the sync key. The synchronous standbys stay as they are until the next cycle')
+    return false
+  }
+  const names = voters.names()
+  if (isNew) c.log.info('Enabled synchronous replication')
+  else if (isQuorum) c.log.info(`Setting leader to ${c.name}, quorum to ${quorum} of (${names.join(', ')})`)
+  else c.log.info(`Synchronous standby status assigned to [${names.map((name) => `'${name}'`).join(', ')}]`)
+  return true
+}
