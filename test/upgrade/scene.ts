@@ -16,7 +16,7 @@ export const LIMIT_MS = 120_000
 
 /** One cluster for all tests of a file, which run in their order. @returns what declares a test */
 export function stories(
-  options: Pick<ClusterOptions, 'members' | 'dcs'>,
+  options: Pick<ClusterOptions, 'members' | 'dcs' | 'layout'>,
   arrange?: (scene: UpgradeScene) => Promise<unknown>,
 ): (title: string, tell: (scene: UpgradeScene) => Promise<void>) => void {
   let scene: UpgradeScene

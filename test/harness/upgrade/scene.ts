@@ -25,7 +25,7 @@ export class UpgradeScene {
   }
 
   static async start(
-    options: Pick<ClusterOptions, 'checkout' | 'members' | 'dcs' | 'store' | 'parameters'>,
+    options: Pick<ClusterOptions, 'checkout' | 'members' | 'dcs' | 'store' | 'parameters' | 'layout'>,
     newer: NewerPostgres,
     onCreated?: (cluster: Cluster) => void,
   ): Promise<UpgradeScene> {
