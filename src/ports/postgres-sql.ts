@@ -16,7 +16,7 @@ export interface ServerSql {
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null>
   checkpoint(signal: AbortSignal): Promise<'done' | 'failed'>
   /** Those that began longest ago, the oldest first; `null`: the server does not answer. */
-  openTransactions(signal: AbortSignal, only?: 'writers'): Promise<readonly OpenTransaction[] | null>
+  openTransactions(signal: AbortSignal): Promise<readonly OpenTransaction[] | null>
   /** Goes on with a replay that the server has paused for want of greater settings; not with one that somebody paused. */
   resumeReplay(signal: AbortSignal): Promise<void>
   /** For a promotion: ends a pause of replay and terminates the sessions that replay waits for. @returns their process ids */

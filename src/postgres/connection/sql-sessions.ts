@@ -354,8 +354,8 @@ export class SqlSessions implements ServerSql {
     return outcome.kind === 'rows' ? readCommitSettings(outcome.rows[0]) : null
   }
 
-  async openTransactions(signal: AbortSignal, only?: 'writers'): Promise<readonly OpenTransaction[] | null> {
-    return (await this.rows(OPEN_TRANSACTIONS, [only === 'writers'], signal))?.map(readTransaction) ?? null
+  async openTransactions(signal: AbortSignal): Promise<readonly OpenTransaction[] | null> {
+    return (await this.rows(OPEN_TRANSACTIONS, [], signal))?.map(readTransaction) ?? null
   }
 
   /** On a connection of its own, as superuser: it gets in where all others are taken. @returns `null`: no answer in time */

@@ -88,7 +88,6 @@ export const OPEN_TRANSACTIONS = `SELECT pid, usename::text AS user_name, applic
     (1000 * extract(epoch FROM pg_catalog.clock_timestamp() - xact_start))::bigint::text AS age_ms
   FROM pg_catalog.pg_stat_activity
   WHERE xact_start IS NOT NULL AND client_port IS NOT NULL AND pid <> pg_catalog.pg_backend_pid()
-    AND (NOT $1 OR backend_xid IS NOT NULL)
   ORDER BY xact_start LIMIT 10`
 
 export function readTransaction(row: SqlRow): OpenTransaction {
