@@ -4,7 +4,6 @@ import { appendFile, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
-import { freePorts } from '../../../test/harness/ports.ts'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
@@ -58,9 +57,10 @@ test('a base backup and a file copy of a strict standby commit on the same host'
   await tool('pg_basebackup', ...login(standby, standby.port), '-D', backup, '-c', 'fast', '--no-sync')
   await run('cp', ['-a', standby.dataDir, copy])
   for (const directory of [backup, copy]) {
-    const [port = 0] = await freePorts(1)
+    // The copy has only a socket, in a private directory, so any other number is free.
+    const port = standby.port + 1
     for (const file of ['standby.signal', 'postmaster.pid']) await rm(join(directory, file), { force: true })
-    await tool('pg_ctl', 'start', '-D', directory, '-l', `${directory}.log`, '-o', `-p ${port}`)
+    await tool('pg_ctl', 'start', '-D', directory, '-l', `${directory}.log`, '-o', `-p ${port} -c listen_addresses=`)
     try {
       assert.equal(await commit(standby, port), 'acknowledged', directory)
     } finally {
