@@ -1,0 +1,3 @@
+import { testRunbooks } from '../suite.ts'
+
+testRunbooks('patroni', 'synchronous')

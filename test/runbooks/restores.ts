@@ -1,0 +1,91 @@
+// Restores in a member's own data directory. See "Continuous Archiving and Point-in-Time Recovery" in PostgreSQL's manual.
+import { archiveWal, assertRows, commit, recoveryEnds, sql, untilTrue } from './rows.ts'
+import { append, type Roles, type Runbook, requestRecovery, type Site, section } from './site.ts'
+
+/** Archives 2,000 rows, with the restore point `wanted` after 1,500, and restores under the eyes of the paused agent. */
+async function restoreWhilePaused(
+  site: Site,
+  { primary, standby }: Roles,
+  target: Readonly<Record<string, string>>,
+  rows: number,
+): Promise<void> {
+  const [backup, gate] = [site.path('backup'), site.path('archive-answers')]
+  await site.baseBackup(primary, backup)
+  // Recovery reads ahead. With fewer rows it would ask for the slow segment before it has opened for reads.
+  await commit(primary, 1, 500)
+  await archiveWal(primary)
+  await commit(primary, 501, 1000)
+  const slowSegment = await archiveWal(primary)
+  await commit(primary, 1001, 1500)
+  await sql(primary, "SELECT pg_create_restore_point('wanted')")
+  await commit(primary, 1501, 2000)
+  await archiveWal(primary)
+
+  await site.setPause(true)
+  for (const member of [standby, primary]) {
+    await site.pgCtl(member, 'stop')
+    await site.setAside(member)
+  }
+  await site.run(['cp', '-a', backup, primary.dataDir])
+  const delay = `while test %f = ${slowSegment} && test ! -e ${gate}; do sleep 0.1; done`
+  requestRecovery(primary.dataDir, { restore_command: `${delay}; ${site.restoreCommand}`, ...target })
+  await site.pgCtl(primary, 'start')
+  await untilTrue(primary, 'pg_is_in_recovery()')
+  await site.letAgentAct(primary)
+  append(gate, '')
+  await recoveryEnds(primary)
+  await assertRows(primary, rows)
+
+  await site.leads(primary)
+  await site.setPause(false)
+  await site.assertLeadsWith(primary, rows)
+}
+
+export const restoreInPause: Runbook = {
+  name: 'restore-in-pause',
+  title: 'a restore with a slow restore_command replays the whole archive',
+  steps: (site, roles) => restoreWhilePaused(site, roles, {}, 2000),
+}
+
+const pitrInPause: Runbook = {
+  name: 'pitr-in-pause',
+  title: 'a restore with a slow restore_command reaches its recovery target',
+  steps: (site, roles) =>
+    restoreWhilePaused(site, roles, { recovery_target_name: 'wanted', recovery_target_action: 'promote' }, 1500),
+}
+
+export const restoreAfterDisaster: Runbook = {
+  name: 'restore-after-disaster',
+  title: 'restored data lead on a host that failed while it copied the leader',
+  prepare(_site, { primary }) {
+    section(primary, 'postgresql')['basebackup'] = [{ checkpoint: 'fast' }, { 'max-rate': '100k' }]
+  },
+  async steps(site, roles) {
+    const { primary: restored, standby: other } = roles
+    const backup = site.path('backup')
+    await commit(restored, 1, 10)
+    await site.baseBackup(restored, backup)
+    await site.switchover(roles)
+    await commit(other, 11, 100)
+    await archiveWal(other)
+    await site.request(restored, 'POST', '/reinitialize', { force: true })
+    await untilTrue(other, 'EXISTS (SELECT FROM pg_stat_progress_basebackup WHERE backup_streamed > 0)')
+    for (const member of [restored, other]) await member.killHost()
+
+    for (const member of [restored, other]) await site.setAside(member)
+    await site.run(['cp', '-a', backup, restored.dataDir])
+    requestRecovery(restored.dataDir, { restore_command: site.restoreCommand })
+    await site.pgCtl(restored, 'start')
+    await recoveryEnds(restored)
+    await assertRows(restored, 100)
+    await site.pgCtl(restored, 'stop')
+    await site.removeFromDcs()
+    await restored.start()
+    await site.leads(restored)
+    await assertRows(restored, 100)
+    await other.start()
+    await site.assertLeadsWith(restored, 100)
+  },
+}
+
+export const RESTORES: readonly Runbook[] = [restoreInPause, pitrInPause, restoreAfterDisaster]
