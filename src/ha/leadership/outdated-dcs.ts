@@ -9,6 +9,7 @@ import { isSyncActive } from '../sync/active.ts'
 import { isAhead } from './comparison.ts'
 import { isOlder, walOf } from './dcs-trust.ts'
 import type { ClusterFacts, RaceFacts } from './facts.ts'
+import { timelineOfPitr } from './restored-leader.ts'
 import type { Rule, Ruling } from './rule.ts'
 
 /** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
@@ -21,7 +22,7 @@ export function whyOutdated(facts: AgeFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
-  const known = lastTimeline(facts)
+  const known = timelineOfPitr(facts) ?? lastTimeline(facts)
   if (known === null) return null
   const timelines = answers.map((peer) => ({ name: peer.name, timeline: walOf(peer)?.timeline }))
   const newer = [{ name, timeline: position?.timeline }, ...timelines].find(({ timeline }) => (timeline ?? 0) > known)

@@ -7,6 +7,7 @@ import { walOf } from './dcs-trust.ts'
 import type { OwnFacts, RaceFacts, SignOfPrimary } from './facts.ts'
 import { isLeftOut, possiblePrimaryWithoutStore } from './failsafe-members.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
+import { timelineOfPitr } from './restored-leader.ts'
 import type { Rule } from './rule.ts'
 
 export type RaceRule = Rule<RaceFacts>
@@ -191,9 +192,11 @@ export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'doubt' | 'now'>> 
 export const enoughWal: RaceRule = {
   name: 'a member that is more than maximum_lag_on_failover behind does not race',
   prevents: 'More acknowledged commits are lost than the operator allows.',
-  judge({ position, view, settings }) {
+  judge({ name, position, view, settings }) {
     const objection = position && tooFarBehind.objection({ view, settings, position })
     if (objection?.rule !== 'too-far-behind') return null
+    // After a clean shutdown any missing byte is an objection, unless the DBA has given that WAL up.
+    if (timelineOfPitr({ name, position, view }) && objection.lostBytes <= settings.maximumLagOnFailover) return null
     const text = 'My wal position exceeds maximum replication lag'
     const because = `it is ${objection.lostBytes} bytes behind: more than maximum_lag_on_failover`
     return { verdict: 'stand-back', because, notes: [{ level: 'info', text }] }

@@ -353,3 +353,27 @@ test('a member that has just appeared waits for a primary without a member key o
   assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 2 } } }), unknownToSuspendedPrimary.name)
   assert.equal(ruleFor({ keys: { status: { ...SNAPSHOT.status, timeline: 1 } } }), null)
 })
+
+test('the last leader leads alone after a PITR by hand that followed its clean shutdown', () => {
+  const stopped = { optime: 2000, shutdown_lsn: 2000, timeline: 1, last_leader: { ...LAST_LEADER, name: 'a' } }
+  const obstacle = (reasons: readonly string[], status: JsonObject = {}, more: Situation = {}): string | null => {
+    const cameBy = reasons.map((reason, i) => ({ timeline: timeline(i + 1), switchpoint: walEnd(900 + i), reason }))
+    const position = { lsn: walEnd(1000), timeline: timeline(reasons.length + 1), cameBy }
+    const keys = { status: { ...stopped, ...status }, ...more.keys }
+    const config = { maximum_lag_on_failover: 1000, ...more.config }
+    return deciding(situation({ b: null, c: null, facts: { ...JUST_STARTED, position }, ...more, keys, config }))
+  }
+  const [pitr, promotion] = ['before 2026-01-01 00:00:00+00', 'no recovery target specified']
+  for (const reason of [pitr, 'after transaction 7', 'at restore point "x"', 'reached consistency']) {
+    assert.equal(obstacle([reason]), null)
+    assert.equal(obstacle([reason], {}, { config: SYNC, keys: { sync: { leader: 'a', sync_standby: 'b' } } }), null)
+  }
+  assert.equal(obstacle([promotion]), outdatedDcs.name)
+  assert.equal(obstacle([pitr, promotion]), outdatedDcs.name)
+  assert.equal(obstacle([pitr], { shutdown_lsn: null }), outdatedDcs.name)
+  assert.equal(obstacle([pitr], { last_leader: LAST_LEADER }), outdatedDcs.name)
+  assert.equal(obstacle([pitr], {}, { b: { timeline: timeline(3) } }), outdatedDcs.name)
+  assert.match(obstacle([pitr], {}, { config: { maximum_lag_on_failover: 999 } }) ?? '', /maximum_lag_on_failover/)
+  // The cluster has run on that timeline since, so the missing WAL was not given up on purpose.
+  assert.match(obstacle([pitr], { timeline: 2 }) ?? '', /^after a clean shutdown/)
+})

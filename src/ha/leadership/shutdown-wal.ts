@@ -2,6 +2,7 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, RaceFacts, WalPosition } from './facts.ts'
 import { bytesShortOf } from './lost-bytes.ts'
+import { timelineOfPitr } from './restored-leader.ts'
 import type { Rule } from './rule.ts'
 
 /**
@@ -19,7 +20,7 @@ export const hasShutdownWal: Rule<RaceFacts> = {
   prevents: 'A switchover, a restart or the shutdown of an agent loses acknowledged commits.',
   judge(facts) {
     const bytes = facts.position === null ? 0 : bytesShortOfShutdown(facts, facts.position)
-    if (bytes === 0) return null
+    if (bytes === 0 || timelineOfPitr(facts) !== null) return null
     const because = `it lacks ${bytes} bytes of WAL that the last primary wrote before its clean shutdown at ${printLsn(facts.view.status.lastLsn)}; start that member, or accept the loss with a manual failover`
     return {
       verdict: 'stand-back',
