@@ -35,6 +35,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   [['acceptance:**/backups', 'release:**/rolling-upgrade'], { seconds: 240 }],
   [['release:**/mixed-modes'], { seconds: 700 }],
   [['release:**/*meanings'], { seconds: 120, cpus: 1.5 }],
+  [['runbooks:**/lost-data'], { seconds: 50 }],
   [['packages:packaging/repositories/*'], { seconds: 10 }],
   [['operator:**/chart', 'installation:**/image-backups'], { seconds: 1 }],
   [

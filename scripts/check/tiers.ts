@@ -156,6 +156,8 @@ export const TABLE: readonly Row[] = [
     needs: [...MACHINE, 'Patroni', 'older Patronis'],
     dcs: 'chosen',
   },
+  { suite: 'runbooks', tier: 'servers', files: ['test/runbooks/*'], needs: STACK },
+  { suite: 'runbooks', tier: 'long', files: ['test/runbooks/long/*'], needs: [...UPGRADE, 'Patroni'] },
   { suite: 'release', tier: 'servers', files: ['test/release/*'], needs: MACHINE },
   { suite: 'release', tier: 'long', files: ['test/release/long/mixed-modes'], needs: [...MACHINE, 'Patroni'] },
   { suite: 'release', tier: 'long', files: ['test/release/long/**'], needs: MACHINE },
