@@ -6,7 +6,7 @@ import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import type { RequestAnswer } from '../../ports/request-answer.ts'
-import { isPrimary } from '../local-server.ts'
+import { isPrimary, type ServerScope } from '../local-server.ts'
 import { guardLease } from '../lock/lease.ts'
 import { takeLock } from '../lock/lock.ts'
 import { storeOutage } from '../lock/store-outage.ts'
@@ -210,7 +210,9 @@ export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
   }
 }
 
-async function attemptFacts(c: Cycle): Promise<AttemptFacts> {
+async function attemptFacts(
+  c: DataLook & ServerScope & Pick<Cycle, 'settings' | 'dataDirectory' | 'log'>,
+): Promise<AttemptFacts> {
   const { memory, dataDirectory, postgres } = c
   const { result: isSetUp } = memory.bootstrap
   const setup = isSetUp === null ? 'due' : isSetUp ? 'done' : 'failed'
@@ -264,7 +266,13 @@ export function replaceInitialize(
 }
 
 /** Leaves nothing behind that would block another try: neither the key nor a half-made data directory. */
-async function giveUp(c: Cycle, reason: string | null): Promise<CycleResult> {
+async function giveUp(
+  c: Pick<
+    Cycle,
+    'settings' | 'log' | 'dcs' | 'lifecycle' | 'actions' | 'dataDirectory' | 'view' | 'memory' | 'clock' | 'signal'
+  >,
+  reason: string | null,
+): Promise<CycleResult> {
   const { settings, log, dcs, lifecycle, dataDirectory } = c
   if (reason !== null) log.error(reason)
   await lifecycle.cancelStart()

@@ -4,20 +4,39 @@ import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
 import type { Replacements } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { requestInForce } from '../leadership/operator-request.ts'
-import { isPrimary } from '../local-server.ts'
+import { isPrimary, type ServerScope } from '../local-server.ts'
 import { releaseLock } from '../lock/lock.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { unlessDiskHangs } from '../progress/disk-wait.ts'
 import { obstacleToCopy } from '../recovery/clone.ts'
-import { setDoubt } from '../recovery/wal-doubt.ts'
+import { type DoubtScope, setDoubt } from '../recovery/wal-doubt.ts'
 import { remoteMember } from '../upstream.ts'
-import { forgetDatabase, reloadView } from '../view-loading.ts'
+import { forgetDatabase, reloadView, type StoreReader } from '../view-loading.ts'
 import { type Cycle, holdsLock, inStore } from '../world.ts'
 import { fillEmptyDirectory, noteJoinAborted, noteSystemIdentifier, replaceInitialize } from './bootstrap.ts'
 import { type Disk, isUnnamed, isUpgradedSince, type Obstacle, standingOf } from './standing.ts'
 
+type DiskScope = Pick<
+  Cycle,
+  | 'name'
+  | 'view'
+  | 'settings'
+  | 'signal'
+  | 'memory'
+  | 'clock'
+  | 'probes'
+  | 'actions'
+  | 'postgres'
+  | 'dataDirectory'
+  | 'recovery'
+  | 'copies'
+  | 'bootstrap'
+>
+type StandbyScope = ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'callbacks' | 'log'>
+type RegisterScope = StoreReader & DoubtScope & Pick<Cycle, 'view' | 'signal' | 'dataDirectory'>
+
 /** Reports what is wrong with the data, and registers their database where the DCS names none. `null`: they are usable. */
-export async function examineData(c: Cycle): Promise<Obstacle | null> {
+export async function examineData(c: DiskScope & StandbyScope & RegisterScope): Promise<Obstacle | null> {
   const { name, view, problems, log } = c
   const { paused } = c.settings
   const disk = await readDisk(c)
@@ -40,7 +59,12 @@ export async function handleUnusableData(c: Cycle, { outcome, server, releasesLo
   return outcome === 'fill' ? fillEmptyDirectory(c) : outcome
 }
 
-async function stopWithoutFiles({ postgres, lifecycle, settings, signal }: Cycle): Promise<void> {
+async function stopWithoutFiles({
+  postgres,
+  lifecycle,
+  settings,
+  signal,
+}: Pick<Cycle, 'postgres' | 'lifecycle' | 'settings' | 'signal'>): Promise<void> {
   postgres.becomes('uninitialized')
   if (postgres.isAlive())
     await lifecycle.stop(
@@ -50,7 +74,7 @@ async function stopWithoutFiles({ postgres, lifecycle, settings, signal }: Cycle
   else if (postgres.state === 'running') postgres.settle('stopped')
 }
 
-async function readDisk(c: Cycle): Promise<Disk> {
+async function readDisk(c: DiskScope): Promise<Disk> {
   const found = await unlessDiskHangs(c, () => lookPastMarker(c))
   if (!found) return { kind: 'hanging' }
   if (found.value) return found.value
@@ -60,7 +84,7 @@ async function readDisk(c: Cycle): Promise<Disk> {
 }
 
 /** Every start, rewind, copy and bootstrap that a cycle begins comes after this step. `null`: there are files to work with. */
-async function lookPastMarker(c: Cycle): Promise<Disk | null> {
+async function lookPastMarker(c: DiskScope): Promise<Disk | null> {
   const { dataDirectory } = c
   const { unfinished } = c.recovery
   let content = await dataDirectory.look()
@@ -74,7 +98,7 @@ async function lookPastMarker(c: Cycle): Promise<Disk | null> {
 }
 
 /** A leader key alone proves nothing: it outlives its host, and it may be that of an empty cluster which was created meanwhile. */
-async function findReplacements(c: Cycle): Promise<Replacements> {
+async function findReplacements(c: DiskScope): Promise<Replacements> {
   const { view, settings, signal } = c
   if (settings.paused || c.postgres.isAlive()) return 'hands off'
   const isNamed = isSystemIdentifier(view.initialize)
@@ -91,7 +115,7 @@ async function findReplacements(c: Cycle): Promise<Replacements> {
 }
 
 /** If the DCS was wiped while all servers were standbys, a failover request says which copy counts. */
-async function runsAsUnknownStandby(c: Cycle): Promise<boolean> {
+async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
   const request = requestInForce(c)
   const isOrderedToLead = request?.leader === null && request.candidate === c.name
   return !isOrderedToLead && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
@@ -101,7 +125,7 @@ async function runsAsUnknownStandby(c: Cycle): Promise<boolean> {
  * Makes these data the cluster's database, which also ends another member's bootstrap. Records about other data go first, so that an
  * interrupted attempt is repeated. @returns false: this member must not go on in this cycle
  */
-async function register(c: Cycle, system: string): Promise<boolean> {
+async function register(c: RegisterScope, system: string): Promise<boolean> {
   const { initialize, status, sync } = c.view
   const control = await c.dataDirectory.controlData(c.signal)
   if (control && isUpgradedSince(c.view, c.name, control) && !(await resetRecords(c))) return false
@@ -113,7 +137,7 @@ async function register(c: Cycle, system: string): Promise<boolean> {
 }
 
 /** Only the holder of the lock may write these keys. It gives the lock back, because the election has still to decide who leads. */
-async function resetRecords(c: Cycle): Promise<boolean> {
+async function resetRecords(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'log'>): Promise<boolean> {
   const { dcs, view } = c
   if ((await inStore(c, (budget) => dcs.acquire(budget, { status: view.status.version }))).kind !== 'done') return false
   c.log.warning('The data were upgraded: removing the WAL positions and timelines of the old database from the DCS')
