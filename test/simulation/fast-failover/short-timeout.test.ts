@@ -190,6 +190,8 @@ test('a timeout of 1 s is armed whatever was measured, and the leader reports it
     config: { fast_failover_timeout: 1 },
     async play(stage) {
       const { leader, standbys } = stage
+      // A pause that begins just as a heartbeat is due would add the whole interval to the silence.
+      await stage.run(100)
       leader.peerGuard.takesMs = 500
       await pauseAgent(stage, 600)
       await arms(stage, 2000)
