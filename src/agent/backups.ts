@@ -64,7 +64,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
     reader: new ArchiveReader(),
     test: (tool, backup, goal, source, signal, onProgress) =>
       testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
-    awaitCheckpoint: async (signal) => memory.divergence.state === 'checkpointed' || sql.checkpoint(signal),
+    awaitCheckpoint: async (signal) => memory.checkpoint?.state === 'announced' || sql.checkpoint(signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })
 }

@@ -6,7 +6,7 @@ import { printJson } from '../cluster/text/json.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { receiveFailsafe } from './lock/failsafe.ts'
-import { forgetDivergence } from './recovery/divergence.ts'
+import { endCheckpoint } from './promotion/first-checkpoint.ts'
 import { Scene } from './testing/scene.ts'
 
 const PRIMARY = { name: 'b', conn_url: 'postgres://b:5432/postgres', api_url: 'http://b:8008/patroni' }
@@ -64,7 +64,7 @@ test('in pause the fence is off; after it histories are compared anew', async ()
   const result = await s.cycle()
   assert.ok(s.did('fence off'))
   assert.equal(result.text, 'PAUSE: no action. I am (a), the leader with the lock')
-  s.remembers('divergence', { state: 'check' })
+  s.remembers('divergence', { isUnanswered: true })
   s.config({})
   await s.cycle()
   assert.equal(s.ha.memory.store.isResumed, false)
@@ -216,7 +216,7 @@ test('the timeline on which a member was a replica is forgotten when it is prima
 
 test('after a promotion one checkpoint is made, and others are told to wait for it', async () => {
   const s = new Scene().primary()
-  forgetDivergence(s.ha.memory)
+  endCheckpoint(s.ha)
   s.server.timeline = 2
   Object.assign(s.ha.dataDirectory, {
     controlData: async () => ({ checkpointTimeline: 1, clusterState: 'in production' }),

@@ -543,7 +543,7 @@ const CASES: readonly Case[] = [
     scene: (s) => {
       s.primary().leader('b').config({ pause: true })
       s.remembers('store', { isResumed: true })
-      s.remembers('divergence', { state: 'check' })
+      s.remembers('divergence', { isUnanswered: true })
     },
     rule: 'paused-primary-without-lock',
     didNot: ['stop', 'rewind'],

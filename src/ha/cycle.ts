@@ -2,6 +2,7 @@
  * One HA cycle. The agent reads the DCS, gathers the facts, names its situation, and carries out that situation's duty; see `situation/`.
  * Afterwards it does the upkeep that no election depends on, and publishes its member key.
  */
+import { isStarting } from '../cluster/instance.ts'
 import { EMPTY_VIEW, isSystemIdentifier, memberNamed } from '../cluster/keys/view.ts'
 import { beginCycle } from './local-server.ts'
 import { type OwnMember, publishMember } from './member-key.ts'
@@ -13,7 +14,7 @@ import { reconnectAfterRestart } from './reconnect.ts'
 import { forgetDivergence } from './recovery/divergence.ts'
 import { settleWalOnDisk } from './recovery/start.ts'
 import { scheduledRestart } from './requests/scheduled-restart.ts'
-import { syncSlotsAndFirstCallback } from './retention/slots.ts'
+import { copyMissingSlots } from './retention/slots.ts'
 import { DUTIES } from './situation/duties.ts'
 import { endExpiredState } from './situation/lifetimes.ts'
 import { type Facts, situationOf } from './situation/situation.ts'
@@ -99,7 +100,15 @@ async function upkeep(c: Cycle, { server, lock }: Facts, done: CycleResult): Pro
   // A restart during an election would take a candidate or a voter away.
   const mayRestart = server === 'running' && (lock === 'renewed' || lock === 'held by another')
   const restart = mayRestart ? (restartForLostMemory(c) ?? (await scheduledRestart(c))) : null
-  return syncSlotsAndFirstCallback(c, (await rebuildIfWalIsGone(c)) ?? restart ?? done)
+  const outcome = (await rebuildIfWalIsGone(c)) ?? restart ?? done
+  const { actions, postgres, callbacks } = c
+  // A promotion is the only long action that is sure to leave the server open.
+  if ((actions.running && actions.running.kind !== 'promote') || isStarting(postgres.state) || !postgres.isAlive())
+    return outcome
+  const missing = await c.slots.sync(c.view, c.settings, c.signal)
+  // No start has told the DBA's scripts the role of a server that the agent found running.
+  if (!callbacks.attempted) callbacks.fire('on_start', postgres.role)
+  return (await copyMissingSlots(c, missing)) ?? outcome
 }
 
 /** In a pause the DBA may stop the agent, so the fence is off. Afterwards the data may be other data, so nothing known about them counts. */

@@ -10,6 +10,7 @@ import { isLeader } from './lock/lease.ts'
 import type { Memory } from './memory.ts'
 import { isLeftBehind, reportDeadTimeline } from './promotion/dead-timeline.ts'
 import { CLAIM_KEY } from './rebuild/turn.ts'
+import { isUnrepaired } from './recovery/comparison-plan.ts'
 import { reportArchiving } from './retention/archiving.ts'
 import type { OwnReport } from './state/own-report.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
@@ -38,7 +39,7 @@ export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
 /** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */
 export function usableSlots({ memory, slots }: Pick<Ha, 'memory' | 'slots'>): SlotStates | null {
   const { states } = slots
-  return states && (['needed', 'failed'].includes(memory.divergence.state) ? {} : states)
+  return states && (isUnrepaired(memory.divergence) ? {} : states)
 }
 
 /** What a member says about itself is made of this. */
@@ -68,7 +69,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (memory.settings.paused) data['pause'] = true
   // An agent that does not know swaps would stop its primary and never publish the shutdown checkpoint.
   if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
-  if (isLeader(ha) && memory.divergence.state !== 'checkpointed') data['checkpoint_after_promote'] = false
+  if (isLeader(ha) && memory.checkpoint?.state !== 'announced') data['checkpoint_after_promote'] = false
   if (memory.rebuild.claim !== null) data[CLAIM_KEY] = memory.rebuild.claim
   const fastFailover = ha.fastFailover?.state()
   if (fastFailover) data['fast_failover'] = fastFailover

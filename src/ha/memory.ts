@@ -1,4 +1,5 @@
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
+import type { Timeline } from '../cluster/wal/timeline.ts'
 import type { Bootstrapping } from './state/bootstrapping.ts'
 import type { Consent } from './state/consent.ts'
 import type { Divergence } from './state/divergence.ts'
@@ -36,6 +37,8 @@ export interface Memory {
   promotion: Promotion
   /** The DCS had no record of the last primary when this member began its promotion, which writes its own. A new agent assumes so. */
   primaryRecord: { readonly wasMissing: boolean }
+  /** This primary's first checkpoint on its timeline. Other members rewind from it once the member key announces that. */
+  checkpoint: { readonly timeline: Timeline; readonly state: 'running' | 'written' | 'announced' } | null
   divergence: Divergence
   rebuild: Rebuild
   failsafe: Consent

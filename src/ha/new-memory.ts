@@ -38,6 +38,7 @@ export function newMemory(
     start: NO_START,
     promotion: NO_PROMOTION,
     primaryRecord: { wasMissing: true },
+    checkpoint: null,
     divergence: NO_DIVERGENCE,
     rebuild: NO_REBUILD,
     failsafe: noConsent(startedAt),

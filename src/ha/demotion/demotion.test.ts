@@ -4,6 +4,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { StopRequest } from '../../ports/postgres.ts'
 import { runCycle } from '../cycle.ts'
+import { awaitsRepair } from '../recovery/comparison-plan.ts'
 import { Scene } from '../testing/scene.ts'
 import { newCycle } from '../view-loading.ts'
 import { demote, demoteCluster } from './demotion.ts'
@@ -52,7 +53,9 @@ for (const [mode, calls] of CASES) {
     )
     assert.ok(s.said(`INFO Demoting self (${mode})`))
     assert.ok(s.ha.memory.lease.until <= s.nowMs)
-    assert.equal(s.ha.memory.divergence.state, 'check')
+    s.leader('b').server.difference = 'reload'
+    s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
+    assert.equal((await s.cycle()).rule, 'rewind', 'the histories are compared before it follows')
   })
 }
 
@@ -140,7 +143,7 @@ test('a graceful demotion whose history has diverged leaves the server stopped f
   await s.cycle()
   for (let i = 0; i < 100; i++) await Promise.resolve()
   assert.ok(s.did('release') && !s.did('start following'), s.calls.join(', '))
-  assert.equal(s.ha.memory.divergence.state, 'needed')
+  assert.ok(awaitsRepair(s.ha.memory.divergence))
   s.server.clusterState = 'shut down'
   assert.equal((await s.cycle()).text, 'running pg_rewind from b')
 })

@@ -5,7 +5,7 @@ import type { StopRequest } from '../../ports/postgres.ts'
 import type { ShutdownPositions } from '../../ports/postgres-data.ts'
 import { forgetLease, isLeader } from '../lock/lease.ts'
 import { renewLock } from '../lock/lock.ts'
-import { requestDivergenceCheck } from '../recovery/divergence.ts'
+import { awaitsRepair } from '../recovery/comparison-plan.ts'
 import { type RepairScope, repairDivergence } from '../recovery/rejoin.ts'
 import { writeLastLsn } from '../status.ts'
 import { resetNames } from '../sync/names.ts'
@@ -146,14 +146,13 @@ async function settleLock(
 
 /** @returns false: the rest needs the data disk, so the cycle recovers the server when its processes are gone */
 async function prepareRestart(
-  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'dcs' | 'postgres' | 'recovery'>,
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'dcs' | 'postgres'>,
   { handover, signal }: Demotion,
 ): Promise<boolean> {
   if (c.postgres.hasKilledProcesses) return false
   // A quorum with a voter to spare confirms the successor's commits without this member.
   const mayCommitsNeedIt = syncMode(c.settings) !== 'off' && c.view.sync.quorum === 0
   if (handover.isDone) await awaitPromotion(c, SUCCESSION_MS, signal, mayCommitsNeedIt)
-  await requestDivergenceCheck(c, signal)
   return true
 }
 
@@ -182,8 +181,8 @@ function startAsLongAction(
 
 /** The slot is ours while we demote in the background, so a rewind cannot begin: the next cycle recovers. */
 async function needsRepair(c: RepairScope): Promise<boolean> {
-  await repairDivergence(c)
-  return c.memory.divergence.state === 'needed'
+  await repairDivergence(c, 'stopped')
+  return awaitsRepair(c.memory.divergence)
 }
 
 /** For work that must end before a demotion, whoever runs it. */

@@ -7,7 +7,6 @@ import { isLeader } from '../lock/lease.ts'
 import { acquireLock, releaseLock } from '../lock/lock.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { isDiskStalled } from '../progress/watch.ts'
-import { requestDivergenceCheck } from '../recovery/divergence.ts'
 import type { Facts } from '../situation/situation.ts'
 import { reloadView } from '../view-loading.ts'
 import { awaitNextLeader, awaitPromotion, insideCycleMs } from '../waiting.ts'
@@ -49,11 +48,9 @@ export async function runForLock(c: Cycle): Promise<Facts['lock'] | 'own key'> {
 }
 
 async function awaitWinner(c: Cycle, hasBetterRival: boolean): Promise<void> {
-  // The winner then need not have the most WAL, so this member may have to be rewound.
-  if (pending(c.view.failover)?.candidate || (isNofailover(c.identity().tags) && !c.settings.paused)) {
+  if (pending(c.view.failover)?.candidate || (isNofailover(c.identity().tags) && !c.settings.paused))
     await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
-    await requestDivergenceCheck(c, c.signal)
-  } else if (hasBetterRival) await awaitNextLeader(c, insideCycleMs(c, RIVAL_MS), c.signal)
+  else if (hasBetterRival) await awaitNextLeader(c, insideCycleMs(c, RIVAL_MS), c.signal)
   await reloadView(c)
 }
 

@@ -4,6 +4,7 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { streamedTimeline, walPosition } from '../local-server.ts'
+import { awaitsRepair } from '../recovery/comparison-plan.ts'
 import { adviceOn, mayHoldRealData } from '../recovery/data-verdict.ts'
 import { noteFollowing, repairAwaitsResume } from '../recovery/divergence.ts'
 import type { Ha } from '../world.ts'
@@ -39,7 +40,7 @@ export function isLeftBehind(
 
 /** Readers must not be sent here. */
 export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
-  return memory.report.isLeftBehind || memory.divergence.state === 'needed'
+  return memory.report.isLeftBehind || awaitsRepair(memory.divergence)
 }
 
 /** Tells in the log and in the member key why a server whose data have left the cluster's history is not repaired. */
@@ -52,9 +53,9 @@ export function reportDeadTimeline(ha: Pick<Ha, 'memory' | 'log' | 'postgres' | 
 
 function unrepairedText(ha: Pick<Ha, 'postgres' | 'memory' | 'problems'>): string | null {
   const { divergence, position, start } = ha.memory
-  const hasDiverged = isOnDeadTimeline(ha) || divergence.state === 'failed'
+  const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
   const verdict = divergence.judged?.verdict
-  if (divergence.state === 'needed' && divergence.obstacle === null && repairAwaitsResume(ha))
+  if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
     return "its data are not in the leader's history. The agent rewinds or replaces them when the pause ends"
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
   const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)

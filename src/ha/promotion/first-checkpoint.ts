@@ -1,5 +1,5 @@
-import { isPrimary, observation } from '../local-server.ts'
-import { noteCheckpoint } from '../recovery/divergence.ts'
+import { isStarting } from '../../cluster/instance.ts'
+import { observation } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 
 /** The checkpoint saturates the disk, and the first commits would wait behind it. */
@@ -10,22 +10,28 @@ const CHECKPOINT_DELAY_MS = 300
  * from this server before. So one is made in the background.
  */
 export async function checkpointAfterPromotion(
-  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'log' | 'postgres' | 'sql' | 'wake'>,
+  c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'sql' | 'wake'>,
 ): Promise<void> {
   const { memory, sql, dataDirectory, clock } = c
-  const { state, checkpoint } = memory.divergence
-  if (state === 'checkpointed' || !(await isPrimary(c)) || checkpoint === 'running') return
-  const seen = checkpoint === 'done' ? null : await observation(c)
-  const control = seen && (await dataDirectory.controlData(c.signal))
-  if (checkpoint === 'done' || (control && control.checkpointTimeline === seen.timeline))
-    return noteCheckpoint(memory, 'confirmed')
-  noteCheckpoint(memory, 'running')
+  const seen = isStarting(c.postgres.state) ? null : await observation(c)
+  if (!seen || seen.inRecovery) return
+  const { timeline } = seen
+  if (memory.checkpoint?.timeline === timeline) {
+    if (memory.checkpoint.state === 'written') memory.checkpoint = { timeline, state: 'announced' }
+    return
+  }
+  const isThere = (await dataDirectory.controlData(c.signal))?.checkpointTimeline === timeline
+  const own = { timeline, state: isThere ? 'announced' : 'running' } as const
+  memory.checkpoint = own
+  if (isThere) return
   const forever = new AbortController().signal
-  const isWanted = (): boolean => memory.divergence.checkpoint === 'running'
   void clock.sleep(CHECKPOINT_DELAY_MS, forever).then(async () => {
-    const outcome = isWanted() ? await sql.checkpoint(forever) : null
-    if (outcome === null || !isWanted()) return
-    noteCheckpoint(memory, outcome)
-    if (outcome === 'done') c.wake()
+    const isDone = c.postgres.role === 'primary' && (await sql.checkpoint(forever)) === 'done'
+    if (memory.checkpoint === own) memory.checkpoint = isDone ? { timeline, state: 'written' } : null
+    if (isDone) c.wake()
   })
+}
+
+export function endCheckpoint({ memory }: Pick<Cycle, 'memory'>): void {
+  memory.checkpoint = null
 }

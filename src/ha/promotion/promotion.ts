@@ -16,7 +16,6 @@ import { armFence, isLeader } from '../lock/lease.ts'
 import { releaseLock, stepAside } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { forgetDivergence } from '../recovery/divergence.ts'
 import { notePrimaryRecord } from '../retention/archive-need.ts'
 import type { Facts } from '../situation/situation.ts'
 import { notePromoting } from '../sync/readiness.ts'
@@ -114,7 +113,6 @@ async function promote(c: Cycle, timeline: Timeline, signal: AbortSignal): Promi
   // No await stands between this check and the request, so a lease that has ended promotes nothing.
   if (isLeader(c)) {
     noteBegun(memory)
-    forgetDivergence(memory)
     c.coordinator.announcePromotion()
     const outcome = await c.lifecycle.promote(c.settings.loopWaitMs, signal, timeline)
     noteOutcome(memory, outcome === 'failed')

@@ -4,6 +4,7 @@ import { printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource } from '../../ports/postgres-recovery.ts'
+import { NO_DIVERGENCE } from '../recovery/divergence.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** The leader of a standby cluster, on timeline 1 at 1000, whose agent was started anew. */
@@ -26,7 +27,7 @@ test('a standby leader to which nothing comes from the remote primary compares h
   assert.equal((await s.cycle()).text, 'running pg_rewind from remote_member')
   const again = standbyLeader(false, primary(2, 1000))
   assert.equal((await again.cycle()).rule, 'standby-leader-with-lock')
-  assert.equal(again.ha.memory.divergence.state, 'not-needed')
+  assert.deepEqual(again.ha.memory.divergence.clearedFor, { name: 'remote_member', timeline: 2 })
   again.server.lsn = 1100
   assert.equal((await again.cycle()).rule, 'rewind', 'the rest of the local WAL was replayed only then')
 })
@@ -37,7 +38,7 @@ test('a standby leader never goes back to an older timeline by itself, and asks 
   assert.equal((await older.cycle()).rule, 'standby-leader-with-lock')
   const streaming = standbyLeader(true, primary(2, 900))
   assert.equal((await streaming.cycle()).rule, 'standby-leader-with-lock')
-  for (const s of [older, streaming]) assert.equal(s.ha.memory.divergence.state, 'idle')
+  for (const s of [older, streaming]) assert.deepEqual(s.ha.memory.divergence, NO_DIVERGENCE)
 })
 
 test('a settled standby leader ends what a sync key of before promised: it would bar all other copies from a promotion', async () => {

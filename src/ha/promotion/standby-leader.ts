@@ -2,7 +2,8 @@ import { isStarting } from '../../cluster/instance.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { observation } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { requestDivergenceCheck } from '../recovery/divergence.ts'
+import { isUnrepaired } from '../recovery/comparison-plan.ts'
+import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
 import { follow } from '../recovery/follow.ts'
 import type { Facts } from '../situation/situation.ts'
 import { forgetPromises } from '../sync/step.ts'
@@ -11,17 +12,14 @@ import { reloadView } from '../view-loading.ts'
 import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 
-/** How long the remote primary may take to say on which timeline it is. */
-const REMOTE_ANSWER_MS = 5000
-
 /** The leader of a standby cluster is never promoted, because the remote primary takes the writes. */
 export async function followRemotePrimary(c: Cycle, { lock }: Facts): Promise<CycleResult> {
   const isSettled = c.postgres.role === 'standby_leader'
   if (isSettled) await forgetPromises(c)
-  if (await remoteIsOnNewerTimeline(c)) await requestDivergenceCheck(c, c.signal)
+  const isBehind = await remoteIsOnNewerTimeline(c)
   await reloadView(c)
-  if (lock === 'won') return follow(c, result('standby-leader-by-acquiring'))
-  return follow(c, isSettled ? result('standby-leader-with-lock', c.name) : result('standby-leader-had-lock'))
+  if (lock === 'won') return follow(c, result('standby-leader-by-acquiring'), isBehind)
+  return follow(c, isSettled ? result('standby-leader-with-lock', c.name) : result('standby-leader-had-lock'), isBehind)
 }
 
 /**
@@ -34,15 +32,14 @@ async function remoteIsOnNewerTimeline(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,
 ): Promise<boolean> {
   const { settings, memory, postgres, recovery } = c
-  const { state } = memory.divergence
   const remote = remoteMember(c)
   if (!remote || !settings.standbyCluster?.host || settings.paused || isStarting(postgres.state)) return false
-  if (state === 'check' || state === 'needed' || state === 'failed') return false
+  if (memory.divergence.isUnanswered || isUnrepaired(memory.divergence)) return false
   const seen = await observation(c)
   if (!seen?.inRecovery || seen.walReceiver?.status === 'streaming') return false
   const local = await recovery.localPosition(c.signal)
   if (!local) return false
-  const source = await withBudget(c.clock, insideCycleMs(c, REMOTE_ANSWER_MS), c.signal, (budget) =>
+  const source = await withBudget(c.clock, insideCycleMs(c, SOURCE_ANSWER_MS), c.signal, (budget) =>
     recovery.rewindSource(remote, budget.signal),
   )
   return source.kind === 'primary' && source.timeline > local.timeline

@@ -9,6 +9,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { streamedTimeline } from '../local-server.ts'
 import { usableSlots } from '../member-key.ts'
+import { isUnrepaired } from '../recovery/comparison-plan.ts'
 import { adviceOn, type DataVerdict, mayHoldRealData } from '../recovery/data-verdict.ts'
 import { askSource, examineData } from '../recovery/examine.ts'
 import { chooseUpstream } from '../upstream.ts'
@@ -37,7 +38,7 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
   if (member?.data.state !== 'running' || member.name === c.name) return null
   if (postgres.role !== 'replica' || !postgres.isAlive()) return null
   const followed = chooseUpstream(c)
-  if (!followed || memory.divergence.state === 'needed' || memory.divergence.state === 'failed') return null
+  if (!followed || isUnrepaired(memory.divergence)) return null
   const sources = {
     leader: { kind: 'member', member },
     upstream: upstreamName(followed) === member.name ? null : followed,

@@ -8,7 +8,7 @@ import { chooseUpstream, remoteMember } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
 import { mayHoldRealData } from './data-verdict.ts'
-import { beginNewCopy } from './divergence.ts'
+import { noteNewData } from './divergence.ts'
 import { isReliedOn } from './wal-check-plan.ts'
 import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
@@ -121,7 +121,7 @@ export async function cloneAndFollow(
   const { memory, copies, log, dataDirectory, lifecycle } = ha
   const leaderName = memory.store.view?.leader?.name ?? null
   const text = cloneText(source, leaderName)
-  beginNewCopy(memory)
+  noteNewData(memory)
   const doubt = syncMode(memory.settings) === 'off' ? null : NEW_COPY
   const cloned = await copies.make({ ...cloneRequest(ha, source, options), doubt }, signal)
   did(ha, 'clone', { source: text, cloned })

@@ -1,18 +1,19 @@
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import type { Recovery } from '../../ports/postgres-recovery.ts'
+import { UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
+import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Memory } from '../memory.ts'
-import type { Divergence } from '../state/divergence.ts'
-import type { Ha } from '../world.ts'
+import type { Divergence, Finding, Term } from '../state/divergence.ts'
+import type { Cycle, Ha } from '../world.ts'
+import { awaitsRepair, countsFor, isComparisonDue, type Seen } from './comparison-plan.ts'
 
 const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
+const OPEN = { isUnanswered: true, clearedFor: null, finding: null } as const
+const NOTHING_FOUND = { finding: null, isUnanswered: false, lastRepair: null } as const
 
 export const NO_DIVERGENCE: Divergence = {
-  state: 'idle',
-  source: null,
-  numberUsedTwice: false,
-  loss: null,
+  clearedFor: null,
   judged: null,
-  checkpoint: 'none',
+  ...NOTHING_FOUND,
   startCheckedAt: LONG_AGO,
   ...NOTHING_TO_REPAIR,
 }
@@ -21,46 +22,60 @@ export const NO_DIVERGENCE: Divergence = {
 const PAUSE_MAX_LOOPS = 32
 
 type Known = Pick<Memory, 'divergence'>
+type Scope = Pick<Cycle, 'memory' | 'recovery' | 'clock' | 'signal'>
 
 function change(memory: Known, changes: Partial<Divergence>): void {
   memory.divergence = { ...memory.divergence, ...changes }
 }
 
-/** Whoever this server follows next, nothing that was found out before counts. */
+/** The data may have been exchanged, so no earlier finding justifies a repair. */
 export function forgetDivergence(memory: Known): void {
-  change(memory, { state: 'idle', checkpoint: 'none' })
+  change(memory, NOTHING_FOUND)
 }
 
-/** New data take the place of those that were compared. */
-export function beginNewCopy(memory: Known): void {
-  change(memory, { state: 'idle', judged: null, ...NOTHING_TO_REPAIR })
+export function endComparison({ memory }: { readonly memory: Known }): void {
+  change(memory, { ...NOTHING_FOUND, clearedFor: null })
 }
 
-/** Marks that the histories must be compared before this server follows a leader, if anything could be done about a difference. */
-export async function requestDivergenceCheck(c: MayRepair, signal: AbortSignal): Promise<void> {
-  change(c.memory, { checkpoint: 'none' })
-  const { state } = c.memory.divergence
-  if (state !== 'needed' && state !== 'check' && (await canRepair(c, signal))) change(c.memory, { state: 'check' })
+/** Drops what no longer counts for this source, and opens a comparison if one is due. */
+export async function review(c: Scope, source: Upstream | null, server: Seen, mayRemove: boolean): Promise<void> {
+  const { memory } = c
+  const { finding, judged, awaitsRemoval } = memory.divergence
+  const isPaused = memory.settings.paused
+  const term = source && termOf(source)
+  if (term && judged && judged.leader !== term.name) change(memory, { judged: null })
+  if (term && finding && awaitsRepair(memory.divergence) && !countsFor(finding, term)) noteQuestion(memory)
+  // A setting that has come to allow a new copy ends the backoff, but data are never removed for an old finding.
+  if (awaitsRemoval && mayRemove && !isPaused) change(memory, { ...OPEN, awaitsRemoval: false, retryAt: LONG_AGO })
+  const facts = { server, leader: source?.kind === 'member' ? term : null, isPaused, now: c.clock.now() }
+  if (isComparisonDue(memory.divergence, facts)) await endClearance(c, source)
 }
 
-/** What was found out about another leader says nothing about this one. */
-export function compareAgainWith(memory: Known, source: string): void {
-  const { state, source: known, judged } = memory.divergence
-  if (judged && judged.leader !== source) change(memory, { judged: null })
-  if (state === 'needed' && known?.name !== source) change(memory, { state: 'check' })
+/** The leader is asked only if a repair could follow. After a failed repair, its error remains the obstacle to report. */
+export async function endClearance({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
+  if (mayNeedRepair(memory)) return
+  const isPermitted = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
+  const obstacle = isPermitted ? null : await recovery.rewindObstacle(signal)
+  if (obstacle === null) noteQuestion(memory)
+  else noteCleared(memory, source && termOf(source), obstacle)
 }
 
-export function compareAgain(memory: Known): void {
-  change(memory, { state: 'check' })
+function termOf(source: Upstream): Term {
+  const published = source.kind === 'member' ? source.member.data.timeline : null
+  return { name: upstreamName(source), timeline: published ?? UNKNOWN_TIMELINE }
 }
 
-export function noteComparison(
-  memory: Known,
-  isRepairNeeded: boolean,
-  found: Pick<Divergence, 'source' | 'numberUsedTwice' | 'loss'>,
-): void {
-  if (isRepairNeeded) change(memory, { ...found, state: 'needed' })
-  else change(memory, { ...found, state: 'not-needed', ...NOTHING_TO_REPAIR })
+export function noteQuestion(memory: Known): void {
+  change(memory, OPEN)
+}
+
+export function noteFinding(memory: Known, finding: Finding): void {
+  change(memory, { ...NOTHING_FOUND, finding })
+}
+
+/** @param obstacle why no repair would be possible, if the histories were not compared for that reason */
+export function noteCleared(memory: Known, clearedFor: Term | null, obstacle: string | null = null): void {
+  change(memory, { ...NOTHING_FOUND, ...NOTHING_TO_REPAIR, clearedFor, obstacle })
 }
 
 export function noteStartChecked(memory: Known, startCheckedAt: Instant): void {
@@ -75,8 +90,10 @@ export function noteObstacle(memory: Known, obstacle: string): void {
   change(memory, { obstacle })
 }
 
-export function noteRepaired(memory: Known): void {
-  change(memory, { state: 'done', judged: null, ...NOTHING_TO_REPAIR })
+/** A rewind or a new copy takes the place of the data that were compared. */
+export function noteNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
+  noteCleared(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
+  change(memory, { lastRepair, judged: null })
 }
 
 /** Each attempt takes the server away from its readers: one that failed is not repeated at once. */
@@ -84,7 +101,7 @@ export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obsta
   const { failures } = memory.divergence
   const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
-  change(memory, { state: 'failed', obstacle, failures: failures + 1, retryAt })
+  change(memory, { lastRepair: 'failed', isUnanswered: false, obstacle, failures: failures + 1, retryAt })
 }
 
 /** A new copy was refused, perhaps after the source has read all its files: the repair stays due, after the longest pause. */
@@ -96,41 +113,14 @@ export function noteDataKept(memory: Known): void {
   change(memory, { awaitsRemoval: true })
 }
 
-/**
- * A failed rewind is tried again after its pause, and at once when a setting has come to allow a new copy. It begins with a
- * comparison: the leader may be another one by now, and data are never removed for an old finding.
- */
-export function reopenFailedRepair(memory: Known, mayRemove: boolean, now: Instant): void {
-  const { state, awaitsRemoval, retryAt } = memory.divergence
-  if (awaitsRemoval && mayRemove) change(memory, { state: 'check', awaitsRemoval: false, retryAt: LONG_AGO })
-  else if (state === 'failed' && now >= retryAt) change(memory, { state: 'check' })
-}
-
 /** The repaired server has been started. */
 export function noteStartAfterRepair(memory: Known): void {
-  if (memory.divergence.state === 'done') change(memory, { state: 'idle' })
+  if (memory.divergence.lastRepair === 'rewound') change(memory, { lastRepair: null })
 }
 
 /** WAL of the leader's timeline comes in after all. */
 export function noteFollowing(memory: Known): void {
-  if (memory.divergence.state === 'failed') change(memory, { state: 'not-needed', obstacle: null })
-}
-
-/** @param checkpoint `confirmed`: the control file shows the new timeline, and others can rewind from this primary */
-export function noteCheckpoint(memory: Known, checkpoint: Divergence['checkpoint'] | 'confirmed'): void {
-  change(memory, checkpoint === 'confirmed' ? { state: 'checkpointed' } : { checkpoint })
-}
-
-interface MayRepair {
-  readonly memory: Known
-  readonly recovery: Pick<Recovery, 'removeOnDivergedTimelines' | 'rewindObstacle'>
-}
-
-async function canRepair({ recovery, memory }: MayRepair, signal: AbortSignal): Promise<boolean> {
-  if (recovery.removeOnDivergedTimelines) return true
-  const obstacle = await recovery.rewindObstacle(signal)
-  if (obstacle !== null) noteObstacle(memory, obstacle)
-  return obstacle === null
+  if (memory.divergence.lastRepair === 'failed') change(memory, { ...NOTHING_FOUND, obstacle: null })
 }
 
 /** In a pause the agent rewinds only a primary that it has demoted on request. Any other member may have data that the DBA still needs. */
@@ -138,8 +128,6 @@ export function repairAwaitsResume({ memory, postgres }: Pick<Ha, 'memory' | 'po
   return memory.settings.paused && postgres.role !== 'demoted'
 }
 
-/** Something is to be done about the local history, and it can be done. */
-export async function repairIsPending(c: MayRepair, signal: AbortSignal): Promise<boolean> {
-  const { state } = c.memory.divergence
-  return (state === 'check' || state === 'needed') && (await canRepair(c, signal))
+export function mayNeedRepair({ divergence }: Known): boolean {
+  return divergence.isUnanswered || awaitsRepair(divergence)
 }

@@ -6,13 +6,14 @@ import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgr
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Cycle } from '../world.ts'
 import { compareHistories, type HistoryComparison, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
+import { awaitsRepair, isUnrepaired } from './comparison-plan.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
-import { compareAgain, noteComparison, noteJudged, noteObstacle } from './divergence.ts'
+import { noteCleared, noteFinding, noteJudged, noteObstacle, noteQuestion } from './divergence.ts'
 
 type Scope = Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>
 
 /** How long the leader may take to answer the questions of the divergence check. */
-const SOURCE_ANSWER_MS = 5000
+export const SOURCE_ANSWER_MS = 5000
 /** Shorter than the time after which a replica that does not stream is reported. */
 const STRANDED_MS = 15_000
 const VERDICT_LASTS_MS = 60_000
@@ -77,19 +78,16 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   }
   log.info(`primary_timeline=${leader.timeline}`)
   const { found, end, lastChange, verdict } = await examineData(c, name, local, leader)
+  const term = { name, timeline: leader.timeline }
   if (verdict === 'other-system') {
     log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
-    const other = { name, timeline: leader.timeline }
-    return noteComparison(memory, true, { source: other, numberUsedTwice: false, loss: null })
+    return noteFinding(memory, { ...term, fork: null, numberUsedTwice: false, loss: null })
   }
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = found.because === 'number-used-twice'
-  noteComparison(memory, found.needed, {
-    source: { name, timeline: leader.timeline, fork: found.switchpoint },
-    numberUsedTwice,
-    loss,
-  })
+  if (found.needed) noteFinding(memory, { ...term, fork: found.switchpoint, numberUsedTwice, loss })
+  else noteCleared(memory, term)
   journal.record({
     kind: 'decided',
     what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
@@ -111,15 +109,15 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
 /** A member that cannot follow needs a verdict for its advice, also where no setting allows a repair. */
 export async function keepVerdictCurrent(c: Scope, source: Upstream): Promise<void> {
   const { memory, clock } = c
-  const { state, judged } = memory.divergence
+  const { isUnanswered, judged } = memory.divergence
   const { isLeftBehind } = memory.report
   const { stuck } = memory.rebuild
   const isCutOff = stuck !== null && stuck.end !== null && elapsedMs(stuck.since, clock.now()) >= STRANDED_MS
-  if (!(isCutOff || isLeftBehind || memory.start.failed || state === 'needed' || state === 'failed'))
+  if (!(isCutOff || isLeftBehind || memory.start.failed || isUnrepaired(memory.divergence)))
     return judged ? noteJudged(memory, null) : undefined
-  if (state === 'check' || (judged && elapsedMs(judged.at, clock.now()) < VERDICT_LASTS_MS)) return
+  if (isUnanswered || (judged && elapsedMs(judged.at, clock.now()) < VERDICT_LASTS_MS)) return
   // The repair acts on a verdict, so both come from the same comparison.
-  if (state === 'needed') return judged?.verdict === 'other-system' ? compareAgain(memory) : undefined
+  if (awaitsRepair(memory.divergence)) return judged?.verdict === 'other-system' ? noteQuestion(memory) : undefined
   const name = upstreamName(source)
   const local = await c.recovery.localPosition(c.signal)
   const leader = local && (await askSource(c, source))

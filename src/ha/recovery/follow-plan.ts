@@ -2,6 +2,7 @@ import type { Role } from '../../cluster/instance.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { StandbyRole, Upstream } from '../../ports/upstream.ts'
+import type { RunningStandby } from './comparison-plan.ts'
 
 /** A running standby, and whom it should follow. */
 export interface FollowFacts {
@@ -19,35 +20,28 @@ export interface FollowFacts {
   readonly timeline: Timeline | null
   readonly leaderTimeline: Timeline | null
   readonly isStreaming: boolean
+  /** Its files, or the remote primary, show another timeline than the one that it should be on. */
+  readonly mayHaveForked: boolean
 }
 
-export type FollowStep =
-  | 'keep the old leader'
-  | 'restart'
-  | 'reload'
-  | 'become standby leader'
-  | 'compare histories'
-  | 'nothing'
+type FollowStep = 'keep the old leader' | 'restart' | 'reload' | 'become standby leader' | 'nothing'
+
+export function planFollowing(facts: FollowFacts): { readonly step: FollowStep; readonly signs: RunningStandby } {
+  const { timeline, leaderTimeline } = facts
+  const step = nextStep(facts)
+  const lead = timeline === null || leaderTimeline === null ? 0 : timeline - leaderTimeline
+  const isAheadOfDcs = lead > 0 && facts.isStreaming
+  // Another timeline than the leader's is normal until the standby has the right upstream.
+  const isAstray = facts.mayHaveForked || (step === 'nothing' && lead !== 0 && !isAheadOfDcs)
+  return { step, signs: { isTurning: step === 'reload' || step === 'restart', isAstray, isAheadOfDcs } }
+}
 
 /** What makes a standby follow its upstream: the first that applies. */
-export function planFollowing(facts: FollowFacts): FollowStep {
+function nextStep(facts: FollowFacts): FollowStep {
   const { isStandbyCluster, upstream, role, currentRole, difference, isFedByStranger } = facts
-  if (isStandbyCluster && role === 'replica' && !hasAddress(upstream)) return 'keep the old leader'
+  const hasAddress = upstream !== null && (upstream.kind === 'remote' || upstream.member.data.connUrl !== null)
+  if (isStandbyCluster && role === 'replica' && !hasAddress) return 'keep the old leader'
   if (upstream === null && isFedByStranger) return 'nothing'
   if (difference !== 'none') return difference
-  if (role === 'standby_leader' && currentRole !== 'standby_leader') return 'become standby leader'
-  return isOnAnotherTimeline(facts) ? 'compare histories' : 'nothing'
-}
-
-/**
- * A standby on timeline 1 whose leader is on 2 has to follow. A standby on timeline 3 whose leader is on 2 gets WAL from nobody: 3
- * may be that of a leader who was soon given up. Where it streams, the leader's word in the store is older than its WAL.
- */
-function isOnAnotherTimeline({ timeline, leaderTimeline, isStreaming }: FollowFacts): boolean {
-  if (timeline === null || leaderTimeline === null || timeline === leaderTimeline) return false
-  return timeline < leaderTimeline || !isStreaming
-}
-
-function hasAddress(upstream: Upstream | null): boolean {
-  return upstream !== null && (upstream.kind === 'remote' || upstream.member.data.connUrl !== null)
+  return role === 'standby_leader' && currentRole !== role ? 'become standby leader' : 'nothing'
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
+import { upstreamName } from '../../ports/upstream.ts'
 import { Scene } from '../testing/scene.ts'
 
 /** A replica whose replay stands still. */
@@ -85,5 +86,33 @@ test('a standby that somebody promoted behind our back is found by its own next 
   })
   await s.cycle()
   assert.deepEqual(asked, [2])
-  assert.equal(s.ha.memory.divergence.state, 'check')
+  assert.ok(s.ha.memory.divergence.isUnanswered)
+})
+
+test('a standby asks each leader once, and turns to a new one before it asks', async () => {
+  const s = new Scene().leader('b')
+  s.ha.recovery.rewindSource = async (source) => {
+    s.calls.push(`ask ${upstreamName(source)}`)
+    return { kind: 'primary', timeline: timeline(1), lsn: lsn(5000), history: [] }
+  }
+  for (let i = 0; i < 3; i++) await s.cycle()
+  s.leader('c').server.difference = 'reload'
+  await s.cycle()
+  s.server.difference = 'none'
+  for (let i = 0; i < 3; i++) await s.cycle()
+  assert.deepEqual(
+    s.calls.filter((call) => /^ask|following/.test(call)),
+    ['ask b', 'reload following c as replica', 'ask c'],
+  )
+})
+
+test('a finding does not justify a rewind once the same leader is on a later timeline', async () => {
+  const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2, checkpoint_after_promote: false })
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
+  assert.equal((await s.cycle()).rule, 'rewind')
+  const history = [{ timeline: timeline(1), switchpoint: lsn(1000), reason: '' }]
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(3), lsn: lsn(5000), history }
+  s.member('b', { role: 'primary', timeline: 3 })
+  assert.equal((await s.cycle()).rule, 'start-secondary')
+  assert.ok(!s.did('rewind'))
 })

@@ -13,7 +13,7 @@ import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { type Facts, leads } from '../situation/situation.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { repairAwaitsResume, repairIsPending } from './divergence.ts'
+import { mayNeedRepair, repairAwaitsResume } from './divergence.ts'
 import { planRecovery, type RecoveryFacts } from './recovery-plan.ts'
 import { rejoin } from './rejoin.ts'
 import { noteStartOrdered, permissionToLaunch } from './start.ts'
@@ -26,7 +26,7 @@ export async function leaveStopped(c: Cycle, known: Facts): Promise<CycleResult>
     return result('paused-lock-removed-not-running')
   }
   const isRewinding =
-    c.memory.divergence.state === 'done' || (!repairAwaitsResume(c) && (await repairIsPending(c, c.signal)))
+    c.memory.divergence.lastRepair === 'rewound' || (!repairAwaitsResume(c) && mayNeedRepair(c.memory))
   return isRewinding ? recover(c, known) : result('paused-not-running')
 }
 

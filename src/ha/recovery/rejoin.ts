@@ -8,7 +8,7 @@
  * 4. If the histories have diverged, save the diverged WAL. Then run pg_rewind, or make a new copy.
  * 5. Measure its WAL, and start it as a standby.
  *
- * A running standby takes steps 2 and 4 when it gets a new upstream (follow.ts).
+ * A running standby takes steps 2 and 4 too (follow.ts). comparison-plan.ts says when step 2 is due.
  * The file operations of steps 4 and 5 are in src/postgres: `rewind` in rewind/server-recovery.ts and `prepareData` in lifecycle/start.ts.
  */
 
@@ -26,16 +26,8 @@ import { chooseUpstream, divergenceSource, remoteMember } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
 import type { CopyScope } from './clone.ts'
-import {
-  compareAgainWith,
-  forgetDivergence,
-  noteFailedRepair,
-  noteObstacle,
-  noteRepaired,
-  reopenFailedRepair,
-  repairAwaitsResume,
-  requestDivergenceCheck,
-} from './divergence.ts'
+import { awaitsRepair, type Seen } from './comparison-plan.ts'
+import { endComparison, noteFailedRepair, noteNewData, noteObstacle, repairAwaitsResume, review } from './divergence.ts'
 import { compareWith, keepVerdictCurrent } from './examine.ts'
 import { needsCrashRecovery, type RecoveryFacts } from './recovery-plan.ts'
 import { isRepairDue, planRepair, type RepairFacts, type RepairMeans } from './repair-plan.ts'
@@ -85,39 +77,28 @@ function beginCrashRecovery(
 
 async function repairBeforeStart(c: RepairScope): Promise<CycleResult | null> {
   // The lock holder has no leader whose history it could compare. Its agent promotes it as soon as it is up.
-  if (holdsLock(c) && !c.settings.standbyCluster) {
-    forgetDivergence(c.memory)
-    return null
-  }
-  const { state } = c.memory.divergence
-  if (state !== 'done' && state !== 'failed') await requestDivergenceCheck(c, c.signal)
-  return repairDivergence(c)
+  if (!holdsLock(c) || c.settings.standbyCluster) return repairDivergence(c, 'stopped')
+  endComparison(c)
+  return null
 }
 
 /** Steps 2 to 4. @returns `null`: nothing to do, or nothing that can be done */
-export async function repairDivergence(c: RepairScope): Promise<CycleResult | null> {
+export async function repairDivergence(c: RepairScope, server: Seen): Promise<CycleResult | null> {
   const source = divergenceSource(c)
+  await review(c, source, server, removalSetting(c) !== null)
   if (!source) return null
-  await compareIfDue(c, source)
+  await keepVerdictCurrent(c, source)
+  if (c.memory.divergence.isUnanswered) await compareWith(c, source)
   if (repairAwaitsResume(c)) return null
   const unusable = await findUnusableData(c)
   return unusable ? replaceUnusableData(c, source, unusable) : beginRepair(c, source)
-}
-
-/** Step 2. */
-async function compareIfDue(c: RepairScope, source: Upstream): Promise<void> {
-  compareAgainWith(c.memory, upstreamName(source))
-  if (c.memory.divergence.awaitsRemoval && !c.settings.paused)
-    reopenFailedRepair(c.memory, removalSetting(c) !== null, c.clock.now())
-  await keepVerdictCurrent(c, source)
-  if (c.memory.divergence.state === 'check') await compareWith(c, source)
 }
 
 /** Step 3. The search reads every directory, so it waits for a refused start or a rewind that is due. */
 async function findUnusableData(
   c: Pick<Cycle, 'memory' | 'postgres' | 'recovery' | 'signal'>,
 ): Promise<UnusableData | null> {
-  const isDiverged = c.memory.divergence.state === 'needed'
+  const isDiverged = awaitsRepair(c.memory.divergence)
   if (c.postgres.isAlive() || !(c.memory.start.failed || isDiverged)) return null
   const suspect = await c.recovery.suspectFile(c.signal)
   // No setting has to allow this copy, because the old data are kept.
@@ -210,7 +191,7 @@ async function rewind(
   const reason = outcome.kind === 'done' ? {} : { reason: outcome.reason }
   did(ha, 'pg_rewind', { source: name, outcome: outcome.kind, ...reason })
   if (outcome.kind === 'done') {
-    noteRepaired(memory)
+    noteNewData(memory, 'rewound')
     return true
   }
   if (outcome.kind === 'postponed') {

@@ -1,6 +1,7 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { Divergence } from '../state/divergence.ts'
+import { awaitsRepair } from './comparison-plan.ts'
 import { staysOut } from './data-verdict.ts'
 
 /** A member whose WAL is not all in the history of its leader, and what could be done about it. */
@@ -35,7 +36,7 @@ export type Repair =
 /** Whether the data are to be repaired now. */
 export function isRepairDue(facts: RepairFacts): boolean {
   const { divergence, now } = facts
-  return divergence.state === 'needed' && !standbyLeaderGoesFirst(facts) && now >= divergence.retryAt
+  return awaitsRepair(divergence) && !standbyLeaderGoesFirst(facts) && now >= divergence.retryAt
 }
 
 /** How the data are taken back into the history of the leader: the mildest means that works. */
@@ -44,7 +45,7 @@ export function planRepair({ divergence, isStandbyCluster, hasWalGap }: RepairFa
   const verdict = divergence.judged?.verdict
   if (verdict === 'other-system') return { kind: 'none', because: 'the leader is another database system' }
   // pg_rewind would undo only the changes before the gap, and delete the WAL after it together with the note of the doubt.
-  if (rewindObstacle === null && !hasWalGap && !divergence.numberUsedTwice)
+  if (rewindObstacle === null && !hasWalGap && !divergence.finding?.numberUsedTwice)
     return { kind: needsCrashRecovery ? 'crash recovery' : 'pg_rewind' }
   if (hasWalGap || staysOut(verdict)) return { kind: 'none', because: 'pg_waldump cannot read all of its WAL' }
   // Old leader A and new leader B both call their history timeline 5: pg_rewind compares numbers, and would see nothing to do on A.
@@ -60,6 +61,6 @@ export function planRepair({ divergence, isStandbyCluster, hasWalGap }: RepairFa
  */
 function standbyLeaderGoesFirst(facts: RepairFacts): boolean {
   const { divergence, isStandbyCluster, holdsLock, startFailed, leaderTimeline } = facts
-  if (!isStandbyCluster || holdsLock || !divergence.source || startFailed) return false
-  return leaderTimeline === null || leaderTimeline < divergence.source.timeline
+  if (!isStandbyCluster || holdsLock || !divergence.finding || startFailed) return false
+  return leaderTimeline === null || leaderTimeline < divergence.finding.timeline
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
+import { awaitsRepair } from './comparison-plan.ts'
 
 /** A former primary that went on after its leader had left its timeline at 900. */
 function diverged(): Scene {
@@ -69,7 +70,7 @@ function divergedStandby(): Scene {
 test('in a standby cluster the others rewind after their leader, so that a site lost meanwhile ruins one copy only', async () => {
   const s = divergedStandby()
   assert.equal((await s.cycle()).rule, 'start-secondary')
-  assert.equal(s.ha.memory.divergence.state, 'needed')
+  assert.ok(awaitsRepair(s.ha.memory.divergence))
   s.leader(null).tags = { nofailover: true }
   await s.cycle()
   assert.ok(!s.did('rewind'), 'nor where nobody leads')
@@ -93,7 +94,7 @@ test('a member that was to be rewound from the site compares again with its own 
   s.config({}).member('b', { role: 'primary', timeline: 1 })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(1), lsn: lsn(5000), history: [] }
   assert.equal((await s.cycle()).rule, 'following-leader')
-  assert.equal(s.ha.memory.divergence.state, 'not-needed')
+  assert.deepEqual(s.ha.memory.divergence.clearedFor, { name: 'b', timeline: 1 })
   assert.ok(!s.did('rewind'))
 })
 

@@ -134,7 +134,7 @@ export async function reinitializeFrom(
 
 /** Writes down what is thrown away, and by whom, before it is. */
 export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
-  const { loss } = c.memory.divergence
+  const loss = c.memory.divergence.finding?.loss
   if (loss) did(c, 'throw away WAL', { ...loss, by })
 }
 
@@ -148,9 +148,9 @@ export async function saveDivergedWal(
   by: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const { state, source, numberUsedTwice } = ha.memory.divergence
-  const isCompared = (state === 'needed' || state === 'failed') && source?.name === upstreamName(leader)
-  const known = { knownFork: isCompared ? (source.fork ?? null) : null, numberUsedTwice: isCompared && numberUsedTwice }
+  const { finding } = ha.memory.divergence
+  const found = finding?.name === upstreamName(leader) ? finding : null
+  const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal({ leader, by, ...known }, signal)
   if (!report) return
   did(ha, 'save diverged WAL', report)

@@ -9,7 +9,7 @@ import { deleteLock } from '../lock/lock.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { handleRequestAsLeader } from '../requests/failover-request.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { noteStartAfterRepair } from './divergence.ts'
+import { mayNeedRepair, noteStartAfterRepair } from './divergence.ts'
 import { comesUpAsPrimary, noteCrashRecovery, noteStartEnded, takeUnverifiedStart } from './start.ts'
 
 /** Whether a server is starting that either belongs to the leader or will take writes. In a pause every start is the DBA's business. */
@@ -38,7 +38,7 @@ export async function watchStart(c: Cycle): Promise<CycleResult> {
 /** True once for each start that has failed. A server that is down because it awaits a rewind has not failed. */
 export function hasStartFailed({ memory, postgres }: Pick<Cycle, 'memory' | 'postgres'>): boolean {
   if (!takeUnverifiedStart(memory)) return false
-  if (!postgres.isAlive()) return memory.divergence.state !== 'check' && memory.divergence.state !== 'needed'
+  if (!postgres.isAlive()) return !mayNeedRepair(memory)
   noteCrashRecovery(memory, 'untried')
   noteStartAfterRepair(memory)
   return false

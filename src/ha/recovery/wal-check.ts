@@ -26,7 +26,8 @@ export async function checkWalBeforeStart(
 ): Promise<{ readonly mayRecover: boolean; readonly wal: MeasuredWal | null }> {
   const { view, settings, name, memory, recovery, clock, log } = c
   // A backup that was restored by hand, or a copy whose agent was killed before it noted that. pg_rewind leaves a label too.
-  const isCopy = memory.divergence.state !== 'done' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
+  const isCopy =
+    memory.divergence.lastRepair !== 'rewound' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
   if (isCopy) {
     await setDoubt(c, NEW_COPY)
     return { mayRecover: false, wal: null }

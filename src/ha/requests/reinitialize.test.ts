@@ -148,7 +148,7 @@ test('consent to lose a slot cancels no action, and consent to cancel one loses 
 })
 
 test('a slot that the primary has, or one on a diverged timeline, does not hold up a reinitialization', async () => {
-  const diverged = withSlot({ gap: 'missing' }).remembers('divergence', { state: 'failed' })
+  const diverged = withSlot({ gap: 'missing' }).remembers('divergence', { lastRepair: 'failed' })
   for (const s of [withSlot({}), withSlot({ gap: 'ahead' }), withSlot(null, { cdc: 'ready' }), diverged])
     assert.equal((await reinitialize(s.ha, PLAIN, never)).text, 'reinitialize started')
 })
@@ -156,6 +156,6 @@ test('a slot that the primary has, or one on a diverged timeline, does not hold 
 test('a diverged member publishes no logical slot, so that status advises no switchover to it', async () => {
   const s = withSlot({ gap: 'missing' })
   assert.deepEqual((await memberData(s.ha, never))['logical_slots'], { cdc: 'ready' })
-  s.remembers('divergence', { state: 'failed' })
+  s.remembers('divergence', { lastRepair: 'failed' })
   assert.deepEqual((await memberData(s.ha, never))['logical_slots'], {})
 })

@@ -5,28 +5,20 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { isPrimary, type ServerScope } from '../local-server.ts'
 import { isFailsafeActive } from '../lock/failsafe.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { requestDivergenceCheck } from '../recovery/divergence.ts'
 import type { Cycle, Ha } from '../world.ts'
 
-/** What every good cycle does last: slots, and the first callback. */
-export async function syncSlotsAndFirstCallback(
-  c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'actions' | 'clock' | 'log' | 'slots' | 'callbacks' | 'recovery'>,
-  outcome: CycleResult,
-): Promise<CycleResult> {
-  const { actions, settings, postgres, slots, callbacks } = c
-  const promoting = actions.running?.kind === 'promote'
-  if ((actions.running !== null && !promoting) || isStarting(postgres.state) || !postgres.isAlive()) return outcome
-  const missing = await slots.sync(c.view, settings, c.signal)
-  if (!callbacks.attempted) {
-    if (!promoting && !(await isPrimary(c))) await requestDivergenceCheck(c, c.signal)
-    callbacks.fire('on_start', postgres.role)
-  }
+/** @param missing the logical slots that this server lacks */
+export async function copyMissingSlots(
+  c: ServerScope & Pick<Cycle, 'view' | 'settings' | 'actions' | 'clock' | 'log' | 'slots'>,
+  missing: readonly string[],
+): Promise<CycleResult | null> {
+  const { actions, settings, slots } = c
   // A copy restarts the server.
-  if (settings.paused) return outcome
+  if (settings.paused || actions.running) return null
   const leader = leaderMember(c.view)
-  if (promoting || missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return outcome
+  if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
   const begun = actions.begin(longAction('copy_logical_slots'), (signal) => slots.copyLogical(missing, leader, signal))
-  return begun.kind === 'begun' ? result('copying-slots', missing) : outcome
+  return begun.kind === 'begun' ? result('copying-slots', missing) : null
 }
 
 /**

@@ -8,6 +8,8 @@ import { endIdleness } from '../demotion/idle-primary.ts'
 import { endVacancy } from '../leadership/take-lock.ts'
 import { forgetFailsafe } from '../lock/failsafe.ts'
 import { endAttempt } from '../promotion/attempt.ts'
+import { endCheckpoint } from '../promotion/first-checkpoint.ts'
+import { endComparison } from '../recovery/divergence.ts'
 import type { Cycle } from '../world.ts'
 import { type Facts, leads, type Situation } from './situation.ts'
 
@@ -33,6 +35,9 @@ const LIFETIMES: readonly Lifetime[] = [
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
   { lastsWhile: (now) => !leads(now), ends: [forgetFailsafe] },
+  // A primary writes WAL that no comparison has seen.
+  { lastsWhile: (now) => now.role !== 'primary', ends: [endComparison] },
+  { lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation), ends: [endCheckpoint] },
 ]
 
 export function endExpiredState(c: Scope, facts: Facts, situation: Situation): void {

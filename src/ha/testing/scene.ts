@@ -26,7 +26,6 @@ import { createHa } from '../create.ts'
 import { runCycle } from '../cycle.ts'
 import type { Memory } from '../memory.ts'
 import type { CycleResult } from '../messages.ts'
-import { noteCheckpoint } from '../recovery/divergence.ts'
 import type { Ha } from '../world.ts'
 
 export const SYSTEM_ID = '7000000000000000001'
@@ -253,7 +252,7 @@ export class Scene {
       clusterState: 'in production',
     })
     this.remembers('lease', { until: later(this.nowMs as Instant, 20_000) })
-    noteCheckpoint(this.ha.memory, 'confirmed')
+    this.remembers('checkpoint', { timeline: timeline(this.server.timeline), state: 'announced' })
     return this
   }
 

@@ -8,7 +8,7 @@ import type {
   StartOutcome,
   StopRequest,
 } from '../../ports/postgres.ts'
-import type { StandbyRole } from '../../ports/upstream.ts'
+import { planTurn, type Turn } from '../core/turn.ts'
 import { errorText } from '../files.ts'
 import { signalProcess } from '../processes/process-table.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
@@ -131,20 +131,8 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
-    if (!this.#parts.server.isAlive()) await this.#hooks.beforeFollowing(signal)
-    return this.#follow(request, signal)
-  }
-
-  /** A change of role runs `on_role_change` once, in place of the callback of the start, restart or reload. */
-  async #follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
     const { server, files, callbacks, log } = this.#parts
-    const { role, timeoutMs } = request
-    const changesRole = callbacks.attempted && isRoleChange(server.role, role)
-    let isOwed = changesRole
-    const tell = (): void => {
-      if (isOwed) callbacks.fire('on_role_change', role)
-      isOwed = false
-    }
+    if (!server.isAlive()) await this.#hooks.beforeFollowing(signal)
     try {
       await files.putRecoverySettings(request.upstream, signal)
     } catch (error) {
@@ -152,16 +140,33 @@ export class Lifecycle implements ServerLifecycle {
       if (!server.isAlive()) cannotStart(this.#parts, errorText(error))
       return 'failed'
     }
-    if (changesRole) this.#startup.pending = 'silent'
-    const start = { role, timeoutMs, callback: !changesRole, launched: tell, following: request }
-    if (!server.isAlive()) return this.start(start, signal)
-    if (!request.reload) return this.#restart(start, signal)
+    const turn = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
+    if (turn.callback === 'on_role_change') this.#startup.pending = 'silent'
+    return turn.means === 'reload'
+      ? this.#turnByReload(turn, request, signal)
+      : this.#turnByLaunch(turn, request, signal)
+  }
+
+  /** A new role is announced at the first launch, because a standby may take long to open and its clients must move now. */
+  #turnByLaunch({ means, callback }: Turn, following: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
+    const { role, timeoutMs } = following
+    const isAtLaunch = callback === 'on_role_change'
+    let launches = 0
+    const launched = (): void => {
+      if (isAtLaunch && ++launches === 1) this.#parts.callbacks.fire(callback, role)
+    }
+    const start = { role, timeoutMs, callback: !isAtLaunch, launched, following }
+    return means === 'start' ? this.start(start, signal) : this.#restart(start, signal)
+  }
+
+  async #turnByReload({ callback }: Turn, { role, upstream }: FollowRequest, signal: AbortSignal): Promise<'running'> {
+    const { server, files, callbacks } = this.#parts
     if (!isStarting(server.state)) this.#startup.pending = null
     await files.writeServerConfiguration(signal)
-    if (server.reload() && !changesRole) callbacks.fire('on_reload', server.role)
-    if (request.upstream) void endOldReceiver(this.#parts)
-    if (changesRole) server.becomes(role)
-    tell()
+    const isSignalled = server.reload()
+    if (upstream) void endOldReceiver(this.#parts)
+    if (callback === 'on_role_change') server.becomes(role)
+    if (isSignalled || callback === 'on_role_change') callbacks.fire(callback, server.role)
     return 'running'
   }
 
@@ -209,10 +214,4 @@ export class Lifecycle implements ServerLifecycle {
     const running = server.current()
     return running && (await wasToldToPromote(dataDirectory.path, running)) ? 'promoted' : 'replica'
   }
-}
-
-/** Whether following in the new role is told by on_role_change instead of the callback of what is done. */
-function isRoleChange(from: Role, to: StandbyRole): boolean {
-  if (from === 'primary' || from === 'demoted') return true
-  return (from === 'standby_leader' || from === 'replica') && from !== to
 }

@@ -10,6 +10,7 @@ import type {
   StartOutcome,
   StopRequest,
 } from '../../../src/ports/postgres.ts'
+import { planTurn } from '../../../src/postgres/core/turn.ts'
 import type { SimCallbacks, SimLocalServer } from './adapter.ts'
 import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import type { ManagedNames } from './managed-names.ts'
@@ -56,18 +57,22 @@ export class SimLifecycle implements ServerLifecycle {
     const { server } = this.#local
     const { files } = server
     if (!files || this.#isUnfinished(request.upstream !== null)) return 'failed'
-    files.standbySignal = files.standbySignal || !request.reload
+    const { means } = planTurn(
+      { isAlive: server.postmaster !== null, role: this.#postgres.role, isRoleKnown: this.#callbacks.attempted },
+      request,
+    )
+    files.standbySignal = files.standbySignal || means !== 'reload'
     files.upstream = upstreamHost(request.upstream)
     files.usesSlot = usesSlot(request.upstream)
     this.#postgres.becomes(request.role)
     if (server.postmaster?.inRecovery !== false && !server.postmaster?.isPromoting) this.#names.chosen = undefined
-    if (request.reload) {
+    if (means === 'reload') {
       this.#names.write(request.role)
       reloadServer(this.#local)
       this.#callbacks.fire()
       return 'running'
     }
-    if (server.postmaster !== null) {
+    if (means === 'restart') {
       this.#postgres.enters('restarting')
       const stop: StopRequest = { mode: 'fast', checkpoint: false, limitMs: null, forRestart: true }
       if (!(await stopServer(this.#local, stop, signal))) return 'failed'

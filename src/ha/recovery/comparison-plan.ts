@@ -1,0 +1,49 @@
+/**
+ * Invariant: a comparison of histories counts only for the leader, the timeline and the data that it compared. Otherwise the agent
+ * could discard WAL that the present leader has, or let a standby replay one history on top of another.
+ */
+import type { Instant } from '../../cluster/time.ts'
+import type { Divergence, Term } from '../state/divergence.ts'
+
+export type Seen = RunningStandby | 'stopped'
+
+export interface RunningStandby {
+  /** It gets another upstream in this cycle. */
+  readonly isTurning: boolean
+  /** Its timeline suggests that it cannot follow. */
+  readonly isAstray: boolean
+  /** It streams a later timeline than the leader has published, so the DCS is outdated. */
+  readonly isAheadOfDcs: boolean
+}
+
+interface ComparisonFacts {
+  readonly server: Seen
+  /** As published. `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
+  readonly leader: Term | null
+  readonly isPaused: boolean
+  readonly now: Instant
+}
+
+export function countsFor(compared: Term, leader: Term): boolean {
+  return compared.name === leader.name && compared.timeline >= leader.timeline
+}
+
+/** A failed repair has used up its finding, so the next attempt needs a new one. */
+export function awaitsRepair({ finding, lastRepair }: Divergence): boolean {
+  return finding !== null && lastRepair !== 'failed'
+}
+
+export function isUnrepaired({ finding, lastRepair }: Divergence): boolean {
+  return finding !== null || lastRepair === 'failed'
+}
+
+export function isComparisonDue(known: Divergence, { server, leader, isPaused, now }: ComparisonFacts): boolean {
+  const { clearedFor, lastRepair } = known
+  if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true
+  // The files of a stopped server may have changed in any way, unless a repair was the last to touch them.
+  if (server === 'stopped') return lastRepair === null
+  if (server.isAstray) return true
+  if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
+  // A standby that fitted the last leader turns first, because the new leader's commits may be waiting for it.
+  return clearedFor === null || (!server.isTurning && !countsFor(clearedFor, leader))
+}

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { planTurn } from './turn.ts'
+
+test('a turn fires the callback of its means, unless it changes a role that the scripts know', () => {
+  for (const [isAlive, reload, means] of [
+    [false, true, 'start'],
+    [false, false, 'start'],
+    [true, false, 'restart'],
+    [true, true, 'reload'],
+  ] as const) {
+    const wanted = { role: 'replica', reload } as const
+    for (const role of ['replica', 'uninitialized'] as const)
+      assert.deepEqual(planTurn({ isAlive, role, isRoleKnown: true }, wanted), { means, callback: `on_${means}` })
+    for (const role of ['primary', 'demoted', 'standby_leader'] as const) {
+      assert.deepEqual(planTurn({ isAlive, role, isRoleKnown: true }, wanted), { means, callback: 'on_role_change' })
+      assert.equal(planTurn({ isAlive, role, isRoleKnown: false }, wanted).callback, `on_${means}`)
+    }
+  }
+})
