@@ -5,28 +5,15 @@ import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { divide, isCancelled, leastTryMs, Pauses } from './budget.ts'
 
-test('1.6 the time left is divided over endpoints and tries as in the table', () => {
-  const table: readonly [timeMs: number, endpoints: number, used: number, tries: number, perTryMs: number][] = [
-    [10_000, 1, 1, 3, 3333],
-    [10_000, 2, 2, 2, 2500],
-    [10_000, 3, 3, 1, 3333],
-    [10_000, 5, 5, 1, 2000],
-    [3000, 1, 1, 3, 1000],
-    [3000, 2, 2, 1, 1500],
-    [3000, 3, 3, 1, 1000],
-    [3000, 5, 3, 1, 1000],
-    [2000, 1, 1, 2, 1000],
-  ]
-  for (const [timeMs, endpoints, used, tries, perTryMs] of table) {
-    const division = divide(timeMs, endpoints, 1000)
-    const shown = division && [division.endpoints, division.tries, Math.floor(division.perTryMs)]
-    assert.deepEqual(shown, [used, tries, perTryMs], `${timeMs} ms over ${endpoints}`)
-  }
+test('each endpoint gets an equal attempt, and a single one leaves time for two more', () => {
+  assert.deepEqual(divide(12_000, 1, 1000), { endpoints: 1, perTryMs: 4000, connectMs: 2000 })
+  assert.deepEqual(divide(12_000, 2, 1000), { endpoints: 2, perTryMs: 4000, connectMs: 2000 })
+  assert.deepEqual(divide(17_500, 7, 1000), { endpoints: 7, perTryMs: 2500, connectMs: 1500 })
 })
 
-test('1.6 connecting may take half of a try, but a second at least', () => {
-  assert.equal(divide(10_000, 1, 1000)?.connectMs, 10_000 / 6)
-  assert.equal(divide(3000, 3, 1000)?.connectMs, 1000)
+test('where time is short there are fewer attempts, not shorter ones', () => {
+  assert.deepEqual(divide(4000, 7, 1000), { endpoints: 4, perTryMs: 1000, connectMs: 1000 })
+  assert.deepEqual(divide(1600, 1, 1000), { endpoints: 1, perTryMs: 1600, connectMs: 1200 })
 })
 
 test('1.6 there is no try where less than a second is left', () => {
@@ -36,12 +23,12 @@ test('1.6 there is no try where less than a second is left', () => {
 
 test('a budget of which preparing the request has used a little is divided as if it were whole', () => {
   assert.equal(divide(2990, 3, 1000)?.endpoints, 3)
-  assert.equal(divide(2990, 1, 1000)?.tries, 3)
+  assert.equal(divide(2990, 1, 1000)?.perTryMs, 2990 / 3)
 })
 
 test('a retry time below 3 s still has room for tries', () => {
   const least = leastTryMs(1000)
-  assert.equal(divide(1000, 1, least)?.tries, 3)
+  assert.equal(divide(1000, 1, least)?.perTryMs, least)
   assert.equal(divide(1000, 3, least)?.endpoints, 3)
 })
 
@@ -55,7 +42,7 @@ test('property: the tries together never take longer than the time there is', ()
         if (!division) return timeMs < 1000
         return (
           division.endpoints <= endpoints &&
-          division.endpoints * division.tries * division.perTryMs <= timeMs + 1e-6 &&
+          division.endpoints * division.perTryMs <= timeMs + 1e-6 &&
           division.connectMs <= division.perTryMs
         )
       },
@@ -63,13 +50,13 @@ test('property: the tries together never take longer than the time there is', ()
   )
 })
 
-test('1.6 pauses double from 0.1 s to 1 s, with up to 0.8 s of jitter', () => {
+test('1.6 pauses double from 0.1 s to 1 s, and jitter makes them up to twice as long', () => {
   const without = new Pauses({ next: () => 0 })
   assert.deepEqual(
     [1, 2, 3, 4, 5, 6].map(() => without.next()),
     [100, 200, 400, 800, 1000, 1000],
   )
-  assert.equal(new Pauses({ next: () => 0.5 }).next(), 500)
+  assert.equal(new Pauses({ next: () => 0.5 }).next(), 150)
 })
 
 test('a timer that fires just before its deadline is a timeout, not a cancellation', () => {

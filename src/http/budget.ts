@@ -1,10 +1,9 @@
 import { backoff, elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 
-/** How the time left is divided: the first `endpoints` of the list, each with `tries` attempts of `perTryMs` in all. */
+/** How the time left is divided: the first `endpoints` of the list, each with one attempt of `perTryMs`. */
 export interface Division {
   readonly endpoints: number
-  readonly tries: number
   readonly perTryMs: number
   readonly connectMs: number
 }
@@ -16,27 +15,25 @@ export function leastTryMs(retryTimeoutMs: number): number {
   return Math.min(LEAST_TRY_MS, retryTimeoutMs / 3)
 }
 
+/** Even with one endpoint, a connection that hangs must leave time for new ones. */
+const ATTEMPTS_MIN = 3
+
 /**
- * Divides the time left over the endpoints: up to three tries on a single endpoint, two on each of
- * two, one on each of more, and none shorter than `leastMs`; where time is short, endpoints at the tail are left out.
- * A twentieth of `leastMs` may be missing: preparing the request has already cost some of a budget that would fit exactly.
- * @returns `null` when there is no time for a single try
+ * Cuts the time that is left into equal attempts, so that a silent endpoint cannot use up the time of the others. An attempt shorter
+ * than `leastMs` would fail on a healthy server, so there are fewer where time is short.
+ * @returns `null` when there is no time for a single attempt
  */
 export function divide(timeMs: number, endpoints: number, leastMs: number): Division | null {
-  const least = leastMs * 0.95
-  const most = 4 - Math.min(endpoints, 3)
-  const share = timeMs / endpoints
-  if (share >= least) {
-    let tries = most
-    while (tries > 1 && share / tries < least) tries -= 1
-    return division(endpoints, tries, share / tries, leastMs)
+  // Preparing the request has already used a little of a budget that would fit exactly.
+  const attempts = Math.min(Math.max(endpoints, ATTEMPTS_MIN), Math.floor(timeMs / (leastMs * 0.95)))
+  if (attempts < 1) return null
+  const perTryMs = timeMs / attempts
+  // A host that is gone shows in the connection already, and needs only a third of the time beyond the minimum.
+  return {
+    endpoints: Math.min(endpoints, attempts),
+    perTryMs,
+    connectMs: Math.min(perTryMs, leastMs + (perTryMs - leastMs) / 3),
   }
-  const fitting = Math.min(endpoints, Math.floor(timeMs / least))
-  return fitting < 1 ? null : division(fitting, 1, timeMs / fitting, leastMs)
-}
-
-function division(endpoints: number, tries: number, perTryMs: number, leastMs: number): Division {
-  return { endpoints, tries, perTryMs, connectMs: Math.min(perTryMs, Math.max(leastMs, perTryMs / 2)) }
 }
 
 export function timeLeftMs(clock: Clock, budget: Budget): number {
@@ -56,7 +53,7 @@ export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }
 }
 
-/** Pauses between passes over the endpoints: 0.1 s doubled up to 1 s, and up to 0.8 s of jitter. */
+/** Pauses between passes over the endpoints: each is stretched by a random factor, so that the agents do not return to a recovering DCS together. */
 export class Pauses {
   readonly #random: Random
   #passes = 0
@@ -66,6 +63,6 @@ export class Pauses {
   }
 
   next(): number {
-    return backoff(100, 1000, this.#passes++) + this.#random.next() * 800
+    return backoff(100, 1000, this.#passes++) * (1 + this.#random.next())
   }
 }
