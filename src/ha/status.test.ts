@@ -20,7 +20,7 @@ function written(s: Scene): Status[] {
   return statuses
 }
 
-test('8.2 the last word of a primary that has not read the store for a while keeps what was published before', async () => {
+test('the last word of a primary that has not read the store for a while keeps what was published before', async () => {
   const s = new Scene().primary()
   s.keys.set('status', printJson({ optime: 900, slots: { b: 800 }, retain_slots: ['b'], timeline: 5 }))
   await s.cycle()
@@ -31,7 +31,7 @@ test('8.2 the last word of a primary that has not read the store for a while kee
   assert.deepEqual(statuses, [{ lastLsn: 1000, shutdownLsn: 1000, slots: { b: 800 }, retainSlots: ['b'], timeline: 5 }])
 })
 
-test('9 the number reserved for a promotion stays in the status, whatever an older view shows', async () => {
+test('the number reserved for a promotion stays in the status, whatever an older view shows', async () => {
   const s = new Scene().leader(null)
   s.keys.set('status', printJson({ optime: 900, timeline: 4 }))
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
@@ -46,7 +46,7 @@ test('9 the number reserved for a promotion stays in the status, whatever an old
   )
 })
 
-test('8.2 who has the lock and is not a primary yet leaves the position of the last primary as it is', async () => {
+test('who has the lock and is not a primary yet leaves the position of the last primary as it is', async () => {
   const publishes = async (s: Scene): Promise<number | undefined> => {
     await s.cycle()
     const statuses = written(s)

@@ -6,7 +6,7 @@ import { citations, citedByTitle, numberedHeadings, testTitles } from './section
 
 const root = process.cwd()
 const PAGES = readdirSync(join(root, 'docs/spec'))
-  .filter((name) => name !== 'README.md' && name !== 'ha.md')
+  .filter((name) => name !== 'README.md')
   .map((name) => name.replace(/\.md$/, ''))
 
 function headings(page: string): readonly string[] {

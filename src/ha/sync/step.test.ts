@@ -73,7 +73,7 @@ class Synchronous extends Scene {
 
 const NEVER = new AbortController().signal
 
-test('16.5 and 16.6, postgres 8.5 a standby goes into PostgreSQL first and into the key when it is caught up; out of the key first', async () => {
+test('a standby goes into PostgreSQL first and into the key when it is caught up; out of the key first', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b', 'sync a:b:0'])
   assert.ok(s.said('INFO Enabled synchronous replication'))
@@ -106,7 +106,7 @@ test('a former primary that confirms commits keeps its place while its member ke
   assert.deepEqual([s.live, s.did('sync ')], ['b', false])
 })
 
-test('16.5 a key of somebody else, and one that promises whom no commit waits for, are put right first', async () => {
+test('a key of somebody else, and one that promises whom no commit waits for, are put right first', async () => {
   const foreign = new Synchronous({ synchronous_mode: true }).key('c', 'b')
   assert.equal((await foreign.step())[0], 'sync a::0')
   assert.ok(foreign.said('WARNING The sync key (leader c) is not what this primary last wrote'))
@@ -115,7 +115,7 @@ test('16.5 a key of somebody else, and one that promises whom no commit waits fo
   assert.ok(promised.said('WARNING The sync key allows a failover to (b) with quorum 0, which could lose commits'))
 })
 
-test('16.5 a write of the key that is refused ends the step: somebody else knows better', async () => {
+test('a write of the key that is refused ends the step: somebody else knows better', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'version' }) })
   assert.deepEqual(await s.step(), [])
@@ -133,21 +133,21 @@ const CHOICES: readonly (readonly [title: string, (s: Synchronous) => void, chos
   ['the furthest', (s) => Object.assign(s.streaming, { b: 900 }), 'c'],
 ]
 for (const [title, scene, chosen] of CHOICES)
-  test(`16.2, postgres 8.1 who becomes synchronous: ${title}`, async () => {
+  test(`who becomes synchronous: ${title}`, async () => {
     const s = new Synchronous({ synchronous_mode: true })
     scene(s)
     await s.step()
     assert.equal(s.live, chosen)
   })
 
-test('16.2 who is further behind than maximum_lag_on_syncnode is passed over, measured by the best', async () => {
+test('who is further behind than maximum_lag_on_syncnode is passed over, measured by the best', async () => {
   const s = new Synchronous({ synchronous_mode: true, maximum_lag_on_syncnode: 50, synchronous_node_count: 2 })
   Object.assign(s.streaming, { b: 900, c: 960 })
   await s.step()
   assert.equal(s.live, 'c')
 })
 
-test('16.2 and 16.5, postgres 8.3 who has not caught up with the moment of its listing does not stand in the key', async () => {
+test('who has not caught up with the moment of its listing does not stand in the key', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.streaming, { b: 990, c: 980 })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b'])
@@ -155,7 +155,7 @@ test('16.2 and 16.5, postgres 8.3 who has not caught up with the moment of its l
   assert.deepEqual(await s.step(), ['sync a:b:0'])
 })
 
-test('16.4 strict: without standbys commits go on waiting for those who were promised, who stay electable', async () => {
+test('strict: without standbys commits go on waiting for those who were promised, who stay electable', async () => {
   const s = new Synchronous({ synchronous_mode: true, synchronous_mode_strict: true })
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0', 'names __patroni_strict_sync_replica_placeholder__'])
@@ -177,7 +177,7 @@ test('16.4 strict: without standbys commits go on waiting for those who were pro
   ])
 })
 
-test('16.1 switched off, the key goes before the parameter', async () => {
+test('switched off, the key goes before the parameter', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   await s.step()
   s.config({})
@@ -185,7 +185,7 @@ test('16.1 switched off, the key goes before the parameter', async () => {
   assert.ok(s.said('INFO Disabled synchronous replication'))
 })
 
-test('17.4 quorum: who is left alone in the key must have what those who left it had confirmed', async () => {
+test('quorum: who is left alone in the key must have what those who left it had confirmed', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.streaming = { c: 900 }
@@ -196,7 +196,7 @@ test('17.4 quorum: who is left alone in the key must have what those who left it
   assert.deepEqual(await s.step(), ['sync a:c:0'])
 })
 
-test('17.4 quorum: a key from a backup of the store that promises what nobody keeps is put right at once (seed 21050398)', async () => {
+test('quorum: a key from a backup of the store that promises what nobody keeps is put right at once (seed 21050398)', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('a', 'b')
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0'], 'commits wait for nobody, so nobody may take over')
@@ -205,7 +205,7 @@ test('17.4 quorum: a key from a backup of the store that promises what nobody ke
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b)', 'sync a:b:0'])
 })
 
-test('17.4 quorum: a key that lets fewer elect than before is written whoever has what by now', async () => {
+test('quorum: a key that lets fewer elect than before is written whoever has what by now', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.key('a', 'b,c', 0)
@@ -214,7 +214,7 @@ test('17.4 quorum: a key that lets fewer elect than before is written whoever ha
   assert.deepEqual(await s.step(), ['sync a:b,c:1'], 'with the key of the backup each of them could take over alone')
 })
 
-test('17.2 quorum: all may vote, the key follows within the cycle; a switch from priority only changes the form', async () => {
+test('quorum: all may vote, the key follows within the cycle; a switch from priority only changes the form', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b,c)', 'sync a:b,c:1'])
   assert.ok(s.said('INFO Setting leader to a, quorum to 1 of (b, c)'))
@@ -227,7 +227,7 @@ test('17.2 quorum: all may vote, the key follows within the cycle; a switch from
   assert.equal(before.live, 'ANY 2 (b,c)')
 })
 
-test('17.2 the key names a standby at most 0.2 s after it has caught up: until then it may not take over', async () => {
+test('the key names a standby at most 0.2 s after it has caught up: until then it may not take over', async () => {
   const short = { ttl: 5, loop_wait: 1, retry_timeout: 1 }
   for (const settings of [
     { synchronous_mode: 'quorum' },
@@ -358,14 +358,9 @@ const PROMOTIONS: readonly (readonly [
   key: readonly [leader: string, standbys: string, quorum: number],
   calls: readonly string[],
 ])[] = [
+  ['without strict too: the others of the key', { synchronous_mode: true }, ['b', 'a', 0], ['sync a:b:0', 'names b']],
   [
-    '16.5 without strict too: the others of the key',
-    { synchronous_mode: true },
-    ['b', 'a', 0],
-    ['sync a:b:0', 'names b'],
-  ],
-  [
-    '16.5, postgres 8.6 strict: the others of the key',
+    'strict: the others of the key',
     { synchronous_mode: true, synchronous_mode_strict: true },
     ['b', 'a,c', 0],
     ['sync a:b,c:0', 'names 2 (b,c)'],
@@ -377,13 +372,13 @@ const PROMOTIONS: readonly (readonly [
     ['sync a::0'],
   ],
   [
-    '17.3, postgres 8.6 a voter waits for as many as could elect somebody else',
+    'a voter waits for as many as could elect somebody else',
     { synchronous_mode: 'quorum' },
     ['b', 'a,c,d', 2],
     ['sync a:b,c,d:2', 'names ANY 1 (b,c,d)'],
   ],
   [
-    '17.3, postgres 8.6 an outsider waits for one more',
+    'an outsider waits for one more',
     { synchronous_mode: 'quorum' },
     ['b', 'c,d', 1],
     ['sync a:b,c,d:1', 'names ANY 2 (b,c,d)'],
@@ -395,14 +390,14 @@ for (const [title, settings, [leader, standbys, quorum], calls] of PROMOTIONS)
     assert.deepEqual(await callsBeforePromotion(s), calls)
   })
 
-test('16.5 and 17.3 where there is no key yet the new primary is named in one before its first commit', async () => {
+test('where there is no key yet the new primary is named in one before its first commit', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode })
     assert.deepEqual(await callsBeforePromotion(s), ['sync a::0'])
   }
 })
 
-test('16.5 and 7.3 a promotion waits where somebody else has just written the key', async () => {
+test('a promotion waits where somebody else has just written the key', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Scene().config({ synchronous_mode: mode }).leader('a')
     s.remembers('lease', { taken: true })
@@ -413,7 +408,7 @@ test('16.5 and 7.3 a promotion waits where somebody else has just written the ke
   }
 })
 
-test('9 and 17.3 a promotion takes its timeline before it makes the sync key its own (seed 32000364)', async () => {
+test('a promotion takes its timeline before it makes the sync key its own (seed 32000364)', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('b', 'a,c', 1).leader(null)
   Object.assign(s.server, { role: 'replica', inRecovery: true })
   s.peer('c', { lsn: lsn(1000), timeline: timeline(1) })
@@ -422,7 +417,7 @@ test('9 and 17.3 a promotion takes its timeline before it makes the sync key its
   assert.match(writes.join(' '), /^status \d+ sync a:b,c:1/)
 })
 
-test('16.2 a standby whose name PostgreSQL shortens is synchronous, and stands in the key by its whole name', async () => {
+test('a standby whose name PostgreSQL shortens is synchronous, and stands in the key by its whole name', async () => {
   const long = 'postgresql-production-eu-central-1a-member-0.internal.example.org'
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode }).member(long)

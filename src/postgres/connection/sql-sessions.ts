@@ -69,7 +69,7 @@ interface SessionHooks {
   isPostmasterSilent(): boolean
 }
 
-/** The agent's own connections to its server (spec postgres.md 3.1), and what it asks over them. */
+/** The agent's own connections to its server, and what it asks over them. */
 export class SqlSessions implements ServerSql {
   readonly #context: Context
   readonly #server: WatchedServer
@@ -333,7 +333,7 @@ export class SqlSessions implements ServerSql {
   }
 
   /**
-   * On a connection of its own without a statement timeout: it may take minutes (spec postgres.md 3.1). Failing is no
+   * On a connection of its own without a statement timeout: it may take minutes. Failing is no
    * reason to stop what it was for.
    */
   async checkpoint(signal: AbortSignal, limitMs: number | null = null): Promise<'done' | 'failed'> {
@@ -369,7 +369,7 @@ export class SqlSessions implements ServerSql {
   /**
    * Goes on with a replay that PostgreSQL 14 or later has paused because its primary runs with more than this standby was
    * started with: the server then ends, and its next start takes the greater values. What somebody
-   * has paused on purpose stays paused (14.13).
+   * has paused on purpose stays paused.
    */
   async resumeReplay(signal: AbortSignal): Promise<void> {
     const { commands, config, log } = this.#context

@@ -37,7 +37,7 @@ export interface LifecycleParts extends Context {
   readonly files: ServerFiles
 }
 
-/** The files that a server is started with (spec postgres.md 1.5 steps 4 to 6). */
+/** The files that a server is started with. */
 export interface ServerFiles {
   /** `null`: it must not, or cannot, be started now; the log says why. */
   prepareStart(role: Role, signal: AbortSignal): Promise<LaunchPlan | null>
@@ -105,7 +105,7 @@ export interface Startup {
 /**
  * Starts PostgreSQL as its own session leader that outlives this agent (spec postgres.md 1.5). It is our child as long
  * as we live, so that the kernel tells us its end and its exit code; the rule that a child of ours is never the
- * postmaster (1.3) holds for all children but this one.
+ * postmaster holds for all children but this one.
  */
 export async function startServer(
   parts: LifecycleParts,
