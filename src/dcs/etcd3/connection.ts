@@ -42,7 +42,8 @@ export class Connection {
   readonly #clock: Clock
   readonly #log: Log
   readonly #listener: Listener
-  readonly #terms: TermGuard
+  /** The most recent answer that was believed. Raft terms can be compared only within one etcd cluster. */
+  #believed: Pick<Header, 'clusterId' | 'raftTerm'> = { clusterId: null, raftTerm: null }
   /** Path of the API by the version of the cluster: `/v3`, `/v3beta`, `/v3alpha`. */
   apiPrefix = '/v3'
   /** From authentication; `null` where none is needed. */
@@ -53,7 +54,6 @@ export class Connection {
     this.#clock = clock
     this.#log = log
     this.#listener = listener
-    this.#terms = new TermGuard(log)
   }
 
   async call(endpoint: string, path: string, body: JsonObject, limits: AttemptLimits): Promise<Attempt> {
@@ -91,17 +91,24 @@ export class Connection {
     return this.#http.request({ method: 'GET', url }, limits)
   }
 
-  /** @returns false for a server that is behind the highest raft term known */
+  /** @returns false for a server that has missed an election of its cluster, because its keys may be outdated */
   accept(header: Header): boolean {
-    switch (this.#terms.judge(header)) {
-      case 'behind':
-        return false
-      case 'other-cluster':
-        this.token = null
-        this.#listener.replaced()
-        break
-      case 'fine':
-        break
+    const known = this.#believed
+    const clusterId = header.clusterId ?? known.clusterId
+    const isReplaced = clusterId !== (known.clusterId ?? clusterId)
+    const least = (isReplaced ? null : known.raftTerm) ?? 0n
+    const raftTerm = header.raftTerm ?? least
+    if (raftTerm < least) {
+      this.#log.warning(
+        `Ignoring an etcd server that is still in Raft term ${raftTerm}, while another has reached ${least}`,
+      )
+      return false
+    }
+    this.#believed = { clusterId, raftTerm }
+    if (isReplaced) {
+      this.#log.warning(`The etcd cluster has changed: its id was ${known.clusterId}, now it is ${clusterId}`)
+      this.token = null
+      this.#listener.replaced()
     }
     this.#listener.heard(header)
     return true
@@ -110,7 +117,7 @@ export class Connection {
   /** Every server there is reports a lower term: they were restored from a backup, and it is we who are behind. */
   forgetTerm(): void {
     this.#log.warning('All etcd servers have a lower term than before: the DCS was restored or replaced')
-    this.#terms.forget()
+    this.#believed = { ...this.#believed, raftTerm: null }
     this.token = null
     this.#listener.replaced()
   }
@@ -129,38 +136,5 @@ export class Connection {
   #lost(endpoint: string, path: string, failure: HttpFailure): Attempt {
     this.#log.debug(`Request to server ${endpoint} failed: ${path}: ${failure.reason}`)
     return { kind: 'lost', reason: failure.reason, sent: failure.sent, stale: failure.stale }
-  }
-}
-
-/** A raft term never goes back: a server that reports a lower one than another did has not heard of the present. */
-class TermGuard {
-  readonly #log: Log
-  #clusterId: string | null = null
-  #highest = 0n
-
-  constructor(log: Log) {
-    this.#log = log
-  }
-
-  judge({ clusterId, raftTerm }: Header): 'fine' | 'behind' | 'other-cluster' {
-    const known = this.#clusterId
-    const isOther = known !== null && clusterId !== null && known !== clusterId
-    if (isOther) {
-      this.#log.warning(`The etcd cluster has changed: its id was ${known}, now it is ${clusterId}`)
-      this.#highest = 0n
-    }
-    this.#clusterId = clusterId ?? known
-    if (raftTerm !== null && raftTerm < this.#highest) {
-      this.#log.warning(
-        `Connected to Etcd node with term ${raftTerm}. Old known term ${this.#highest}. Switching to another node.`,
-      )
-      return 'behind'
-    }
-    this.#highest = raftTerm ?? this.#highest
-    return isOther ? 'other-cluster' : 'fine'
-  }
-
-  forget(): void {
-    this.#highest = 0n
   }
 }

@@ -145,7 +145,7 @@ test('3.1 a server that is behind the raft term is passed over', async () => {
   const current = etcd.calls[0]?.server ?? 0
   etcd.terms.set(current, 6)
   assert.equal((await store.load(budget(PATIENT_MS))).kind, 'done')
-  assert.ok(log.has('Connected to Etcd node with term 6. Old known term 7. Switching to another node.'))
+  assert.ok(log.has('Ignoring an etcd server that is still in Raft term 6, while another has reached 7'))
   etcd.calls.splice(0)
   await store.load(budget(PATIENT_MS))
   assert.notEqual(etcd.callsTo('/kv/txn')[0]?.server, current)
