@@ -86,3 +86,13 @@ test('what initdb left under release 5.2 makes room without a leader, and a data
   assert.equal(await member.recovery.unfinished.settle('none'), null)
   assert.equal(await exists(member.dataDir), false)
 })
+
+test('a requested restart moves no marked data, although the member once had a leader', async () => {
+  const { upstream } = await herd.member('node-3')
+  await shell('rm -rf data; cp -a backup data')
+  await member.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, never)
+  await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
+  await writeFile(marker, ofRelease52(REWIND), { mode: 0o600 })
+  assert.equal(await member.lifecycle.restart({ timeoutMs: null }, never), 'failed')
+  assert.ok(await exists(join(member.dataDir, 'global', 'pg_control')))
+})

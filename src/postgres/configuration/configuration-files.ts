@@ -230,7 +230,8 @@ export class ConfigurationFiles implements ServerFiles {
     const { guard, log } = this.#parts
     const reason = this.#takeReason('start')
     if (this.majorVersion === 0) return null
-    const forbidden = await guard.startForbidden(this.recovery?.primaryConninfo != null)
+    // A requested restart has only the remembered upstream, which does not show that there is a leader now.
+    const forbidden = await guard.startForbidden(reason === 'takeover' && this.recovery?.primaryConninfo != null)
     if (forbidden) {
       log.error(forbidden)
       return null
