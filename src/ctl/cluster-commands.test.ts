@@ -69,6 +69,13 @@ test('resume warns of an agent that cannot log in to its server, with the reason
   assert.match((await world.run('resume')).err, /db2: the certificate does not name localhost\. Automatic failover/)
 })
 
+test('resume warns of a restore by hand that has not finished', async () => {
+  const db2 = memberKey('10.20.0.12', { problems: [{ code: 'manual_recovery', text: 'it recovers' }] })
+  const world = testWorld({ orders: { ...pausedWith('4.1.4', { leader: 'db1' }), 'members/db2': db2 } })
+  world.answer = () => answered(200, '{}')
+  assert.match((await world.run('resume')).err, /db2 is still in a recovery.*becomes its standby/)
+})
+
 test('8.9 resume: asks the leader first; one that is silent among members of Patroni is a question', async () => {
   const world = testWorld({ orders: pausedWith('4.1.4', { leader: 'db1' }) })
   world.answer = () => answered(200, '{}')

@@ -16,6 +16,10 @@ export async function makeSureOfPrimary(session: Session, group: Group, force: b
   for (const { name, data } of group.view.members) {
     const refusal = data.problems.find(({ code }) => code === 'cannot_log_in')
     if (refusal) log.warning(`${name}: ${refusal.text}. Automatic failover is not reliable until that is corrected`)
+    if (data.problems.some(({ code }) => code === 'manual_recovery'))
+      log.warning(
+        `${name} is still in a recovery by hand. If another member leads before that ends, ${name} becomes its standby, and the restore is undone`,
+      )
   }
   const fault = await silentLeader(session, group)
   if (fault === null) return
