@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
-import { realpathSync } from 'node:fs'
+import { realpathSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
 import { isStarting } from '../../cluster/instance.ts'
 import { ServerStatus } from '../../cluster/reports/server-status.ts'
@@ -279,7 +279,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     const { commands, log } = this.#context
     const file = this.#readFile()
     const stat = file && processStat(Math.abs(file.pid))
-    if (!stat || !isSameProcessAlive(stat)) return null
+    if (!stat || !isSameProcessAlive(stat) || isCopiedFile(file, this.#realDataDir())) return null
     const verdict = judgePostmaster(
       file,
       {
@@ -344,6 +344,19 @@ function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[
     if (stat && !isServerProcess(stat.parent)) found.push(stat)
   }
   return found
+}
+
+/** A snapshot of a server on this host brings its `postmaster.pid`. That server works in the directory that the file names, which is not ours. */
+function isCopiedFile(file: PostmasterFile, dataDir: string): boolean {
+  try {
+    const [used, named, own] = [`/proc/${Math.abs(file.pid)}/cwd`, file.dataDir, dataDir].map((path) => {
+      const { dev, ino } = statSync(path, { bigint: true })
+      return `${dev} ${ino}`
+    })
+    return used === named && used !== own
+  } catch {
+    return false
+  }
 }
 
 /** PostgreSQL puts the client's address into the title of every process that serves a connection, and into no other title. */
