@@ -34,7 +34,7 @@ function standby(t: { after(end: () => void): void }) {
   }
   const files = {
     dataDir,
-    config: () => ({ postgresql: { dataDir } }),
+    config: () => ({ postgresql: { dataDir, configDir: dataDir, configBaseName: 'postgresql' } }),
     scopeOf: async () => 'all files',
     watch,
     get rewriteAfterJoin() {

@@ -7,7 +7,7 @@ import { isUnprepared } from '../former-primary/prepare-standby.ts'
 import type { ServerVersion } from '../version.ts'
 import type { RunningParts } from './configuration-files.ts'
 import { settingsIn } from './edits.ts'
-import { autoConfPath } from './main-file.ts'
+import { autoConfPath, mainFilePath } from './main-file.ts'
 import { compareRecovery, type ReceiverFact } from './recovery-comparison.ts'
 import { hasStandbySignal } from './recovery-files.ts'
 import { isRecoverySetting } from './recovery-names.ts'
@@ -59,10 +59,18 @@ export class RecoveryCheck {
     const { server } = files.watch
     if (this.#wish?.server !== server) {
       const altered = settingsIn(files.isReadElsewhere ? null : await readText(autoConfPath(files.config())))
-      this.#wish = { server, text, isByHand: [...altered.keys()].some(isRecoverySetting) }
+      const isEdited = this.#wish?.text === text && this.#wish.isByHand && (await this.#hasOwnFile())
+      this.#wish = { server, text, isByHand: isEdited || [...altered.keys()].some(isRecoverySetting) }
     } else if (this.#wish.text !== text) this.#wish = { server, text, isByHand: false }
     if (found === 'none') this.#wish.isByHand = true
     return this.#wish.isByHand
+  }
+
+  /** A copy by hand brings another member's postgresql.conf, whose recovery settings the DBA has not chosen. */
+  async #hasOwnFile(): Promise<boolean> {
+    const config = this.#parts.files.config()
+    const words = (await readText(mainFilePath(config)))?.split(/[\s']/) ?? []
+    return words.includes(`application_name=${config.name}`)
   }
 
   async #look(
