@@ -111,3 +111,43 @@ test('in a pause a standby keeps the recovery settings of the DBA, until it has 
   await member.lifecycle.follow({ upstream: second.upstream, role: 'replica', timeoutMs: null, reload: true }, never)
   assert.doesNotMatch(await readFile(autoConf, 'utf8'), /restore_command/)
 })
+
+test("a DBA's primary_conninfo in postgresql.conf outlasts a restart by hand in a pause", async () => {
+  const [member, { upstream }] = [await herd.primary('node-1', { dynamic }), await herd.member('node-2')]
+  await stop(member)
+  await member.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, never)
+  assert.equal(await member.configuration.recoveryDifference(upstream, never), 'none')
+  await stop(member)
+  await appendFile(`${member.dataDir}/postgresql.conf`, `primary_conninfo = 'host=${member.root}/other'\n`)
+  await startByHand(member)
+  assert.equal(await member.configuration.recoveryDifference(upstream, never), 'none')
+  member.change({ dynamic: {} })
+  assert.notEqual(await member.configuration.recoveryDifference(upstream, never), 'none')
+})
+
+test('the recovery.signal of a replica method', async (t) => {
+  let member = await herd.primary('node-1')
+  const path = `${member.dataDir}/recovery.signal`
+  await stop(member)
+  await writeFile(path, '')
+  await member.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: false }, never)
+  await member.ask('SELECT pg_promote()')
+  await t.test('does not outlast a promotion', () => assert.rejects(readFile(path), { code: 'ENOENT' }))
+  await t.test('is no manual recovery where an earlier agent has left it to a primary', async () => {
+    await writeFile(path, '')
+    member.close()
+    member = await herd.member('node-1', { at: member })
+    await member.adopt()
+    assert.equal(await member.configuration.isInManualRecovery(), false)
+  })
+})
+
+test("the postmaster.pid in a snapshot on the same host does not make the source's server this member's", async () => {
+  const [source, member] = [await herd.primary('node-1'), await herd.member('node-2')]
+  await source.ask('CHECKPOINT')
+  await promisify(execFile)('cp', ['-aT', source.dataDir, member.dataDir])
+  assert.equal(member.postgres.isAlive(), false)
+  await member.lifecycle.follow({ upstream: source.upstream, role: 'replica', timeoutMs: null, reload: false }, never)
+  assert.equal(await member.ask('SELECT pg_is_in_recovery()'), true)
+  assert.equal(await source.ask('SELECT pg_is_in_recovery()'), false)
+})

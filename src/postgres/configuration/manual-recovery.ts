@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import { peekClusterState } from '../control-data.ts'
 import { isManualRecovery, type RecoveryFacts } from '../core/hands-off.ts'
 import { exists, readText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
@@ -40,12 +41,20 @@ export class ManualRecovery {
       ...(await this.#readFiles()),
       isPaused: settings().paused,
       isRunning: identity !== null,
+      isPrimary: await this.#isPrimary(),
       wasManual: last !== null,
       isReplayPaused: seen !== null && seen.at >= since && seen.replayPaused,
     })
     if (identity !== null) this.#last = { server: identity, isManual, since }
     if (problems.report('manual_recovery', isManual ? REPORT : null)) log.warning(`PostgreSQL: ${REPORT}`)
     return isManual
+  }
+
+  /** A backup's control file also says `in production`, but only until its recovery begins, which is before the server is ready. */
+  async #isPrimary(): Promise<boolean> {
+    const { config, server } = this.#parts
+    if (!['ready', 'stopping'].includes(server.file()?.status ?? '')) return false
+    return (await peekClusterState(config().postgresql.dataDir)) === 'in production'
   }
 
   async #readFiles(): Promise<Pick<RecoveryFacts, 'signal' | 'hasTarget'>> {

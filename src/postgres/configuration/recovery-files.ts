@@ -32,6 +32,8 @@ export async function putRecoveryFiles(
     await replaceFile(join(dataDir, NAMES.file), printRecoveryFile(parameters), mode)
   } else if (isStandby(settings)) {
     await updateFile(join(dataDir, NAMES.standby), '', mode)
+    // A restore tool may have made this one. Where PostgreSQL finds both files, a promotion removes only standby.signal.
+    await rm(join(dataDir, NAMES.archive), { force: true })
   } else {
     await rm(join(dataDir, NAMES.standby), { force: true })
     await replaceFile(join(dataDir, NAMES.archive), '', mode)

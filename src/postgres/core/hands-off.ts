@@ -7,6 +7,8 @@
 export interface RecoveryFacts {
   readonly isPaused: boolean
   readonly isRunning: boolean
+  /** It takes writes. It may still have a recovery.signal, if it was promoted with both signal files. */
+  readonly isPrimary: boolean
   /** `standby` where the data directory has both files, as for PostgreSQL. */
   readonly signal: 'standby' | 'recovery' | null
   readonly hasTarget: boolean
@@ -19,6 +21,7 @@ export interface RecoveryFacts {
 /** Outside a bootstrap the agent starts only primaries, and standbys without a target. So any other recovery is the DBA's. */
 export function isManualRecovery(facts: RecoveryFacts): boolean {
   const { isPaused, isRunning, signal, hasTarget, wasManual, isReplayPaused } = facts
+  if (facts.isPrimary) return false
   // The end of the pause hands the server back, but does not cut its replay short.
   if (!isPaused && (!isRunning || isReplayPaused)) return false
   return signal === 'recovery' || (signal === 'standby' && hasTarget && (isPaused || wasManual))
