@@ -5,6 +5,7 @@ import type { Promotion, PromotionReplay } from '../state/promotion.ts'
 
 export const NO_PROMOTION: Promotion = {
   prePromote: 'none',
+  isRequestedInPause: false,
   failed: false,
   reserved: null,
   begun: false,
@@ -20,7 +21,12 @@ function change(memory: Known, changes: Partial<Promotion>): void {
 
 /** The answer of `pre_promote` and a failure count only for the lock that this member had then. A script that still runs has to be cancelled first. */
 export function endAttempt({ memory }: { readonly memory: Known }): void {
-  if (memory.promotion.prePromote !== 'running') change(memory, { prePromote: 'none', failed: false })
+  if (memory.promotion.prePromote !== 'running')
+    change(memory, { prePromote: 'none', isRequestedInPause: false, failed: false })
+}
+
+export function noteRequestedInPause(memory: Known): void {
+  change(memory, { isRequestedInPause: true })
 }
 
 export function notePrePromote(memory: Known, prePromote: Promotion['prePromote']): void {
@@ -32,7 +38,7 @@ export function noteReserved(memory: Known, reserved: Timeline): void {
 }
 
 export function noteBegun(memory: Known): void {
-  change(memory, { prePromote: 'none', begun: true, replay: null })
+  change(memory, { prePromote: 'none', isRequestedInPause: false, begun: true, replay: null })
 }
 
 export function noteOutcome(memory: Known, failed: boolean): void {

@@ -109,3 +109,52 @@ for (const [title, after, isFenced] of FAILED_REQUESTS) {
     assert.equal(s.ha.fence.isRunning, isFenced)
   })
 }
+
+test('a synchronous standby whose promotion fails again and again passes the lock on', async () => {
+  const s = new Scene().config({ synchronous_mode: true, primary_start_timeout: 30 }).leader(null).peer('c')
+  s.keys.set('sync', '{"leader":"b","sync_standby":"a,c"}')
+  s.caughtUp = ['b', 'c']
+  s.ha.lifecycle.promote = async () => 'failed'
+  const rules: string[] = []
+  for (let i = 0; i < 5; i++, s.nowMs += 10_000) rules.push((await s.cycle()).rule)
+  assert.deepEqual(rules.slice(-2), ['promote-with-lock', 'stopped-idle-primary'])
+})
+
+for (const [order, request] of Object.entries({
+  failover: { member: 'a' },
+  switchover: { leader: 'b', member: 'a' },
+})) {
+  test(`a ${order} in a pause goes on after a restartpoint has held up the promotion`, async () => {
+    const s = new Scene().config({ pause: true, synchronous_mode: true, synchronous_mode_strict: true })
+    s.leader(null).request(request).keys.set('sync', '{"leader":"b","sync_standby":"a"}')
+    const observe = s.ha.sql.observe.bind(s.ha.sql)
+    s.ha.sql.observe = async (signal) => {
+      const seen = await observe(signal)
+      if (seen.kind !== 'observed') return seen
+      return { ...seen, observation: { ...seen.observation, syncDoubt: 'reload pending' } }
+    }
+    assert.equal((await s.cycle()).rule, 'promotion-postponed-standbys')
+    s.ha.sql.observe = observe
+    assert.equal((await s.cycle()).rule, 'promote-with-lock')
+    assert.ok(s.did('promote'))
+  })
+}
+
+for (const [script, rule] of [
+  ['passes', 'promote-with-lock'],
+  ['fails', 'paused-lock-removed-not-primary'],
+] as const) {
+  test(`a failover in a pause obeys a pre_promote script that ${script}`, async () => {
+    const s = new Scene().config({ pause: true }).leader(null).request({ member: 'a' })
+    s.server.prePromoteScript = script
+    await s.cycle()
+    assert.equal((await s.cycle()).rule, rule)
+  })
+}
+
+test('a request in a pause promotes once: a server that the DBA makes a standby again gives the lock back', async () => {
+  const s = new Scene().config({ pause: true }).leader(null).request({ member: 'a' })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  s.server.role = 'replica'
+  assert.equal((await s.cycle()).rule, 'paused-lock-removed-not-primary')
+})

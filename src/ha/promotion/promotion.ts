@@ -7,7 +7,7 @@
  */
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import { letStandbysCatchUp } from '../admission/catch-up.ts'
+import { endCatchUp, letStandbysCatchUp } from '../admission/catch-up.ts'
 import { swapObjectionToPromotion } from '../demotion/cluster-swap.ts'
 import { whyNotPromoteOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { collectPromises } from '../leadership/promises.ts'
@@ -21,7 +21,7 @@ import type { Facts } from '../situation/situation.ts'
 import { notePromoting } from '../sync/readiness.ts'
 import { prepareSyncForPromotion } from '../sync/step.ts'
 import { type Cycle, did } from '../world.ts'
-import { noteBegun, noteOutcome, notePrePromote } from './attempt.ts'
+import { noteBegun, noteOutcome, notePrePromote, noteRequestedInPause } from './attempt.ts'
 import { reserveTimeline } from './reserve-timeline.ts'
 
 /** `step aside` releases the lock and also leaves the next election to the other members, because this one would fail again. */
@@ -32,6 +32,7 @@ type Clearance =
 
 export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
   notePrimaryRecord(c, false)
+  if (lock === 'won' && c.settings.paused) noteRequestedInPause(c.memory)
   const wasFenced = c.fence.isRunning
   if (!(await armFence(c))) {
     await stepAside(c, 'fence')
@@ -40,6 +41,8 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   const clearance = await getClearance(c)
   const begun = result(lock === 'won' ? 'promote-by-acquiring' : 'promote-with-lock')
   if (clearance.next === 'promote') {
+    // A promotion that keeps failing must run into `primary_start_timeout`, from which the wait for standbys is exempt.
+    endCatchUp(c)
     forgetTimeline(c.memory)
     notePromoting(c.memory, c.clock.now())
     return beginOrBusy(c, longAction('promote'), begun, (signal) => promote(c, clearance.timeline, signal))

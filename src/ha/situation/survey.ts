@@ -89,6 +89,9 @@ async function hasUseForLock(c: Cycle, server: Facts['server']): Promise<boolean
   if (['bootstrapping', 'unusable', 'failed to start', 'restoring'].includes(server)) return false
   if (!settings.paused || server === 'busy' || server === 'unkillable') return true
   if (server === 'stopped') return false
+  const { isRequestedInPause, prePromote } = c.memory.promotion
+  // A requested promotion can take several cycles, and the old primary has already stopped.
+  if (isRequestedInPause && prePromote !== 'failed') return true
   // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.
   if (c.memory.sync.catchUp !== null || (await isPrimary(c))) return true
   return settings.standbyCluster !== null && pending(c.view.failover)?.candidate !== c.name

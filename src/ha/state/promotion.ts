@@ -6,6 +6,8 @@ import type { Timeline } from '../../cluster/wal/timeline.ts'
 export interface Promotion {
   /** What the `pre_promote` script says about the lock that this member has now. */
   readonly prePromote: 'none' | 'running' | 'passed' | 'failed'
+  /** A request has won this lock in a pause, and its promotion is still to come. */
+  readonly isRequestedInPause: boolean
   /** The last promotion did not succeed. */
   readonly failed: boolean
   /** The number that this agent reserved for it: a view of the store may not show it yet, or not any more. */
