@@ -311,8 +311,12 @@ async function diverged({ checkpointAfter = false } = {}): Promise<{
   const next = other(old)
   await old.sql('DROP TABLE IF EXISTS only_here, after_failover')
   await sleep(300)
-  const senders = processTree(old.postmasterPid() ?? 0).filter((pid) => processTitle(pid).includes('walsender'))
-  assert.equal(senders.length, 1)
+  // A new standby compares its history over a second, brief replication connection.
+  let senders: number[] = []
+  await until('the primary has exactly one WAL sender', LIMIT_MS, async () => {
+    senders = processTree(old.postmasterPid() ?? 0).filter((pid) => processTitle(pid).includes('walsender'))
+    return senders.length === 1
+  })
   signalAll(senders, 'SIGSTOP')
   await old.sql('CREATE TABLE only_here AS SELECT generate_series(1, 1000) AS id')
   if (checkpointAfter) {
