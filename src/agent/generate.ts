@@ -27,7 +27,7 @@ import { replaceFile } from '../postgres/files.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Arguments } from './arguments.ts'
 import { findPostgres } from './installed-postgres.ts'
-import { accessRules, binDirOf, hostLines, identMaps, SETTINGS, settingsIn } from './running-server.ts'
+import { binDirOf, recordsOf, SETTINGS, settingsIn } from './running-server.ts'
 
 const QUERY_MS = 10_000
 const USER_KEYS =
@@ -91,7 +91,7 @@ async function thisHost(): Promise<Host> {
     return { name, address: chosen.family === 6 ? `[${chosen.address}]` : chosen.address }
   } catch (error) {
     const reason = errorText(error)
-    process.stderr.write(`warning: Failed to define the address of ${name}: ${reason}\n`)
+    process.stderr.write(`warning: The host name ${name} does not resolve, so the file has ${FIXME} in its place: ${reason}\n`)
     return { name: FIXME, address: FIXME }
   }
 }
@@ -120,13 +120,13 @@ async function installedVersion(base: JsonObject): Promise<number> {
       ? Number(major) * 10_000 + Number(minor)
       : Number(major) * 10_000 + Number(minor) * 100 + Number(patch)
   } catch (error) {
-    throw new GenerationError(`Failed to get postgres version: ${errorText(error)}`)
+    throw new GenerationError(`postgres --version cannot be run: ${errorText(error)}`)
   }
 }
 
 async function inspect(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
   const given = dsn === null ? {} : parseConninfo(dsn)
-  if (!given) throw new GenerationError('Failed to parse DSN string')
+  if (!given) throw new GenerationError('--dsn is not a valid connection string')
   const { env } = process
   const superuser = superuserOf(environment)
   const keywords: Record<string, string> = {}
@@ -152,26 +152,30 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
       const outcome = await connection.query(sql, [], { deadline, signal }).finally(done)
       if (outcome.kind === 'rows') return outcome.rows as unknown as readonly JsonObject[]
       const reason = outcome.kind === 'error' ? outcome.message : outcome.reason
-      throw new GenerationError(`Failed to establish PostgreSQL connection: ${reason}`)
+      throw new GenerationError(`PostgreSQL cannot be queried: ${reason}`)
     }
     const [about] = await rows(
       "SELECT current_setting('is_superuser') AS super, current_setting('server_version_num')::int AS version",
     )
-    if (about?.['super'] !== 'on') throw new GenerationError('The provided user does not have superuser privilege')
+    if (about?.['super'] !== 'on') throw new GenerationError('Only a superuser can read all settings: name one in --dsn or PGUSER')
     const version = Number(about['version'])
     const settings = settingsIn(await rows(SETTINGS))
     const { user = '', password = '', ...options } = keywords
     const known = Object.entries(options).filter(([key]) => version >= (SINCE[key] ?? 0))
     const of = (name: string): string => settings.find((one) => one.name === name)?.value ?? ''
     const dataDir = of('data_directory')
+    const records = async (kind: string): Promise<string[]> => {
+      const path = of(`${kind}_file`)
+      return path === join(dataDir, `pg_${kind}.conf`) ? recordsOf(path, version) : []
+    }
     return {
       settings,
       superuser: { username: user, password, ...Object.fromEntries(known) },
       port: given['port'] ?? env['PGPORT'] ?? of('port'),
-      binDir: await binDirOf(dataDir),
-      pgHba: of('hba_file') === join(dataDir, 'pg_hba.conf') ? await accessRules(of('hba_file'), version) : [],
-      pgIdent: of('ident_file') === join(dataDir, 'pg_ident.conf') ? await identMaps(of('ident_file')) : [],
-      pgHosts: of('hosts_file') === join(dataDir, 'pg_hosts.conf') ? await hostLines(of('hosts_file')) : [],
+binDir: binDirOf(dataDir),
+pgHba: await records('hba'),
+pgIdent: await records('ident'),
+pgHosts: await records('hosts'),
     }
   } finally {
     connection.close()

@@ -54,28 +54,31 @@ export function template(host: Host, environment: JsonObject): JsonObject {
   return mergePatch({ ...merged, bootstrap: { ...objectAt(merged, 'bootstrap'), dcs: null } }, { bootstrap: { dcs } })
 }
 
-/** Spec configuration.md 10.2. @param serverVersion e.g. 150018 */
+/** The sample is written for a current PostgreSQL. */
+const SAMPLE: JsonObject = {
+  local: { password_encryption: 'scram-sha-256' },
+  shared: { wal_keep_size: '128MB', wal_level: 'replica' },
+  users: { rewind: { username: 'rewind_user', password: FIXME } },
+}
+
+/** Each patch takes back what a version introduced, for the servers before it. */
+const BEFORE_VERSION: readonly (readonly [number, JsonObject])[] = [
+  [130000, { shared: { wal_keep_size: null, wal_keep_segments: 8 } }],
+  [110000, { users: { rewind: null } }],
+  [100000, { local: { password_encryption: 'md5' } }],
+  [90600, { shared: { wal_level: 'hot_standby' } }],
+]
+
+/** @param serverVersion e.g. 150018 */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
-  const method = serverVersion >= 100000 ? 'scram-sha-256' : 'md5'
-  const postgresql = objectAt(base, 'postgresql')
-  const authentication = objectAt(postgresql, 'authentication')
-  const replication = objectAt(authentication, 'replication')['username']
-  const rewind =
-    serverVersion >= 110000 && !('rewind' in authentication)
-      ? { rewind: { username: 'rewind_user', password: FIXME } }
-      : {}
-  const keep = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
-  const parameters = { ...keep, wal_level: serverVersion < 90600 ? 'hot_standby' : 'replica' }
+  const sample = BEFORE_VERSION.reduce((newer, [version, patch]) => (serverVersion < version ? mergePatch(newer, patch) : newer), SAMPLE)
+  const parameters = objectAt(sample, 'local')
+  const authentication = { ...objectAt(sample, 'users'), ...objectAt(objectAt(base, 'postgresql'), 'authentication') }
+  const clients = ['all all', `replication ${textForm(objectAt(authentication, 'replication')['username'] ?? 'replicator')}`]
+  const rules = clients.map((client) => `host ${client} all ${textForm(parameters['password_encryption'] ?? '')}`)
   return mergePatch(base, {
-    postgresql: {
-      parameters: { password_encryption: method },
-      pg_hba: [
-        `host all all all ${method}`,
-        `host replication ${typeof replication === 'string' ? replication : 'replicator'} all ${method}`,
-      ],
-      authentication: rewind,
-    },
-    bootstrap: { dcs: { postgresql: { use_pg_rewind: true, parameters } } },
+    postgresql: { parameters, authentication, pg_hba: rules },
+    bootstrap: { dcs: { postgresql: { use_pg_rewind: true, parameters: objectAt(sample, 'shared') } } },
   })
 }
 

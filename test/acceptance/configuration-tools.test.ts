@@ -113,14 +113,14 @@ told('a configuration is made from a running server', async () => {
 
 told('what can not be found out is told in one line', async () => {
   const failures: readonly (readonly [args: readonly string[], line: RegExp])[] = [
-    [['--dsn', 'no dsn at all'], /^Failed to parse DSN string\n$/],
+    [['--dsn', 'no dsn at all'], /^--dsn is not a valid connection string\n$/],
     [
       ['--dsn', `host=127.0.0.1 port=${member.apiPort} user=postgres password=x`],
-      /^Failed to establish PostgreSQL connection: .*ECONNREFUSED.*\n$/,
+      /^PostgreSQL cannot be queried: .*ECONNREFUSED.*\n$/,
     ],
     [
       ['--dsn', dsn().replace(SUPERUSER.password, 'wrong')],
-      /^Failed to establish PostgreSQL connection: .*password authentication failed.*\n$/,
+      /^PostgreSQL cannot be queried: .*password authentication failed.*\n$/,
     ],
     [
       [
@@ -129,7 +129,7 @@ told('what can not be found out is told in one line', async () => {
           .replace('user=postgres', `user=${REPLICATION.username}`)
           .replace(SUPERUSER.password, REPLICATION.password),
       ],
-      /^The provided user does not have superuser privilege\n$/,
+      /^Only a superuser can read all settings: name one in --dsn or PGUSER\n$/,
     ],
   ]
   for (const [args, line] of failures) {

@@ -12,11 +12,7 @@ import { readPostmasterFile } from '../../postgres/processes/postmaster-file.ts'
 import { executableOf, processIds, processStat, workingDirectoryOf } from '../../postgres/processes/process-table.ts'
 import { systemClock } from '../../system/clock.ts'
 import {
-  accessRules,
-  binDirOf,
-  hostLines,
-  identMaps,
-  SETTINGS,
+binDirOf, recordsOf,  SETTINGS,
   settingsIn,
   UnknownServerError,
 } from '../running-server.ts'
@@ -81,7 +77,8 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   if (about['super'] !== true)
     throw new UnknownServerError('A superuser is needed: name one by PGUSER, and its password by PGPASSWORD')
   const text = (key: string): string => textForm(about[key] ?? '')
-  const receiver = about['standby'] === true && Number(about['number']) >= 120000 ? await one(RECEIVER) : {}
+  const version = Number(about['number'])
+  const receiver = about['standby'] === true && version >= 120000 ? await one(RECEIVER) : {}
   const conninfo = parseConninfo(textForm(receiver['conninfo'] ?? ''))
   const settings = settingsIn(await rowsOf(connection, SETTINGS))
   const [configFile, hbaFile, identFile] = [text('config_file'), text('hba_file'), text('ident_file')]
@@ -91,10 +88,10 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
       settings,
       superuser: {},
       port: settings.find(({ name }) => name === 'port')?.value ?? '5432',
-      binDir: await binDirOf(dataDir),
-      pgHba: await accessRules(hbaFile, Number(about['number'])),
-      pgIdent: await identMaps(identFile),
-      pgHosts: hostsFile === join(dirname(configFile), 'pg_hosts.conf') ? await hostLines(hostsFile) : [],
+      binDir: binDirOf(dataDir),
+      pgHba: await recordsOf(hbaFile, version),
+      pgIdent: await recordsOf(identFile, version),
+      pgHosts: hostsFile === join(dirname(configFile), 'pg_hosts.conf') ? await recordsOf(hostsFile, version) : [],
     },
     dataDir: text('data_directory'),
     configFile,

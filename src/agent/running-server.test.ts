@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { binDirOf, recordsOf } from './running-server.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'running-server-'))
+after(() => rmSync(folder, { recursive: true }))
+
+test('an access rule that continues on the next line is copied whole, and comments are left out', async () => {
+  const path = join(folder, 'pg_hba.conf')
+  writeFileSync(path, ' # admins\n\n local all all peer\r\nhost all all\\\n 10.0.0.0/8 reject\n')
+  assert.deepEqual(await recordsOf(path, 140000), ['local all all peer', 'host all all 10.0.0.0/8 reject'])
+  writeFileSync(path, '# DOMAIN\\\nlocal all all peer\n')
+  assert.deepEqual(await recordsOf(path, 130000), ['local all all peer'])
+})
+
+test('a missing file is an error, unless it is pg_hosts.conf', async () => {
+  assert.deepEqual(await recordsOf(join(folder, 'pg_hosts.conf'), 190000), [])
+  await assert.rejects(recordsOf(join(folder, 'pg_ident.conf'), 190000), /pg_ident.conf cannot be copied: ENOENT/)
+  assert.throws(() => binDirOf(folder), /sees no postmaster/)
+})
