@@ -1,7 +1,8 @@
 import { isStarting } from '../cluster/instance.ts'
 import type { SlotStates } from '../cluster/keys/logical-slots.ts'
-import type { Tags } from '../cluster/keys/tags.ts'
+import { isNosync, type Tags } from '../cluster/keys/tags.ts'
 import { problemsJson } from '../cluster/reports/member-problem.ts'
+import { syncMode } from '../cluster/settings/settings.ts'
 import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
@@ -27,13 +28,22 @@ function change(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport>): vo
   memory.report = { ...memory.report, ...changes }
 }
 
+type TagScope = Pick<Ha, 'memory' | 'identity' | 'actions' | 'name'>
+
+/** Whether commits could come to wait for a standby that its agent is taking down. */
+export function isLeaving(ha: TagScope): boolean {
+  const { settings, store, sync } = ha.memory
+  const stopsServer = sync.isFinalStop || ha.actions.running?.kind === 'restart'
+  return stopsServer && syncMode(settings) !== 'off' && store.owner !== ha.name && !isNosync(ha.identity().tags)
+}
+
 /** Tags as others should see them now: a standby that steps down refuses synchronous duty for a while, and so does one that will never vote. */
-export function effectiveTags(ha: Pick<Ha, 'memory' | 'identity'>): Tags {
+export function effectiveTags(ha: TagScope): Tags {
   const { tags } = ha.identity()
   const withoutSync = { ...tags, nosync: true, sync_priority: 0 }
   // A copy of tables that are newer than their WAL would look healthy, and could lead.
   if (ha.memory.wal.doubt?.kind === 'unreadable primary') return { ...withoutSync, clonefrom: false }
-  return ha.memory.sync.steppingDown > 0 ? withoutSync : tags
+  return isLeaving(ha) ? withoutSync : tags
 }
 
 /** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */

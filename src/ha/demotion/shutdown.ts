@@ -6,8 +6,9 @@ import type { ShutdownPositions } from '../../ports/postgres-data.ts'
 import { isLeader } from '../lock/lease.ts'
 import { deleteLock, renewLock } from '../lock/lock.ts'
 import { publishMember } from '../member-key.ts'
-import { type AbsenceScope, whileAbsent } from '../requests/absence.ts'
+import { type AbsenceScope, awaitRelease } from '../requests/absence.ts'
 import { writeLastLsn } from '../status.ts'
+import { noteFinalStop } from '../sync/readiness.ts'
 import { freshCycle, newCycle, type StoreReader } from '../view-loading.ts'
 import { deadlineEvent } from '../waiting.ts'
 import { did, type Ha, holdsLock } from '../world.ts'
@@ -47,9 +48,10 @@ export async function shutdown(
   if (memory.bootstrap.joinAborted) return
   const leader = leads(ha)
   const stays = leader && memory.settings.failsafeMode
-  const stop = (): Promise<void> => stopServer(ha, leader, signal)
+  if (!leader && postgres.isAlive()) noteFinalStop(memory)
+  await awaitRelease(ha, signal)
   // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
-  await (postgres.isAlive() ? whileAbsent(ha, signal, stop) : stop())
+  await stopServer(ha, leader, signal)
   if (stays) await waitForSuccessor(ha, signal)
 }
 

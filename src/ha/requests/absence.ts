@@ -1,14 +1,11 @@
 /**
- * Commits stall while a synchronous standby is away. So its member key has `nosync` for the whole of a planned absence, and its
- * server stops when the leader has taken it out of the `sync` key. The absence is only delayed, and never refused.
+ * Commits stall while a synchronous standby is away. A member's key has `nosync` whenever `isLeaving` holds, so there is nothing to
+ * set or to take back. The stop only waits for the leader to act on that tag; it is delayed, and never refused.
  */
 import { isVoter } from '../../cluster/keys/sync-state.ts'
-import { isNosync } from '../../cluster/keys/tags.ts'
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
-import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { type OwnMember, publishMember } from '../member-key.ts'
-import { noteSteppingDown } from '../sync/readiness.ts'
+import { isLeaving, type OwnMember, publishMember } from '../member-key.ts'
 import { loadView, type StoreReader } from '../view-loading.ts'
 import { deadlineEvent } from '../waiting.ts'
 import type { Ha } from '../world.ts'
@@ -43,25 +40,19 @@ function judgeAbsence({
   return view && cyclesWaited < 2 ? 'wait' : 'give up'
 }
 
-export async function whileAbsent<T>(ha: AbsenceScope, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+export async function awaitRelease(ha: AbsenceScope, signal: AbortSignal): Promise<void> {
+  if (!isLeaving(ha)) return
   const { memory, name, clock, log } = ha
   const leader = memory.store.view && lockOwner(memory.store.view)
-  if (syncMode(memory.settings) === 'off' || leader === name || isNosync(ha.identity().tags)) return work()
-  noteSteppingDown(memory, 1)
-  try {
-    const isAnnounced = (await publishMember(ha, signal)) === 'done'
-    for (const since = clock.now(); !signal.aborted; await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['sync'])) {
-      const view = isAnnounced ? await loadView(ha, signal) : null
-      const cyclesWaited = elapsedMs(since, clock.now()) / memory.settings.loopWaitMs
-      const step = judgeAbsence({ name, leader, view, isPaused: memory.settings.paused, cyclesWaited })
-      if (step === 'give up') log.warning('This standby may still be synchronous, so commits can wait while it is away')
-      if (step === 'detach')
-        await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: true }, signal)
-      if (step !== 'wait') break
-      log.info('This standby stops when the leader has taken it out of the sync key')
-    }
-    return await work()
-  } finally {
-    noteSteppingDown(memory, -1)
+  const isAnnounced = (await publishMember(ha, signal)) === 'done'
+  for (const since = clock.now(); !signal.aborted; await deadlineEvent(ha, LOOK_AGAIN_MS, signal, ['sync'])) {
+    const view = isAnnounced ? await loadView(ha, signal) : null
+    const cyclesWaited = elapsedMs(since, clock.now()) / memory.settings.loopWaitMs
+    const step = judgeAbsence({ name, leader, view, isPaused: memory.settings.paused, cyclesWaited })
+    if (step === 'give up') log.warning('This standby may still be synchronous, so commits can wait while it is away')
+    if (step === 'detach')
+      await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: true }, signal)
+    if (step !== 'wait') break
+    log.info('This standby stops when the leader has taken it out of the sync key')
   }
 }

@@ -7,7 +7,7 @@ import type { Begun } from '../long-action.ts'
 import { noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
 import { did, type Ha } from '../world.ts'
-import { type AbsenceScope, whileAbsent } from './absence.ts'
+import { type AbsenceScope, awaitRelease } from './absence.ts'
 import { unmetConditions } from './orders.ts'
 
 /** @returns all that speaks against a restart, and the REST API's `answer` for that; `null`: nothing does */
@@ -29,28 +29,27 @@ export type RestartScope = AbsenceScope & Pick<Ha, 'coordinator' | 'dataDirector
 export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<StartOutcome | undefined> {
   const { memory, lifecycle, log } = ha
   const limitMs = timeoutMs ?? memory.settings.primaryStartTimeoutMs
-  const begun = ha.actions.begin(longAction('restart'), (signal) => {
+  const begun = ha.actions.begin(longAction('restart'), async (signal) => {
     did(ha, 'restart')
-    return whileAbsent(ha, signal, async () => {
-      const permission = await permissionToLaunch(ha)
-      if (!permission) return 'failed'
-      const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
-      if (objection === null)
-        return whileClientsWait(ha, 'restart', (hook) =>
-          lifecycle.restart(
-            {
-              timeoutMs: limitMs,
-              stallLimitMs: stopStallLimitMs(memory.settings),
-              ...permission,
-              ...hook,
-            },
-            signal,
-          ),
-        )
-      log.warning(`restart: PostgreSQL goes on as it is: ${objection}`)
-      did(ha, 'dismiss request', { because: objection })
-      return 'failed'
-    })
+    await awaitRelease(ha, signal)
+    const permission = await permissionToLaunch(ha)
+    if (!permission) return 'failed'
+    const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
+    if (objection === null)
+      return whileClientsWait(ha, 'restart', (hook) =>
+        lifecycle.restart(
+          {
+            timeoutMs: limitMs,
+            stallLimitMs: stopStallLimitMs(memory.settings),
+            ...permission,
+            ...hook,
+          },
+          signal,
+        ),
+      )
+    log.warning(`restart: PostgreSQL goes on as it is: ${objection}`)
+    did(ha, 'dismiss request', { because: objection })
+    return 'failed'
   })
   if (begun.kind === 'begun') {
     noteStartOrdered(memory, limitMs)

@@ -16,8 +16,8 @@ export interface SyncReadiness {
   readonly key: Key | null
   /** The log has said that there are too few standbys for strict mode. */
   readonly strictWarned: boolean
-  /** How many restarts and shutdowns ask at this moment that this member is no synchronous standby. */
-  readonly steppingDown: number
+  /** The agent shuts down, and will stop a running standby. */
+  readonly isFinalStop: boolean
   /** The last sample of the standbys' positions, and which of them have stalled. */
   readonly progress: ReplicationProgress | null
   /** By member name in lower case: who streams under it. */

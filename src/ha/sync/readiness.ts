@@ -11,7 +11,7 @@ export const NO_READINESS: SyncReadiness = {
   requested: null,
   key: null,
   strictWarned: false,
-  steppingDown: 0,
+  isFinalStop: false,
   progress: null,
   nameUses: new Map(),
   promotingAt: null,
@@ -45,8 +45,8 @@ export function noteTooFewStandbys(memory: Known, strictWarned: boolean): boolea
   return isNews
 }
 
-export function noteSteppingDown(memory: Known, by: 1 | -1): void {
-  change(memory, { steppingDown: memory.sync.steppingDown + by })
+export function noteFinalStop(memory: Known): void {
+  change(memory, { isFinalStop: true })
 }
 
 export function noteProgress(memory: Known, progress: ReplicationProgress): void {
