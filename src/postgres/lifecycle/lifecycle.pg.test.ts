@@ -350,6 +350,48 @@ test('a restart keeps its state through the stop and fires on_restart alone', as
   await lifecycle.stop(STOP, never)
 })
 
+test('each turn of a standby has one callback, and a failed start leaves none for the next', async (t) => {
+  const primary = agent()
+  await primary.lifecycle.start(START, never)
+  const { lifecycle, callbacks } = agent({}, await cluster.standby())
+  t.after(async () => {
+    await lifecycle.stop(STOP, never)
+    await primary.lifecycle.stop(STOP, never)
+  })
+  const fire = t.mock.method(callbacks, 'fire')
+  const follow = (role: 'replica' | 'standby_leader', reload: boolean) =>
+    lifecycle.follow({ upstream: null, role, timeoutMs: null, reload }, never)
+  assert.equal(await lifecycle.start({ ...START, mayLaunch: () => false }, never), 'failed')
+  assert.equal(await lifecycle.start({ ...START, callback: false }, never), 'running')
+  await follow('replica', false)
+  await follow('standby_leader', false)
+  await follow('replica', true)
+  await follow('replica', true)
+  assert.deepEqual(
+    fire.mock.calls.map((call) => call.arguments.join(' ')),
+    ['on_restart replica', 'on_role_change standby_leader', 'on_role_change replica', 'on_reload replica'],
+  )
+})
+
+test('a restart that outlasts its caller fires on_restart when the server opens, and a later opening fires on_start', async (t) => {
+  const { lifecycle, callbacks, postgres } = agent()
+  await lifecycle.start(START, never)
+  t.after(() => lifecycle.stop(STOP, never))
+  const fire = t.mock.method(callbacks, 'fire')
+  const opens = () =>
+    until(() => lifecycle.resolveStarting(never).then(() => postgres.state === 'running'), PATIENT_MS, 'it opens')
+  const caller = new AbortController()
+  await lifecycle.restart({ timeoutMs: null, launched: () => caller.abort() }, caller.signal)
+  assert.deepEqual([postgres.state, fire.mock.callCount()], ['starting', 0])
+  await opens()
+  postgres.enters('starting')
+  await opens()
+  assert.deepEqual(
+    fire.mock.calls.map((call) => call.arguments[0]),
+    ['on_restart', 'on_start'],
+  )
+})
+
 test('a standby is promoted without waiting for a timeout, and a primary is not promoted again', async (t) => {
   const primary = agent()
   await primary.lifecycle.start(START, never)

@@ -1,6 +1,7 @@
 import { isStarting, type Role } from '../../cluster/instance.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type {
+  CallbackName,
   FollowRequest,
   LaunchRequest,
   RestartRequest,
@@ -11,20 +12,12 @@ import type {
 import { planTurn, type Turn } from '../core/turn.ts'
 import { errorText } from '../files.ts'
 import { signalProcess } from '../processes/process-table.ts'
+import { Launch } from './launch.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'
 import { wasToldToPromote } from './promotion-note.ts'
-import {
-  cannotStart,
-  type Launch,
-  type LifecycleParts,
-  resolveStarting,
-  runHook,
-  type ServerStart,
-  type Startup,
-  startServer,
-} from './start.ts'
+import { cannotStart, type LifecycleParts, launchWithFallback, runHook, type ServerStart } from './start.ts'
 import { stopServer } from './stop.ts'
 
 /** The steps that other parts add to a start and a promotion. `createPorts` in postgres.ts names them. */
@@ -40,8 +33,9 @@ export interface LifecycleHooks {
 export class Lifecycle implements ServerLifecycle {
   readonly #parts: LifecycleParts
   readonly #hooks: LifecycleHooks
-  readonly #startup: Startup = { pending: null }
-  /** The start, or the start half of a restart, that is on its way. */
+  /** The start that the server last underwent. It can outlast the call that ordered it. */
+  #latest: Launch | null = null
+  /** The start, or the start half of a restart, for which a caller waits. */
   #launch: Launch | null = null
 
   constructor(parts: LifecycleParts, hooks: LifecycleHooks) {
@@ -53,14 +47,47 @@ export class Lifecycle implements ServerLifecycle {
     return this.start({ ...request, role: 'primary', callback: true }, signal)
   }
 
-  async start(request: ServerStart, signal: AbortSignal): Promise<StartOutcome> {
-    if (this.#parts.server.hasKilledProcesses) return 'failed'
-    return this.#launching((launch) => this.#start(request, launch, signal))
+  start(
+    { callback, ...request }: ServerStart & { readonly callback: boolean },
+    signal: AbortSignal,
+  ): Promise<StartOutcome> {
+    return this.#start(request, callback ? 'on_start' : null, signal)
   }
 
-  async #start(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
+  async #start(request: ServerStart, callback: CallbackName | null, signal: AbortSignal): Promise<StartOutcome> {
+    if (this.#parts.server.hasKilledProcesses) return 'failed'
+    return this.#launching(callback, (launch) => this.#bringUp(request, launch, signal))
+  }
+
+  /** A data directory has one postmaster, so one that is already there is adopted. */
+  async #bringUp(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
+    const { server, sql, log } = this.#parts
     await this.#hooks.beforeStart(signal)
-    return startServer(this.#parts, this.#startup, request, launch, signal)
+    sql.close()
+    if (!server.isAlive()) return launchWithFallback(this.#parts, request, this.#track(launch), signal)
+    log.warning('A postmaster already runs on the data directory, so the agent adopts it')
+    return this.#adoptPostmaster(signal)
+  }
+
+  async #adoptPostmaster(signal: AbortSignal): Promise<StartOutcome> {
+    const { server } = this.#parts
+    server.enters('starting')
+    await this.resolveStarting(signal)
+    return server.state === 'running' || server.state === 'starting' ? server.state : 'failed'
+  }
+
+  #track(launch: Launch): Launch {
+    this.#latest?.log?.close()
+    this.#latest = launch
+    return launch
+  }
+
+  /** A server also starts without an order: by the DBA's hand, under an earlier agent, or after the crash of a backend. */
+  #currentLaunch(): Launch {
+    if (this.#latest?.isCurrent) return this.#latest
+    const found = new Launch(this.#parts, 'on_start')
+    found.runsAs(this.#parts.server.current())
+    return this.#track(found)
   }
 
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
@@ -75,34 +102,34 @@ export class Lifecycle implements ServerLifecycle {
   ): Promise<StartOutcome> {
     const { server, files } = this.#parts
     if (server.role === 'replica') await awaitLoweredMinima(files.pendingRestart, this.#parts, signal)
-    return this.#restart({ ...request, callback, needsReason: true }, signal)
+    return this.#restart({ ...request, needsReason: true }, callback ? 'on_restart' : null, signal)
   }
 
-  /** @param request its `callback` is `on_restart` */
   async #restart(
     { beforeSignal, stallLimitMs = null, ...request }: ServerStart & RestartRequest,
+    callback: CallbackName | null,
     signal: AbortSignal,
   ): Promise<StartOutcome> {
     const { server } = this.#parts
-    return this.#launching(async (launch) => {
+    return this.#launching(callback, async (launch) => {
       server.enters('restarting')
-      if (request.callback) this.#startup.pending = 'on_restart'
       const hook = beforeSignal ? { beforeSignal } : {}
       const stopped = await this.stop(
         { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook },
         signal,
       )
       const outcome =
-        stopped === 'stopped' && !launch.cancelled
-          ? await this.#start({ ...request, callback: false }, launch, signal)
-          : 'failed'
+        stopped === 'stopped' && !launch.cancelled ? await this.#bringUp(request, launch, signal) : 'failed'
       if (outcome === 'failed') server.enters('restart failed')
       return outcome
     })
   }
 
-  async #launching(work: (launch: Launch) => Promise<StartOutcome>): Promise<StartOutcome> {
-    const launch: Launch = { since: this.#parts.clock.now(), cancelled: false, postmaster: null }
+  async #launching(
+    callback: CallbackName | null,
+    work: (launch: Launch) => Promise<StartOutcome>,
+  ): Promise<StartOutcome> {
+    const launch = new Launch(this.#parts, callback)
     this.#launch = launch
     try {
       return await work(launch)
@@ -127,7 +154,14 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async resolveStarting(signal: AbortSignal): Promise<void> {
-    await resolveStarting(this.#parts, this.#startup, signal)
+    const { server, sql, clock } = this.#parts
+    if (!isStarting(server.state)) return
+    // Only a connection proves it: postmaster.pid also says "ready" for a server that is suspended, or recovers from a backend's crash.
+    const isOpen = server.isAlive() && !sql.isNotThereYet() && (await sql.readiness(signal)) === 'accepting'
+    if (!isStarting(server.state)) return
+    const launch = this.#currentLaunch()
+    if (isOpen) launch.end('running')
+    else if (!server.isAlive()) launch.end('start failed', await launch.log?.failure(clock, signal))
   }
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
@@ -141,32 +175,21 @@ export class Lifecycle implements ServerLifecycle {
       return 'failed'
     }
     const turn = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
-    if (turn.callback === 'on_role_change') this.#startup.pending = 'silent'
-    return turn.means === 'reload'
-      ? this.#turnByReload(turn, request, signal)
-      : this.#turnByLaunch(turn, request, signal)
-  }
-
-  /** A new role is announced at the first launch, because a standby may take long to open and its clients must move now. */
-  #turnByLaunch({ means, callback }: Turn, following: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
-    const { role, timeoutMs } = following
-    const isAtLaunch = callback === 'on_role_change'
-    let launches = 0
-    const launched = (): void => {
-      if (isAtLaunch && ++launches === 1) this.#parts.callbacks.fire(callback, role)
-    }
-    const start = { role, timeoutMs, callback: !isAtLaunch, launched, following }
-    return means === 'start' ? this.start(start, signal) : this.#restart(start, signal)
+    if (turn.means === 'reload') return this.#turnByReload(turn, request, signal)
+    const start = { role: request.role, timeoutMs: request.timeoutMs, following: request }
+    return turn.means === 'start'
+      ? this.#start(start, turn.callback, signal)
+      : this.#restart(start, turn.callback, signal)
   }
 
   async #turnByReload({ callback }: Turn, { role, upstream }: FollowRequest, signal: AbortSignal): Promise<'running'> {
     const { server, files, callbacks } = this.#parts
-    if (!isStarting(server.state)) this.#startup.pending = null
     await files.writeServerConfiguration(signal)
     const isSignalled = server.reload()
     if (upstream) void endOldReceiver(this.#parts)
     if (callback === 'on_role_change') server.becomes(role)
-    if (isSignalled || callback === 'on_role_change') callbacks.fire(callback, server.role)
+    if (callback === 'on_role_change' && isStarting(server.state)) this.#currentLaunch().announce(callback)
+    else if (isSignalled || callback === 'on_role_change') callbacks.fire(callback, server.role)
     return 'running'
   }
 
@@ -199,10 +222,8 @@ export class Lifecycle implements ServerLifecycle {
     const found = await dataDirectory.role()
     // A server that is being promoted may not answer, and must not be taken for a replica.
     server.becomes(found === 'replica' ? await this.#roleInRecovery() : found)
-    if (server.isAlive()) {
-      server.enters('starting')
-      await this.resolveStarting(signal)
-    } else if (server.role === 'primary') server.becomes('demoted')
+    if (server.isAlive()) await this.#adoptPostmaster(signal)
+    else if (server.role === 'primary') server.becomes('demoted')
     if (server.state !== 'running') return
     const seen = await sql.observe(signal)
     sql.forgetObservation()

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Writable } from 'node:stream'
 import { serverEnvironment } from '../../cluster/connections/child-environment.ts'
 import { isStarting, type Role } from '../../cluster/instance.ts'
-import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/postgres.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -18,12 +18,13 @@ import { errorText, exists } from '../files.ts'
 import { forgetFormerPrimary, prepareStandby } from '../former-primary/prepare-standby.ts'
 import { type PlannedLaunch, ReplayFailure } from '../former-primary/replay.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import type { Postmaster, WatchedServer } from '../processes/watched-server.ts'
+import type { WatchedServer } from '../processes/watched-server.ts'
 import { MEMBER_VARIABLE } from '../restore-command/wrapper.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { placeWal } from '../wal/wal-place.ts'
 import { removeEmptyLockFiles } from './empty-lock-files.ts'
+import type { Launch } from './launch.ts'
 import { forgetPassedTimelines } from './passed-timelines.ts'
 import { forgetPromotion } from './promotion-note.ts'
 import { StartLog } from './start-log.ts'
@@ -65,8 +66,6 @@ export interface LaunchPlan extends Listening {
 export interface ServerStart extends LaunchRequest {
   /** Default: by the recovery files in the data directory. */
   readonly role?: Role
-  /** `false`: no callback when it runs (a restart, a change of role). */
-  readonly callback: boolean
   /** A custom bootstrap: the state is `starting after custom bootstrap`. */
   readonly customBootstrap?: boolean
   /** Of a restart: `matriarchctl restart` waits for the result, and prints PostgreSQL's reason for a failure. */
@@ -77,78 +76,32 @@ export interface ServerStart extends LaunchRequest {
   readonly launched?: () => void
 }
 
-/** What one start, or the start half of a restart, has come to. Whoever holds it may still prevent the launch. */
-export interface Launch {
-  /** When the start itself began. */
-  since: Instant
-  cancelled: boolean
-  /** The server goes on starting, and the caller waits no longer. */
-  isWaitOver?: boolean
-  postmaster: Postmaster | null
-}
-
 /** The file is read so often while a server comes up; later less, a long recovery needs no haste. */
 const POLL_MS = 20
 const POLL_LATER_MS = 100
 const HASTE_MS = 10_000
 
-/** Where the agent has not read the reason. */
-const ENDED_AT_START = `PostgreSQL ends while it starts. Its last FATAL line says why: in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), or in log_directory`
-
-export interface Startup {
-  /** The callback that is owed when the server accepts connections; `silent`: something else tells it. */
-  pending: 'on_start' | 'on_restart' | 'silent' | null
-  /** Of a launch that follows a failed one. Other starts have no process between the server and its log. */
-  log?: StartLog | null
-}
-
 /**
- * Starts PostgreSQL as its own session leader that outlives this agent (spec postgres.md 1.5). It is our child as long
- * as we live, so that the kernel tells us its end and its exit code; the rule that a child of ours is never the
- * postmaster holds for all children but this one.
+ * Launches a postmaster where none runs. It leads its own session, so it outlives the agent.
+ * Every start tries the configured parameters first. The fallback is part of the same start, because a leader gives up its lock
+ * after a failed one. It takes two failures: the first may be chance, or a standby that has just learned its primary's limits.
  */
-export async function startServer(
+export async function launchWithFallback(
   parts: LifecycleParts,
-  startup: Startup,
   request: ServerStart,
   launch: Launch,
   signal: AbortSignal,
 ): Promise<StartOutcome> {
-  const { log, server, sql } = parts
-  sql.close()
-  if (server.isAlive()) {
-    log.error('Cannot start PostgreSQL because one is already running.')
-    server.enters('starting')
-    await resolveStarting(parts, startup, signal)
-    return isStarting(server.state) ? 'starting' : 'running'
-  }
-  if (request.callback) startup.pending = 'on_start'
-  else startup.pending ??= 'silent'
+  const { files, problems, server, clock, config } = parts
   const role = request.role ?? (await startRole(parts))
   server.becomes(role)
   server.enters(request.customBootstrap ? 'starting after custom bootstrap' : 'starting')
-
-  launch.since = parts.clock.now()
-  return launchWithFallback(parts, startup, { ...request, role }, launch, signal)
-}
-
-/**
- * Every start tries the configured parameters first. The fallback is part of the same start, because a leader gives up its lock
- * after a failed one. It takes two failures: the first may be chance, or a standby that has just learned its primary's limits.
- */
-async function launchWithFallback(
-  parts: LifecycleParts,
-  startup: Startup,
-  request: ServerStart & { readonly role: Role },
-  launch: Launch,
-  signal: AbortSignal,
-): Promise<StartOutcome> {
-  const { files, problems, server, clock, config } = parts
+  launch.since = clock.now()
   let replayFailure: string | null = null
   const attempt = async (readsLog: boolean): Promise<StartOutcome | 'exited'> => {
-    startup.log?.close()
-    startup.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
-    const isLaunched = await launchServer(parts, { ...request, retryLog: startup.log }, launch, signal)
+    launch.log?.close()
+    launch.log = readsLog ? await StartLog.before(config().postgresql.dataDir) : null
+    const isLaunched = await launchServer(parts, { ...request, role }, launch, signal)
     replayFailure = isLaunched instanceof ReplayFailure ? isLaunched.message : null
     if (isLaunched instanceof ReplayFailure) return 'exited'
     if (isLaunched !== true) {
@@ -157,20 +110,20 @@ async function launchWithFallback(
       return 'failed'
     }
     request.launched?.()
-    return waitUntilRunning(parts, startup, request.timeoutMs, launch, signal)
+    return waitUntilRunning(parts, request.timeoutMs, launch, signal)
   }
   files.endFallback()
   let outcome = await attempt(problems.list.some(({ code }) => code === 'cannot_start'))
-  if (outcome === 'exited' && !startup.log && (request.needsReason || (await files.hasChangedParameters())))
+  if (outcome === 'exited' && !launch.log && (request.needsReason || (await files.hasChangedParameters())))
     outcome = await attempt(true)
   if (outcome !== 'exited') return outcome
-  const fatal = replayFailure ?? (await startup.log?.failure(clock, signal)) ?? null
-  if (await files.fallBack(request.role, fatal ?? 'its log says why', signal)) {
+  const fatal = replayFailure ?? (await launch.log?.failure(clock, signal)) ?? null
+  if (await files.fallBack(role, fatal ?? 'its log says why', signal)) {
     outcome = await attempt(false)
     if (!server.isAlive()) files.endFallback()
     if (outcome !== 'exited') return outcome
   }
-  failStart(parts, fatal)
+  launch.end('start failed', fatal)
   return 'failed'
 }
 
@@ -181,7 +134,7 @@ async function startRole({ dataDirectory, server }: LifecycleParts): Promise<Rol
 }
 
 /** What one attempt to launch is asked for. */
-type Attempt = ServerStart & { readonly role: Role; readonly retryLog: StartLog | null }
+type Attempt = ServerStart & { readonly role: Role }
 
 /**
  * All that happens to the data directory before a launch, in order.
@@ -189,7 +142,7 @@ type Attempt = ServerStart & { readonly role: Role; readonly retryLog: StartLog 
  */
 async function prepareData(
   parts: LifecycleParts,
-  { role, retryLog, following, customBootstrap, timeoutMs }: Attempt,
+  { role, following, customBootstrap, timeoutMs }: Attempt,
   launch: Launch,
   signal: AbortSignal,
 ): Promise<LaunchPlan | null> {
@@ -198,7 +151,7 @@ async function prepareData(
   await forgetPassedTimelines(dataDir)
   await forgetPromotion(dataDir)
   const plan = await files.prepareStart(role, signal)
-  if (plan && retryLog) await removeEmptyLockFiles(parts, plan)
+  if (plan && launch.log) await removeEmptyLockFiles(parts, plan)
   await server.endOrphans()
   if (plan) await placeWal(parts, signal)
   if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
@@ -232,7 +185,7 @@ async function launchServer(
   signal: AbortSignal,
 ): Promise<boolean | string | ReplayFailure> {
   const { config, log, commands, server, sql } = parts
-  const { mayLaunch, retryLog } = attempt
+  const { mayLaunch } = attempt
   const { dataDir } = config().postgresql
   let plan: LaunchPlan | null
   try {
@@ -253,9 +206,9 @@ async function launchServer(
   const { argv, env } = serverCommand(parts, plan)
   const start = (stderr: Writable | 'inherit'): Promise<ChildProcess | string> =>
     spawnDetached(commands.path('postgres'), argv, serverEnvironment(process.env, env), stderr, dataDir)
-  const child = await (retryLog ? retryLog.attach(start) : start('inherit'))
+  const child = await (launch.log ? launch.log.attach(start) : start('inherit'))
   if (typeof child === 'string') return child
-  launch.postmaster = server.adopt(child)
+  launch.runsAs(server.adopt(child))
   log.info(`postmaster pid=${child.pid}`)
   if (launch.cancelled) signalProcess(child.pid as number, 'SIGQUIT')
   return true
@@ -286,7 +239,6 @@ function spawnDetached(
 
 async function waitUntilRunning(
   parts: LifecycleParts,
-  startup: Startup,
   timeoutMs: number | null,
   launch: Launch,
   signal: AbortSignal,
@@ -302,7 +254,7 @@ async function waitUntilRunning(
     }
     const status = server.file()?.status ?? ''
     // Servers before 10 write no status; a server that recovers without hot standby never gets ready by itself.
-    if (status === 'ready') becomeRunning(parts, startup)
+    if (status === 'ready') launch.end('running')
     else if (launch.isWaitOver) return 'starting'
     else {
       const waitedMs = elapsedMs(launch.since, clock.now())
@@ -315,49 +267,11 @@ async function waitUntilRunning(
   }
 }
 
-/** Asks a starting server whether it is there by now. */
-export async function resolveStarting(parts: LifecycleParts, startup: Startup, signal: AbortSignal): Promise<void> {
-  const { server, sql } = parts
-  if (!isStarting(server.state)) return
-  if (server.isAlive() && sql.isNotThereYet()) return
-  const readiness = await sql.readiness(signal)
-  if (!isStarting(server.state)) return
-  if (readiness === 'accepting') becomeRunning(parts, startup)
-  else if (readiness === 'no-response' && !server.isAlive())
-    failStart(parts, (await startup.log?.failure(parts.clock, signal)) ?? null)
-}
-
-function becomeRunning(parts: LifecycleParts, startup: Startup): void {
-  const { server, callbacks, problems, sql } = parts
-  for (const code of ['cannot_start', 'cannot_copy'] as const) problems.report(code, null)
-  const pending = startup.pending ?? 'on_start'
-  const customBootstrap = server.state === 'starting after custom bootstrap'
-  startup.pending = null
-  startup.log?.close()
-  startup.log = null
-  server.enters('running')
-  if (!customBootstrap) backUp(parts)
-  if (pending !== 'silent') callbacks.fire(pending, server.role)
-  sql.opened()
-}
-
 export function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
   log.error(`PostgreSQL cannot be started: ${reason}`)
   // With the random name of a temporary file, each attempt would be a new problem in the DCS and in the journal.
   const steady = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')
   problems.report('cannot_start', `PostgreSQL cannot be started: ${steady}`)
-}
-
-function failStart(parts: LifecycleParts, fatal: string | null): void {
-  const customBootstrap = parts.server.state === 'starting after custom bootstrap'
-  parts.server.enters('start failed')
-  if (!customBootstrap) backUp(parts)
-  parts.problems.report('cannot_start', fatal ? `PostgreSQL does not start: ${fatal}` : ENDED_AT_START)
-}
-
-/** Nobody waits for the copies: a server that takes writes again is worth more. */
-function backUp({ files, log }: LifecycleParts): void {
-  files.backupConfiguration().catch((error: unknown) => log.error('Unable to back up the configuration files', error))
 }
 
 /**

@@ -1,0 +1,79 @@
+/**
+ * One start of PostgreSQL, from the order until the server accepts connections or exits. It owns its postmaster and its one callback,
+ * so a start that fails or is abandoned passes nothing on to the next server.
+ */
+import type { Instant } from '../../cluster/time.ts'
+import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
+import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { Context } from '../context.ts'
+import type { Postmaster, WatchedServer } from '../processes/watched-server.ts'
+import type { StartLog } from './start-log.ts'
+
+interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
+  readonly server: WatchedServer
+  readonly sql: SqlSessions
+  readonly callbacks: Callbacks
+  readonly files: { backupConfiguration(): Promise<void> }
+}
+
+/** Where the agent has not read the reason. */
+const ENDED_AT_START = `PostgreSQL ends while it starts. Its last FATAL line says why: in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), or in log_directory`
+
+export class Launch {
+  /** The caller's time limit counts from here. */
+  since: Instant
+  cancelled = false
+  /** The server goes on starting, and the caller waits no longer. */
+  isWaitOver = false
+  /** Of an attempt that follows a failed one. Other starts have no process between the server and its log. */
+  log: StartLog | null = null
+  readonly #parts: LaunchParts
+  #postmaster: Postmaster | null = null
+  #callback: CallbackName | null
+  #isOver = false
+
+  constructor(parts: LaunchParts, callback: CallbackName | null) {
+    this.#parts = parts
+    this.#callback = callback
+    this.since = parts.clock.now()
+  }
+
+  get postmaster(): Postmaster | null {
+    return this.#postmaster
+  }
+
+  /** Whether what happens to the server now is the result of this start. */
+  get isCurrent(): boolean {
+    const running = this.#parts.server.current()
+    return !this.#isOver && (running === null || running === this.#postmaster)
+  }
+
+  /** A new role is announced at once, because a standby may take long to open and its clients must move now. */
+  runsAs(postmaster: Postmaster | null): void {
+    this.#postmaster = postmaster
+    if (this.#callback === 'on_role_change') this.announce()
+  }
+
+  /** Uses up the callback of this start, because a second one would end the script of the first. */
+  announce(callback: CallbackName | null = this.#callback): void {
+    this.#callback = null
+    if (callback) this.#parts.callbacks.fire(callback, this.#parts.server.role)
+  }
+
+  /** @param fatal PostgreSQL's reason for a failure */
+  end(state: 'running' | 'start failed', fatal: string | null = null): void {
+    const { server, problems, files, sql, log } = this.#parts
+    this.#isOver = true
+    this.log?.close()
+    server.enters(state)
+    // Clients do not wait for these copies.
+    files
+      .backupConfiguration()
+      .catch((error: unknown) => log.error('The configuration files cannot be backed up', error))
+    if (state === 'running') {
+      for (const code of ['cannot_start', 'cannot_copy'] as const) problems.report(code, null)
+      this.announce()
+      sql.opened()
+    } else problems.report('cannot_start', fatal ? `PostgreSQL does not start: ${fatal}` : ENDED_AT_START)
+  }
+}
