@@ -91,7 +91,9 @@ async function thisHost(): Promise<Host> {
     return { name, address: chosen.family === 6 ? `[${chosen.address}]` : chosen.address }
   } catch (error) {
     const reason = errorText(error)
-    process.stderr.write(`warning: The host name ${name} does not resolve, so the file has ${FIXME} in its place: ${reason}\n`)
+    process.stderr.write(
+      `warning: The host name ${name} does not resolve, so the file has ${FIXME} in its place: ${reason}\n`,
+    )
     return { name: FIXME, address: FIXME }
   }
 }
@@ -157,7 +159,8 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
     const [about] = await rows(
       "SELECT current_setting('is_superuser') AS super, current_setting('server_version_num')::int AS version",
     )
-    if (about?.['super'] !== 'on') throw new GenerationError('Only a superuser can read all settings: name one in --dsn or PGUSER')
+    if (about?.['super'] !== 'on')
+      throw new GenerationError('Only a superuser can read all settings: name one in --dsn or PGUSER')
     const version = Number(about['version'])
     const settings = settingsIn(await rows(SETTINGS))
     const { user = '', password = '', ...options } = keywords
@@ -172,10 +175,10 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
       settings,
       superuser: { username: user, password, ...Object.fromEntries(known) },
       port: given['port'] ?? env['PGPORT'] ?? of('port'),
-binDir: binDirOf(dataDir),
-pgHba: await records('hba'),
-pgIdent: await records('ident'),
-pgHosts: await records('hosts'),
+      binDir: binDirOf(dataDir),
+      pgHba: await records('hba'),
+      pgIdent: await records('ident'),
+      pgHosts: await records('hosts'),
     }
   } finally {
     connection.close()

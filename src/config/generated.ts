@@ -71,10 +71,16 @@ const BEFORE_VERSION: readonly (readonly [number, JsonObject])[] = [
 
 /** @param serverVersion e.g. 150018 */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
-  const sample = BEFORE_VERSION.reduce((newer, [version, patch]) => (serverVersion < version ? mergePatch(newer, patch) : newer), SAMPLE)
+  const sample = BEFORE_VERSION.reduce(
+    (newer, [version, patch]) => (serverVersion < version ? mergePatch(newer, patch) : newer),
+    SAMPLE,
+  )
   const parameters = objectAt(sample, 'local')
   const authentication = { ...objectAt(sample, 'users'), ...objectAt(objectAt(base, 'postgresql'), 'authentication') }
-  const clients = ['all all', `replication ${textForm(objectAt(authentication, 'replication')['username'] ?? 'replicator')}`]
+  const clients = [
+    'all all',
+    `replication ${textForm(objectAt(authentication, 'replication')['username'] ?? 'replicator')}`,
+  ]
   const rules = clients.map((client) => `host ${client} all ${textForm(parameters['password_encryption'] ?? '')}`)
   return mergePatch(base, {
     postgresql: { parameters, authentication, pg_hba: rules },

@@ -11,11 +11,7 @@ import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { readPostmasterFile } from '../../postgres/processes/postmaster-file.ts'
 import { executableOf, processIds, processStat, workingDirectoryOf } from '../../postgres/processes/process-table.ts'
 import { systemClock } from '../../system/clock.ts'
-import {
-binDirOf, recordsOf,  SETTINGS,
-  settingsIn,
-  UnknownServerError,
-} from '../running-server.ts'
+import { binDirOf, recordsOf, SETTINGS, settingsIn, UnknownServerError } from '../running-server.ts'
 import type { FoundServer } from './facts.ts'
 import { unitOf } from './units.ts'
 

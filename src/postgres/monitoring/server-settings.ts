@@ -3,7 +3,7 @@
  * its role or database, hide the server's value, the row has the value as it is written in the configuration files, perhaps with a unit.
  * Only such rows make PostgreSQL read the files.
  */
-export const SERVER_SETTINGS = `(SELECT s.name, s.unit, s.vartype, s.context, s.category, s.pending_restart,
+export const SERVER_SETTINGS = `(SELECT s.name, s.unit, s.vartype, s.context, s.pending_restart,
     CASE WHEN hidden THEN coalesce(f.setting, s.boot_val) ELSE s.setting END AS setting,
     CASE WHEN hidden THEN coalesce(f.setting, s.boot_val) ELSE pg_catalog.current_setting(s.name) END AS shown,
     CASE WHEN NOT hidden THEN s.source WHEN f.setting IS NULL THEN 'default' ELSE 'configuration file' END AS source,
