@@ -351,12 +351,12 @@ test('a restart keeps its state through the stop and fires on_restart alone', as
 })
 
 test('each turn of a standby has one callback, and a failed start leaves none for the next', async (t) => {
-  const primary = agent()
-  await primary.lifecycle.start(START, never)
-  const { lifecycle, callbacks } = agent({}, await cluster.standby())
+  const alone = await newCluster()
+  await writeFile(join(alone.dataDir, 'standby.signal'), '')
+  const { lifecycle, callbacks } = agent({}, alone)
   t.after(async () => {
     await lifecycle.stop(STOP, never)
-    await primary.lifecycle.stop(STOP, never)
+    await alone.remove()
   })
   const fire = t.mock.method(callbacks, 'fire')
   const follow = (role: 'replica' | 'standby_leader', reload: boolean) =>
