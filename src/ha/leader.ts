@@ -1,10 +1,7 @@
 /** The duties of the member that has the lock, apart from the promotion. */
 import { pending } from '../cluster/keys/failover-request.ts'
-import { elapsedMs } from '../cluster/time.ts'
 import { endIdlePrimary } from './demotion/idle-primary.ts'
 import { stepDown } from './demotion/step-down.ts'
-import { failOverIfFaster } from './fast-failover/crash-failover.ts'
-import { isFailoverPossible } from './leadership/successors.ts'
 import { armFence } from './lock/lease.ts'
 import { deleteLock } from './lock/lock.ts'
 import { type CycleResult, result } from './messages.ts'
@@ -12,7 +9,8 @@ import { unlessDiskHangs } from './progress/disk-wait.ts'
 import { endStalledPrimary } from './progress/stalled-primary.ts'
 import { checkpointAfterPromotion } from './promotion/first-checkpoint.ts'
 import { finishSlowPromotion } from './promotion/stuck-promotion.ts'
-import { handleRequestAsLeader, interruptForFailover, manualFailover } from './requests/failover-request.ts'
+import { waitOrFailOver } from './recovery/starting.ts'
+import { handleRequestAsLeader, manualFailover } from './requests/failover-request.ts'
 import { notePrimaryRecord } from './retention/archive-need.ts'
 import type { Facts } from './situation/situation.ts'
 import type { Survey } from './situation/survey.ts'
@@ -52,18 +50,10 @@ export async function serveAsPrimary(c: Cycle, { lock }: Facts): Promise<CycleRe
 }
 
 /** The cycle renews the lock for as long as an action takes, so an action that hangs would block every failover. */
-export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult | null> {
+export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult> {
   // An in-place upgrade has steps of its own for a primary that fails.
-  if (!action || action.kind === 'upgrade') return null
-  const isStart = action.kind === 'start-primary'
-  const failedOver = (await endStalledPrimary(c)) ?? (isStart ? await failOverIfFaster(c, c.actions.since) : null)
-  if (failedOver) return failedOver
-  const { since } = c.actions
-  const isRecovering = action.kind === 'single-user-recovery' || (isStart && c.postgres.state === 'crashed')
-  const isOverdue = since !== null && elapsedMs(since, c.clock.now()) >= c.settings.primaryStartTimeoutMs
-  if (!isRecovering || !isOverdue || !(await isFailoverPossible(c))) return interruptForFailover(c, action)
-  await stepDown(c, 'crash recovery too slow')
-  return result('crash-recovery-too-slow')
+  if (!action || action.kind === 'upgrade') return result('kept-lock-during-action', action?.text ?? '')
+  return (await endStalledPrimary(c)) ?? waitOrFailOver(c, { action })
 }
 
 /** A request that names this member means that its promotion is under way. */

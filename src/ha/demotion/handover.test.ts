@@ -94,7 +94,10 @@ test('a replica that lacks WAL of a clean shutdown takes the lock on a manual fa
 })
 
 test('a primary that does not come back from a restart publishes its shutdown position before it releases the lock', async () => {
-  const s = new Scene().primary().stopped('shut down').remembers('start', { isUnverified: true })
+  const s = new Scene()
+    .primary()
+    .stopped('shut down')
+    .remembers('start', { order: { grantedMs: null } })
   assert.equal((await s.cycle()).rule, 'lock-removed-start-failed')
   assert.deepEqual(s.calls.slice(-2), ['status 1000', 'release'])
 })

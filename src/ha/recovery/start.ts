@@ -10,8 +10,7 @@ import { noteAwaited } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
 export const NO_START: ServerStart = {
-  isUnverified: false,
-  limitMs: null,
+  order: null,
   failed: false,
   againAt: LONG_AGO,
   crashRecovery: 'untried',
@@ -24,21 +23,12 @@ function change(memory: Known, changes: Partial<ServerStart>): void {
   memory.start = { ...memory.start, ...changes }
 }
 
-/** @param limitMs of a restart by hand */
-export function noteStartOrdered(memory: Known, limitMs: number | null = memory.start.limitMs): void {
-  change(memory, { isUnverified: true, limitMs })
+export function noteStartOrdered(memory: Known, grantedMs: number | null = null): void {
+  change(memory, { order: { grantedMs } })
 }
 
-/** @returns whether there was a start to look after */
-export function takeUnverifiedStart(memory: Known): boolean {
-  const { isUnverified } = memory.start
-  if (isUnverified) change(memory, { isUnverified: false })
-  return isUnverified
-}
-
-/** PostgreSQL is up, or given up: the limit of a restart by hand is over. */
-export function noteStartEnded(memory: Known): void {
-  if (memory.start.limitMs !== null) change(memory, { limitMs: null })
+export function closeStartOrder(memory: Known): void {
+  change(memory, { order: null })
 }
 
 export function noteStandbyStart(memory: Known, failed: boolean, againAt: Instant): void {

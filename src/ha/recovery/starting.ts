@@ -1,5 +1,6 @@
 /** A start of PostgreSQL that outlasts its cycle. The leader keeps the lock meanwhile, but only for as long as no failover would be better. */
 import { isStarting } from '../../cluster/instance.ts'
+import type { LongAction } from '../../cluster/reports/long-action.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { endOfShutdown } from '../demotion/handover.ts'
 import { stepDown } from '../demotion/step-down.ts'
@@ -7,41 +8,53 @@ import { failOverIfFaster } from '../fast-failover/crash-failover.ts'
 import { isFailoverPossible } from '../leadership/successors.ts'
 import { deleteLock } from '../lock/lock.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { handleRequestAsLeader } from '../requests/failover-request.ts'
+import { handleRequestAsLeader, interruptForFailover } from '../requests/failover-request.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { mayNeedRepair, noteStartAfterRepair } from './divergence.ts'
-import { comesUpAsPrimary, noteCrashRecovery, noteStartEnded, takeUnverifiedStart } from './start.ts'
+import { closeStartOrder, comesUpAsPrimary, noteCrashRecovery } from './start.ts'
+import { allowanceFor } from './start-plan.ts'
 
-/** Whether a server is starting that either belongs to the leader or will take writes. In a pause every start is the DBA's business. */
-export async function isOpening(c: Cycle): Promise<boolean> {
-  const { settings, postgres } = c
-  if (settings.paused) postgres.settle('stopped')
+/** @returns `null`: no start stands in the way of the member's usual duties */
+export async function examineStart(
+  c: Pick<Cycle, 'settings' | 'postgres' | 'lifecycle' | 'memory' | 'dataDirectory' | 'view' | 'name' | 'signal'>,
+): Promise<'opening' | 'bootstrapping' | 'failed to start' | null> {
+  const { postgres, memory } = c
+  // In a pause every start is the DBA's business.
+  if (c.settings.paused) postgres.settle('stopped')
   else if (isStarting(postgres.state)) await c.lifecycle.resolveStarting(c.signal)
-  if (!settings.paused && isStarting(postgres.state)) return holdsLock(c) || comesUpAsPrimary(c)
-  noteStartEnded(c.memory)
-  return false
-}
-
-export async function watchStart(c: Cycle): Promise<CycleResult> {
-  const { stateSince } = c.postgres
-  // A requested restart brings its own time limit, and the DBA expects no failover within it.
-  const { limitMs } = c.memory.start
-  const failedOver = limitMs === null ? await failOverIfFaster(c, stateSince) : null
-  if (failedOver) return failedOver
-  const leftMs = (limitMs ?? c.settings.primaryStartTimeoutMs) - elapsedMs(stateSince, c.clock.now())
-  if (leftMs > 0) return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))
-  if (!(await isFailoverPossible(c))) return result('start-too-slow-alone')
-  await stepDown(c, 'start too slow')
-  return result('start-too-slow')
-}
-
-/** True once for each start that has failed. A server that is down because it awaits a rewind has not failed. */
-export function hasStartFailed({ memory, postgres }: Pick<Cycle, 'memory' | 'postgres'>): boolean {
-  if (!takeUnverifiedStart(memory)) return false
-  if (!postgres.isAlive()) return !mayNeedRepair(memory)
+  // A standby is not waited for, because it may need a new upstream in order to open.
+  if (isStarting(postgres.state) && (holdsLock(c) || (await comesUpAsPrimary(c)))) return 'opening'
+  if (memory.bootstrap.active) return 'bootstrapping'
+  if (!memory.start.order) return null
+  closeStartOrder(memory)
+  // A server that is down because it awaits a rewind has not failed.
+  if (!postgres.isAlive()) return mayNeedRepair(memory) ? null : 'failed to start'
   noteCrashRecovery(memory, 'untried')
   noteStartAfterRepair(memory)
-  return false
+  return null
+}
+
+/** The leader waits for its server, or for the long action that works on it, for as long as `allowanceFor` permits. */
+export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: LongAction }): Promise<CycleResult> {
+  const { postgres, clock } = c
+  // The action may have ended during this cycle.
+  const since = action ? c.actions.since : postgres.stateSince
+  const { leftMs, mayBeCutShort } = allowanceFor({
+    action: action?.kind ?? null,
+    state: postgres.state,
+    waitedMs: since === null ? 0 : elapsedMs(since, clock.now()),
+    primaryStartTimeoutMs: c.settings.primaryStartTimeoutMs,
+    grantedMs: c.memory.start.order?.grantedMs ?? null,
+  })
+  const failedOver = mayBeCutShort ? await failOverIfFaster(c, since) : null
+  if (failedOver) return failedOver
+  if (since !== null && leftMs <= 0 && (await isFailoverPossible(c))) {
+    await stepDown(c, action ? 'crash recovery too slow' : 'start too slow')
+    return action ? result('crash-recovery-too-slow') : result('start-too-slow')
+  }
+  if (action) return (await interruptForFailover(c, action)) ?? result('kept-lock-during-action', action.text)
+  if (leftMs <= 0) return result('start-too-slow-alone')
+  return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))
 }
 
 export async function giveUpStart(c: Cycle): Promise<CycleResult> {

@@ -12,7 +12,7 @@ import { watchPromotion } from '../promotion/stuck-promotion.ts'
 import { followLeader } from '../recovery/follow.ts'
 import { awaitManualRecovery } from '../recovery/manual-recovery.ts'
 import { leaveStopped, recover } from '../recovery/recover.ts'
-import { giveUpStart, watchStart } from '../recovery/starting.ts'
+import { giveUpStart, waitOrFailOver } from '../recovery/starting.ts'
 import type { Cycle } from '../world.ts'
 import type { Situation } from './situation.ts'
 import type { Survey } from './survey.ts'
@@ -60,8 +60,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'busy leader': {
     says: 'A long action runs on the member with the lock. The agent ends it only for a failover.',
-    unless: [watchLongAction],
-    does: (_, { action }) => result('kept-lock-during-action', action?.text ?? ''),
+    does: watchLongAction,
   },
   busy: {
     says: 'A long action runs on a member without the lock. The member takes no part in an election until it ends.',
@@ -76,7 +75,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'starting leader': {
     says: 'The member has the lock and its server is starting. The agent fails over after `primary_start_timeout`.',
-    does: watchStart,
+    does: waitOrFailOver,
   },
   'failed to start': {
     says: 'The server is down again after a start. The agent releases the lock, and tries again in a later cycle.',

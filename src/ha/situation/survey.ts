@@ -14,7 +14,7 @@ import { isPrimary } from '../local-server.ts'
 import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
 import { isLeftToRecover } from '../recovery/manual-recovery.ts'
 import { learnWalOnDisk } from '../recovery/start.ts'
-import { hasStartFailed, isOpening } from '../recovery/starting.ts'
+import { examineStart } from '../recovery/starting.ts'
 import { endWaitToFollow } from '../recovery/starting-standby.ts'
 import { settleDoubt } from '../recovery/wal-doubt.ts'
 import { hurryForFailover } from '../requests/failover-request.ts'
@@ -50,10 +50,9 @@ async function examineServer(c: Cycle): Promise<Pick<Survey, 'server' | 'action'
   if (mustYieldBootstrap(c)) return { server: 'bootstrapping' }
   if (actions.running) await endWaitToFollow(c)
   if (actions.running) return { server: 'busy', action: actions.running }
-  if (await isOpening(c)) return { server: 'opening' }
+  const start = await examineStart(c)
+  if (start) return { server: start }
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
-  if (c.memory.bootstrap.active) return { server: 'bootstrapping' }
-  if (hasStartFailed(c)) return { server: 'failed to start' }
   const obstacle = await examineData(c)
   if (obstacle) return { server: 'unusable', obstacle }
   if (await isLeftToRecover(c)) return { server: 'restoring' }

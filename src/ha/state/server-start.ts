@@ -9,10 +9,8 @@ export type CrashRecovery = 'untried' | 'tried' | 'declined'
 
 /** The last start of PostgreSQL that this agent ordered, and what came of it. Written only by recovery/start.ts. */
 export interface ServerStart {
-  /** The next cycle looks whether it worked. */
-  readonly isUnverified: boolean
-  /** Of a restart by hand: how long it may take; `null`: as long as `primary_start_timeout` says. */
-  readonly limitMs: number | null
+  /** An order stays open until a cycle has seen its result. Only a requested restart is granted a time limit of its own. */
+  readonly order: { readonly grantedMs: number | null } | null
   /** The server could not be started with its data as they are: a rewind may have broken off in them. */
   readonly failed: boolean
   /** A standby that could not start is not started again before that moment. */

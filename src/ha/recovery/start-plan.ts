@@ -1,0 +1,34 @@
+/**
+ * A leader whose server is on its way up renews the lock while clients cannot write. Each such wait has an allowance, after which
+ * a successor is better than more waiting. Without a successor the wait goes on, because stopping the server would gain nothing.
+ */
+import type { InstanceState } from '../../cluster/instance.ts'
+import type { LongActionKind } from '../../cluster/reports/long-action.ts'
+
+export interface SlowStartFacts {
+  /** `null`: no action waits for the starting server any more. */
+  readonly action: LongActionKind | null
+  readonly state: InstanceState
+  readonly waitedMs: number
+  readonly primaryStartTimeoutMs: number
+  /** The time limit of a requested restart. */
+  readonly grantedMs: number | null
+}
+
+export interface Allowance {
+  readonly leftMs: number
+  /** Fast failover may end the wait earlier. */
+  readonly mayBeCutShort: boolean
+}
+
+export function allowanceFor({ action, state, waitedMs, primaryStartTimeoutMs, grantedMs }: SlowStartFacts): Allowance {
+  // The DBA expects no failover within the limit of a restart.
+  if (action === null && grantedMs !== null) return { leftMs: grantedMs - waitedMs, mayBeCutShort: false }
+  const isInPlace = action === 'start-primary'
+  // An action that has launched the postmaster ends at its own time limit. Until then it reads or replays WAL, and has none.
+  const isLimited = action === null || action === 'single-user-recovery' || (isInPlace && state === 'crashed')
+  return {
+    leftMs: isLimited ? primaryStartTimeoutMs - waitedMs : Infinity,
+    mayBeCutShort: action === null || isInPlace,
+  }
+}
