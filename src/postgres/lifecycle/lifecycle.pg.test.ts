@@ -352,7 +352,6 @@ test('a restart keeps its state through the stop and fires on_restart alone', as
 
 test('each turn of a standby has one callback, and a failed start leaves none for the next', async (t) => {
   const alone = await newCluster()
-  await writeFile(join(alone.dataDir, 'standby.signal'), '')
   const { lifecycle, callbacks } = agent({}, alone)
   t.after(async () => {
     await lifecycle.stop(STOP, never)
