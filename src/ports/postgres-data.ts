@@ -83,6 +83,8 @@ export interface Copies {
   fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate>
   /** Renames the data of the stopped server, with WAL and tablespaces, so that the data directory is empty. */
   setOldDataAside(kind: 'replaced' | 'kept'): Promise<void>
+  /** Reports `old_data_kept` if replaced data are still on the disk. */
+  reportOldData?(): Promise<void>
   /** Runs the replica methods in order; `null` source: those that need none. Leaves a stopped server. */
   make(request: CopyRequest, signal: AbortSignal): Promise<boolean>
 }

@@ -157,7 +157,7 @@ export const PROBLEMS = {
   },
   old_data_kept: {
     meaning:
-      'A new copy was promoted before the agent saw it stream, so the data that it replaced are still on the disk.',
+      'A new copy was promoted or lost its leader before the agent saw it stream, so the data that it replaced are still on the disk.',
     remedy:
       'If no rows are missing, delete the named [directory](files.md#whole-databases). The agent deletes it when this member next streams.',
   },

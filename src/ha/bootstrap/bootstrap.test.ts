@@ -110,3 +110,14 @@ test('a new cluster takes no lock when another member has replaced initialize fi
   assert.equal((await s.cycle()).rule, 'initialize-lost')
   assert.ok(!s.did('take'))
 })
+
+test('only a request creates a cluster while a member has data that were set aside for a copy', async () => {
+  const own = listing()
+  Object.assign(own.ha.copies, { reportOldData: async () => own.problems.report('old_data_kept', 'data.replaced') })
+  const other = listing().member('c', { role: 'uninitialized', problems: [{ code: 'old_data_kept', text: 'x' }] })
+  for (const s of [own, other]) {
+    assert.equal((await s.cycle()).rule, 'wait-for-leader')
+    assert.match(JSON.stringify(s.problems.list), /set aside for a copy/)
+    assert.ok((await request(s)).ok)
+  }
+})

@@ -53,6 +53,8 @@ export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
   if (view.initialize !== null) change(c.memory, { missingSince: null })
+  // Without a leader they may be the last copy, which the other members have to know before the DCS is lost too.
+  if (!isLocked(view)) await c.copies.reportOldData?.()
   if (isPromotionAhead(c)) return result('wait-for-leader')
   const copies = {
     member: isLocked(view) ? chooseCloneSource(c) : null,

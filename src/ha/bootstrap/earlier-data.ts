@@ -35,6 +35,12 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
   )
   if (unreadable)
     return { kind: 'data', member: unreadable.name, text: `${unreadable.name} cannot read its data directory` }
+  if (problems.some(({ code }) => code === 'old_data_kept'))
+    return {
+      kind: 'absent',
+      member: null,
+      text: 'a member has data that were set aside for a copy. Stop its agent, and move them back',
+    }
   const absent = listed.filter((entry) => entry !== name && !members.some((member) => isMeant(member, entry)))
   if (absent.length === 0) return null
   const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']

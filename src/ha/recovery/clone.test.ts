@@ -123,3 +123,16 @@ test('a member with a site copies from a replica there, then from a leader there
   assert.equal(await source('east', 'west'), "trying to bootstrap from leader 'b'")
   assert.equal(await source('west', 'west'), "trying to bootstrap from replica 'c'")
 })
+
+test('the files that a failed method has kept are removed only while the source still answers', async () => {
+  for (const copyObstacle of [null, 'connection refused']) {
+    const { s } = empty()
+    const make = async (): Promise<boolean> => {
+      Object.assign(s.server, { directory: { kind: 'present' }, copyObstacle })
+      return false
+    }
+    Object.assign(s.ha.copies, { make })
+    await s.cycle()
+    assert.equal(s.did('remove data directory'), copyObstacle === null)
+  }
+})

@@ -127,7 +127,7 @@ export async function cloneAndFollow(
   did(ha, 'clone', { source: text, cloned })
   if (!cloned) {
     log.error(`failed to bootstrap ${text}`)
-    if (!signal.aborted) await dataDirectory.remove()
+    if (!(await mayBeLastCopy(ha, source, signal)) && !signal.aborted) await dataDirectory.remove()
     return false
   }
   log.info(`bootstrapped ${text}`)
@@ -140,6 +140,13 @@ export async function cloneAndFollow(
   const role = fresh?.settings.standbyCluster && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
   return true
+}
+
+/** A method with `keep_data` may fail before it has changed the old data. They then stay, and their marker keeps them from starting. */
+async function mayBeLastCopy(ha: CopyScope, source: Upstream | null, signal: AbortSignal): Promise<boolean> {
+  if (!source || signal.aborted || (await ha.dataDirectory.look()).kind !== 'present') return false
+  const basebackupOnly = ha.copies.areMadeWithoutSource(ha.memory.settings)
+  return (await obstacleToCopy(ha, source, { basebackupOnly }, signal)) !== null
 }
 
 /** A standby cluster's first member: a copy of the remote primary. */

@@ -131,6 +131,10 @@ export class ReplicaCopies implements Copies {
     return this.replacement.setAside(kind)
   }
 
+  reportOldData(): Promise<void> {
+    return this.replacement.reportOldData()
+  }
+
   async make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, log, problems, server } = this.#parts
     this.#refusal = 'no replica method can be used without a source'

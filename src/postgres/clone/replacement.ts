@@ -152,7 +152,7 @@ export class Replacement {
       if (server.isAlive()) problems.report('cannot_copy', null)
     }
     if (this.#waitsSince === null || !seen || seen.at <= this.#waitsSince) return
-    if (!seen.inRecovery) return this.#reportOldData()
+    if (!seen.inRecovery) return this.reportOldData()
     if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
     this.#waitsSince = null
     await this.deleteOldData('The new copy streams')
@@ -160,12 +160,12 @@ export class Replacement {
   }
 
   /** A copy from a backup or a lagging replica may lack commits that the old data have, and no leader is left to supply them. */
-  async #reportOldData(): Promise<void> {
+  async reportOldData(): Promise<void> {
     const { dataDirectory, problems } = this.#parts
     const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
     if (!old) this.#waitsSince = null
     const text =
-      old && `its data from before the last copy are still in ${old.path}. Delete them if no rows are missing`
+      old && `its data from before the last copy are still in ${old.path}. Delete them if the primary lacks no rows`
     problems.report('old_data_kept', text ?? null)
   }
 }
