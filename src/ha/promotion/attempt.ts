@@ -9,6 +9,7 @@ export const NO_PROMOTION: Promotion = {
   failed: false,
   reserved: null,
   begun: false,
+  isOfThisPause: false,
   replay: null,
   handedOverAt: null,
 }
@@ -37,8 +38,18 @@ export function noteReserved(memory: Known, reserved: Timeline): void {
   change(memory, { reserved, begun: false })
 }
 
-export function noteBegun(memory: Known): void {
-  change(memory, { prePromote: 'none', isRequestedInPause: false, begun: true, replay: null })
+export function noteBegun(memory: Known & Pick<Memory, 'settings'>): void {
+  change(memory, {
+    prePromote: 'none',
+    isRequestedInPause: false,
+    begun: true,
+    isOfThisPause: memory.settings.paused,
+    replay: null,
+  })
+}
+
+export function endPromotionInPause({ memory }: { readonly memory: Known }): void {
+  if (memory.promotion.isOfThisPause) change(memory, { isOfThisPause: false })
 }
 
 export function noteOutcome(memory: Known, failed: boolean): void {

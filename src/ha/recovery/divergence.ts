@@ -1,3 +1,4 @@
+import { leaderMember } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
@@ -123,9 +124,16 @@ export function noteFollowing(memory: Known): void {
   if (memory.divergence.lastRepair === 'failed') change(memory, { ...NOTHING_FOUND, obstacle: null })
 }
 
-/** In a pause the agent rewinds only a primary that it has demoted on request. Any other member may have data that the DBA still needs. */
+/**
+ * In a pause a rewind only completes a requested switchover or failover. After a promotion or a PITR by hand, a diverged member may have
+ * data that the DBA still needs.
+ */
 export function repairAwaitsResume({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): boolean {
-  return memory.settings.paused && postgres.role !== 'demoted'
+  if (!memory.settings.paused || postgres.role === 'demoted') return false
+  const { view } = memory.store
+  const isRequested = view !== null && leaderMember(view)?.data.raw['promoted_in_pause'] === true
+  // Without a finding, it is the DBA who has stopped a server that is down.
+  return !isRequested || !awaitsRepair(memory.divergence)
 }
 
 export function mayNeedRepair({ divergence }: Known): boolean {

@@ -58,3 +58,24 @@ test('no standby is restarted in a pause to copy a logical slot', async () => {
     assert.equal((await s.cycle()).rule, pause ? 'following-leader' : 'copying-slots')
   }
 })
+
+test('a leader says that a request has promoted it in this pause, and not in the next', async () => {
+  const s = new Scene().leader(null).config({ pause: true })
+  s.keys.set('failover', '{"member":"a"}')
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  const said: boolean[] = []
+  for (const pause of [true, false, true]) {
+    await s.config({ pause }).cycle()
+    said.push(String(s.keys.get('members/a')).includes('promoted_in_pause'))
+  }
+  assert.deepEqual(said, [true, false, false])
+})
+
+test('a failover that was requested in a pause rewinds a diverged standby, but starts no stopped one', async () => {
+  const requested = (): Scene => diverged().member('b', { timeline: 2, promoted_in_pause: true })
+  const [running, stopped] = [requested(), requested()]
+  stopped.stopped('shut down in recovery').ha.postgres.becomes('replica')
+  for (let i = 0; i < 3; i++) for (const s of [running, stopped]) await s.cycle()
+  assert.match(changes(running).join(), /rewind.*follow/)
+  assert.deepEqual(changes(stopped), [])
+})

@@ -7,7 +7,7 @@ import { endCatchUp } from '../admission/catch-up.ts'
 import { endIdleness } from '../demotion/idle-primary.ts'
 import { endVacancy } from '../leadership/take-lock.ts'
 import { forgetFailsafe } from '../lock/failsafe.ts'
-import { endAttempt } from '../promotion/attempt.ts'
+import { endAttempt, endPromotionInPause } from '../promotion/attempt.ts'
 import { endCheckpoint } from '../promotion/first-checkpoint.ts'
 import { endComparison } from '../recovery/divergence.ts'
 import type { Cycle } from '../world.ts'
@@ -33,6 +33,7 @@ const LIFETIMES: readonly Lifetime[] = [
   { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endVacancy] },
   { lastsWhile: isSameTerm, ends: [endAttempt, endIdleness] },
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
+  { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
   { lastsWhile: (now) => !leads(now), ends: [forgetFailsafe] },
   // A primary writes WAL that no comparison has seen.

@@ -14,6 +14,8 @@ export interface Promotion {
   readonly reserved: Timeline | null
   /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
   readonly begun: boolean
+  /** It began in the current pause, so on request. The standbys may then be rewound. */
+  readonly isOfThisPause: boolean
   /** Of a promotion that outlasts the wait for it. */
   readonly replay: PromotionReplay | null
   /** When this member last gave up a stuck promotion. */
