@@ -1,5 +1,6 @@
-import { isFailoverPossible } from './leadership/successors.ts'
+import { isFailoverPossible, type SuccessorSearch } from './leadership/successors.ts'
 import { releaseLock } from './lock/lock.ts'
+import type { OwnMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { type Facts, leads } from './situation/situation.ts'
 import type { Cycle } from './world.ts'
@@ -8,7 +9,10 @@ import type { Cycle } from './world.ts'
  * Killed processes hang in I/O. Until they exit the cycle keeps away from the data directory: it would hang there too, and their
  * last writes could land in a rewound or restarted server. A leader cannot come back meanwhile, so it fails over if it can.
  */
-export async function waitForKilledProcesses(c: Cycle, facts: Facts): Promise<CycleResult> {
+export async function waitForKilledProcesses(
+  c: SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'fence'>,
+  facts: Facts,
+): Promise<CycleResult> {
   if (leads(facts) && (c.settings.paused || (await isFailoverPossible(c)))) {
     c.actions.abort()
     c.postgres.becomes('demoted')

@@ -1,4 +1,5 @@
 /** The duties of the member that has the lock, apart from the promotion. */
+
 import { pending } from '../cluster/keys/failover-request.ts'
 import { endIdlePrimary } from './demotion/idle-primary.ts'
 import { stepDown } from './demotion/step-down.ts'
@@ -15,6 +16,7 @@ import { notePrimaryRecord } from './retention/archive-need.ts'
 import type { Facts } from './situation/situation.ts'
 import type { Survey } from './situation/survey.ts'
 import { publishHistory } from './status.ts'
+import type { SyncScope } from './sync/scope.ts'
 import { syncStep } from './sync/step.ts'
 import type { Cycle } from './world.ts'
 
@@ -32,7 +34,10 @@ export async function keepFenced(c: Cycle): Promise<CycleResult | null> {
   return result('demote-fence')
 }
 
-export async function serveAsPrimary(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+export async function serveAsPrimary(
+  c: SyncScope & Pick<Cycle, 'alarm' | 'slots' | 'dataDirectory' | 'coordinator' | 'probes' | 'actions' | 'wake'>,
+  { lock }: Facts,
+): Promise<CycleResult> {
   notePrimaryRecord(c, true)
   c.postgres.becomes('primary')
   finishSlowPromotion(c)
@@ -57,7 +62,9 @@ export async function watchLongAction(c: Cycle, { action }: Survey): Promise<Cyc
 }
 
 /** A request that names this member means that its promotion is under way. */
-export async function giveUpIdleLock(c: Cycle): Promise<CycleResult> {
+export async function giveUpIdleLock(
+  c: Pick<Cycle, 'name' | 'view' | 'signal' | 'memory' | 'clock' | 'dcs' | 'log' | 'journal'>,
+): Promise<CycleResult> {
   if (pending(c.view.failover)?.candidate === c.name) return result('waiting-to-become-primary')
   await deleteLock(c, c.signal, null)
   return result('paused-lock-removed-not-primary')

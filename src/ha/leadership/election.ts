@@ -5,13 +5,15 @@ import { isPrimary, isReceiving, observation } from '../local-server.ts'
 import { hasPromised } from '../lock/failsafe.ts'
 import { isLeader } from '../lock/lease.ts'
 import { acquireLock, releaseLock } from '../lock/lock.ts'
+import type { OwnMember } from '../member-key.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { isDiskStalled } from '../progress/watch.ts'
 import type { Facts } from '../situation/situation.ts'
-import { reloadView } from '../view-loading.ts'
+import { reloadView, type StoreReader } from '../view-loading.ts'
 import { awaitNextLeader, awaitPromotion, insideCycleMs } from '../waiting.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { noteFreeLock } from './free-lock.ts'
+import type { ElectionSources } from './gather.ts'
 import { settleRequest } from './operator-request.ts'
 import { judgeCandidacy } from './take-lock.ts'
 
@@ -25,7 +27,9 @@ const ANOTHER_LEADER_MS = 2000
 const RIVAL_MS = 250
 
 /** An election changes only the lock. What then happens to the server follows from the member's situation. */
-export async function runForLock(c: Cycle): Promise<Facts['lock'] | 'own key'> {
+export async function runForLock(
+  c: ElectionSources & OwnMember & StoreReader & Pick<Cycle, 'alarm'>,
+): Promise<Facts['lock'] | 'own key'> {
   if (await mayPrimaryReturn(c)) return 'deferred'
   // A promotion would hang on this disk, so an equally good member goes first.
   if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, ANOTHER_LEADER_MS, c.signal)
@@ -47,7 +51,10 @@ export async function runForLock(c: Cycle): Promise<Facts['lock'] | 'own key'> {
   return isLeader(c) ? 'won' : 'unconfirmed'
 }
 
-async function awaitWinner(c: Cycle, hasBetterRival: boolean): Promise<void> {
+async function awaitWinner(
+  c: StoreReader & Pick<Cycle, 'view' | 'settings' | 'signal' | 'identity'>,
+  hasBetterRival: boolean,
+): Promise<void> {
   if (pending(c.view.failover)?.candidate || (isNofailover(c.identity().tags) && !c.settings.paused))
     await awaitPromotion(c, insideCycleMs(c, ANOTHER_LEADER_MS), c.signal)
   else if (hasBetterRival) await awaitNextLeader(c, insideCycleMs(c, RIVAL_MS), c.signal)
@@ -55,7 +62,9 @@ async function awaitWinner(c: Cycle, hasBetterRival: boolean): Promise<void> {
 }
 
 /** A primary that still sends WAL may only have lost the DCS. It takes one `loop_wait` to see whether WAL arrives. */
-async function mayPrimaryReturn(c: Cycle): Promise<boolean> {
+async function mayPrimaryReturn(
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'sql' | 'log'>,
+): Promise<boolean> {
   const { settings, memory, clock } = c
   const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
   if (!isWanted || pending(c.view.failover)?.candidate || memory.position.previousLsn === null) return false

@@ -111,7 +111,14 @@ async function runScript(c: Pick<Cycle, 'memory' | 'lifecycle' | 'log' | 'clock'
 }
 
 /** @returns false if PostgreSQL refused or ended, so that the next attempt backs off */
-async function promote(c: Cycle, timeline: Timeline, signal: AbortSignal): Promise<boolean> {
+async function promote(
+  c: Pick<
+    Cycle,
+    'memory' | 'settings' | 'clock' | 'signal' | 'coordinator' | 'lifecycle' | 'postgres' | 'sql' | 'fence' | 'journal'
+  >,
+  timeline: Timeline,
+  signal: AbortSignal,
+): Promise<boolean> {
   const { memory } = c
   // No await stands between this check and the request, so a lease that has ended promotes nothing.
   if (isLeader(c)) {

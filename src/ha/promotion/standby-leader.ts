@@ -4,7 +4,7 @@ import { observation } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { isUnrepaired } from '../recovery/comparison-plan.ts'
 import { SOURCE_ANSWER_MS } from '../recovery/examine.ts'
-import { follow } from '../recovery/follow.ts'
+import { type Follower, follow } from '../recovery/follow.ts'
 import type { Facts } from '../situation/situation.ts'
 import { forgetPromises } from '../sync/step.ts'
 import { remoteMember } from '../upstream.ts'
@@ -13,7 +13,7 @@ import { insideCycleMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 
 /** The leader of a standby cluster is never promoted, because the remote primary takes the writes. */
-export async function followRemotePrimary(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+export async function followRemotePrimary(c: Follower, { lock }: Facts): Promise<CycleResult> {
   const isSettled = c.postgres.role === 'standby_leader'
   if (isSettled) await forgetPromises(c)
   const isBehind = await remoteIsOnNewerTimeline(c)

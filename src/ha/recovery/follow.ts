@@ -13,10 +13,12 @@ import { chooseUpstream, divergenceSource } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { endClearance } from './divergence.ts'
 import { type FollowFacts, planFollowing } from './follow-plan.ts'
-import { repairDivergence } from './rejoin.ts'
+import { type RepairScope, repairDivergence } from './rejoin.ts'
 import { startsOnAnotherTimeline } from './starting-standby.ts'
 
-export function followLeader(c: Cycle, { lock, isStandbyCluster }: Facts): Promise<CycleResult> {
+export type Follower = RepairScope & Pick<Cycle, 'sql' | 'configuration' | 'callbacks'>
+
+export function followLeader(c: Follower, { lock, isStandbyCluster }: Facts): Promise<CycleResult> {
   if (lock === 'beaten') return follow(c, result('follow-race-lost'))
   if (lock === 'stood back')
     return follow(c, result(isNofailover(c.identity().tags) ? 'follow-not-allowed' : 'follow-not-healthiest'))
@@ -31,7 +33,7 @@ export function followLeader(c: Cycle, { lock, isStandbyCluster }: Facts): Promi
  * @param following the result if that needs no repair
  * @param isBehindRemote the remote primary of a standby cluster is on a later timeline
  */
-export async function follow(c: Cycle, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
+export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
   const { settings, postgres, lifecycle } = c
   const upstream = chooseUpstream(c)
   // In a pause the DBA may have made a standby of this server, and may have chosen its upstream.
@@ -57,7 +59,7 @@ export async function follow(c: Cycle, following: CycleResult, isBehindRemote = 
   return step === 'keep the old leader' ? result('old-standby-leader') : following
 }
 
-async function followFacts(c: Cycle, upstream: Upstream | null, isBehindRemote: boolean): Promise<FollowFacts> {
+async function followFacts(c: Follower, upstream: Upstream | null, isBehindRemote: boolean): Promise<FollowFacts> {
   const seen = await observation(c)
   const isStandbyCluster = c.settings.standbyCluster !== null
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null

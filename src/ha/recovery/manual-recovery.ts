@@ -17,7 +17,9 @@ export async function isLeftToRecover(
   return settings.paused || !isLocked(view)
 }
 
-export async function awaitManualRecovery(c: Cycle): Promise<CycleResult> {
+export async function awaitManualRecovery(
+  c: Pick<Cycle, 'name' | 'view' | 'signal' | 'memory' | 'clock' | 'dcs' | 'log' | 'journal' | 'postgres'>,
+): Promise<CycleResult> {
   c.postgres.becomes('replica')
   if (!holdsLock(c)) return result('no-action', c.name)
   await deleteLock(c, c.signal, null)

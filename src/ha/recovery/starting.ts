@@ -57,7 +57,23 @@ export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: L
   return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))
 }
 
-export async function giveUpStart(c: Cycle): Promise<CycleResult> {
+export async function giveUpStart(
+  c: Pick<
+    Cycle,
+    | 'name'
+    | 'view'
+    | 'signal'
+    | 'memory'
+    | 'clock'
+    | 'dcs'
+    | 'log'
+    | 'journal'
+    | 'postgres'
+    | 'fence'
+    | 'callbacks'
+    | 'dataDirectory'
+  >,
+): Promise<CycleResult> {
   const { postgres } = c
   await c.fence.disable()
   if (!holdsLock(c)) return result('start-failed')

@@ -17,12 +17,14 @@ import type { Cycle } from '../world.ts'
 import type { Situation } from './situation.ts'
 import type { Survey } from './survey.ts'
 
+type Step<Outcome> = (c: Cycle, facts: Survey) => Promise<Outcome> | Outcome
+
 interface Duty {
   /** The situation and the duty in words, for the manual. */
   readonly says: string
   /** These may end the situation. The first that returns a result takes the place of `does`. */
-  readonly unless?: readonly ((c: Cycle, facts: Survey) => Promise<CycleResult | null>)[]
-  readonly does: (c: Cycle, facts: Survey) => Promise<CycleResult> | CycleResult
+  readonly unless?: readonly Step<CycleResult | null>[]
+  readonly does: Step<CycleResult>
 }
 
 /** What the agent does in each situation. */

@@ -10,7 +10,7 @@ import { mustYieldBootstrap } from '../bootstrap/bootstrap.ts'
 import { examineData } from '../bootstrap/directory.ts'
 import type { Obstacle } from '../bootstrap/standing.ts'
 import { runForLock } from '../leadership/election.ts'
-import { isPrimary } from '../local-server.ts'
+import { isPrimary, type ServerScope } from '../local-server.ts'
 import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
 import { isLeftToRecover } from '../recovery/manual-recovery.ts'
 import { learnWalOnDisk } from '../recovery/start.ts'
@@ -83,7 +83,10 @@ async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['loc
 }
 
 /** A paused agent neither starts nor promotes a server unasked, so it must not keep the lock from a member that the DBA promotes. */
-async function hasUseForLock(c: Cycle, server: Facts['server']): Promise<boolean> {
+async function hasUseForLock(
+  c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'log'>,
+  server: Facts['server'],
+): Promise<boolean> {
   const { settings } = c
   if (['bootstrapping', 'unusable', 'failed to start', 'restoring'].includes(server)) return false
   if (!settings.paused || server === 'busy' || server === 'unkillable') return true
@@ -96,7 +99,10 @@ async function hasUseForLock(c: Cycle, server: Facts['server']): Promise<boolean
   return settings.standbyCluster !== null && pending(c.view.failover)?.candidate !== c.name
 }
 
-async function roleOf(c: Cycle, known: Pick<Facts, 'server' | 'lock'>): Promise<Facts['role']> {
+async function roleOf(
+  c: ServerScope & Pick<Cycle, 'settings' | 'log'>,
+  known: Pick<Facts, 'server' | 'lock'>,
+): Promise<Facts['role']> {
   const { postgres, memory } = c
   // A new cluster has no lock yet, and acknowledges no commit until it has.
   if (known.server === 'busy' && !memory.bootstrap.active) {
