@@ -55,9 +55,9 @@ function cycleResults() {
   const [, texts = ''] = /const TEXTS = \{\n(.*?)\n\} as const/s.exec(readFileSync(MESSAGES, 'utf8')) ?? []
   const found: { readonly situation: string; readonly id: string; readonly line: string }[] = []
   let situation = 'any'
-  const entry = /\/\/ [\d., ]+([^\n]*)|^ {2}'?([\w-]+)'?: \([^)]*\) =>\s+(['`])(.*?)\3,$/gms
+  const entry = /\/\/ ([^\n]*)|^ {2}'?([\w-]+)'?: \([^)]*\) =>\s+(['`])(.*?)\3,$/gms
   for (const [, heading, id, , line = ''] of texts.matchAll(entry)) {
-    if (id === undefined) situation = heading || 'a request, or no DCS'
+    if (id === undefined) situation = heading ?? situation
     else found.push({ situation, id, line: line.replace(/\$\{(?:\w+\()?(\w+)\)?\}/g, '<$1>') })
   }
   return found
