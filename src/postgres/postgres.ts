@@ -98,7 +98,7 @@ function createPorts(context: Context) {
     inherit: (left) => void backlog.inherit(left),
   }
   const hooks: LifecycleHooks = {
-    beforeFollowing: (signal) => backlog.beforeFollowing(signal),
+    beforeFollowing: (signal, hasUpstream) => backlog.beforeFollowing(signal, hasUpstream),
     beforeStart: (signal) => timelineLimit.beforeStart(signal),
     async beforePromotion(signal) {
       slots.beforePromotion()

@@ -23,7 +23,7 @@ import { stopServer } from './stop.ts'
 /** The steps that other parts add to a start and a promotion. `createPorts` in postgres.ts names them. */
 export interface LifecycleHooks {
   /** Before a stopped server starts as a standby. */
-  beforeFollowing(signal: AbortSignal): Promise<void>
+  beforeFollowing(signal: AbortSignal, hasUpstream: boolean): Promise<void>
   /** Before each start, also that of a restart. */
   beforeStart(signal: AbortSignal): Promise<void>
   beforePromotion(signal: AbortSignal): Promise<void>
@@ -166,7 +166,7 @@ export class Lifecycle implements ServerLifecycle {
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
     const { server, files, callbacks, log } = this.#parts
-    if (!server.isAlive()) await this.#hooks.beforeFollowing(signal)
+    if (!server.isAlive()) await this.#hooks.beforeFollowing(signal, request.upstream !== null)
     try {
       await files.putRecoverySettings(request.upstream, signal)
     } catch (error) {

@@ -64,7 +64,7 @@ export class ArchiveBacklog {
   }
 
   /** Before the server starts as a standby. The marks in a copy of the primary, or after a rewind, are another server's. */
-  async beforeFollowing(signal: AbortSignal): Promise<void> {
+  async beforeFollowing(signal: AbortSignal, hasUpstream = true): Promise<void> {
     const { dataDirectory, clock, server, log } = this.#parts
     const state = await peekClusterState(dataDirectory.path)
     if (state === null || state === 'in archive recovery' || state === 'shut down in recovery') return
@@ -75,6 +75,8 @@ export class ArchiveBacklog {
     const abort = new AbortController()
     const ended = this.#copy(left, AbortSignal.any([abort.signal, server.life]))
     this.#copying = { abort, ended }
+    // The cluster may be waiting for this member to lead. With no WAL to replay or receive, it recycles no segment meanwhile.
+    if (!hasUpstream && state === 'shut down') return
     const isDone = await withBudget(clock, COPY_BEFORE_START_MS, signal, (budget) =>
       Promise.race([ended.then(() => true), clock.sleep(COPY_BEFORE_START_MS, budget.signal).then(() => false)]),
     )

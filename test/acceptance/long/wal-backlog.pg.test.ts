@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { after, before, test } from 'node:test'
+import { after, before, mock, test } from 'node:test'
 import { exists } from '../../../src/postgres/files.ts'
 import { processIds, titleOf } from '../../../src/postgres/processes/process-table.ts'
 import { readySegments } from '../../../src/postgres/rewind/archive.ts'
@@ -94,6 +94,21 @@ test('a backlog whose copying does not end holds up no start, and none of it is 
   }
   assert.equal(await old.backlog.secure(never), null)
   assert.deepEqual(await readySegments(folder), backlog)
+})
+
+test('a member that may lead again starts without waiting for the copy of its backlog', async () => {
+  const { old, wal, backlog } = await crashedWithBacklog()
+  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  const save = mock.method(old.backlog.copies, 'save', () => new Promise(() => {}))
+  const request = { upstream: null, role: 'replica', timeoutMs: null, reload: false } as const
+  assert.equal(await old.lifecycle.follow(request, never), 'running')
+  assert.equal(save.mock.callCount(), 1)
+  assert.doesNotMatch(old.log.lines.join('\n'), /is still being copied/, 'no wait has run out')
+  await old.sql.checkpoint(never)
+  assert.equal(await old.lifecycle.promote(30_000, never), 'promoted')
+  await old.sql.checkpoint(never)
+  const ready = await readySegments(wal)
+  for (const name of backlog) assert.ok(ready.includes(name) && (await exists(join(wal, name))), name)
 })
 
 test('a rewind is postponed while it would destroy unarchived WAL, or restore_command hangs', async () => {
