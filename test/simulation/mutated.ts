@@ -14,7 +14,6 @@ const PARTS = [
   'src/dcs/tree',
   'src/router/core',
   'src/postgres/core',
-  'src/postgres/slots',
   'src/agent/name-check.js',
   'test/simulation',
 ]

@@ -1,8 +1,8 @@
 import { isInterrupted, ofSlot, type SlotRecord } from '../../cluster/keys/logical-slots.ts'
 import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import type { SlotSituation } from '../core/wanted-slots.ts'
 import { isAcknowledged } from './gaps.ts'
-import type { SlotSituation } from './wanted.ts'
 
 /*
  * From 17 on PostgreSQL copies failover slots to the standbys. Two of its habits lose slots. It refuses to work beside a former

@@ -5,11 +5,11 @@ import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import { askOnce, failureText, nullableText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
+import type { WantedSlot } from '../core/wanted-slots.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
 import type { ServerVersion } from '../version.ts'
 import type { Original } from './copy-limits.ts'
 import type { Horizon } from './readiness.ts'
-import type { WantedSlot } from './wanted.ts'
 
 type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 

@@ -7,10 +7,10 @@ import { isTruthy } from '../../cluster/text/values.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from '../citus/own-slots.ts'
+import { awaitsPromotion, type LogicalSlot, type SlotSituation, type WantedSlot } from '../core/wanted-slots.ts'
 import { type FailoverSlotFacts, isOwnFailoverSlot, onPrimary, ownSlotFate } from './failover-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
 import { isGapPublished } from './unmanaged.ts'
-import { awaitsPromotion, type LogicalSlot, type SlotSituation, type WantedSlot } from './wanted.ts'
 
 /** One thing to do about one slot. */
 export type SlotStep =

@@ -4,10 +4,10 @@ import { SLOT_NAME, type UnrecordedSlots } from '../../cluster/keys/logical-slot
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Context } from '../context.ts'
+import type { SlotSituation } from '../core/wanted-slots.ts'
 import { errorCode, errorText, exists } from '../files.ts'
 import { isOwnFailoverSlot } from './failover-slots.ts'
 import { isUnrecorded } from './unrecorded.ts'
-import type { SlotSituation } from './wanted.ts'
 
 /**
  * In the directory of a slot that the DCS has had: if it lacks the slot later, that was dropped on purpose. PostgreSQL ignores

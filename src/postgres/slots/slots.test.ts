@@ -11,10 +11,10 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { needsFeedback, type SlotSituation, topOfChain, wantedSlots } from '../core/wanted-slots.ts'
 import { holdsSynchronization } from './failover-slots.ts'
 import { planSlots } from './plan.ts'
 import { UnmanagedSlots } from './unmanaged.ts'
-import { needsFeedback, type SlotSituation, topOfChain, wantedSlots } from './wanted.ts'
 
 interface Given {
   readonly me?: string

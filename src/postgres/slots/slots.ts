@@ -19,6 +19,13 @@ import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { Configuration } from '../configuration/configuration.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import {
+  awaitsPromotion,
+  needsFeedback,
+  type SlotSituation,
+  type WantedSlot,
+  wantedSlots,
+} from '../core/wanted-slots.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { type GivenUpSlots, withCondemned } from '../wal-space/given-up.ts'
@@ -31,7 +38,6 @@ import { StandbyCopies } from './standby-copies.ts'
 import { SlotSteps } from './steps.ts'
 import { UnmanagedSlots, withExpired } from './unmanaged.ts'
 import { withPresumed, withReported } from './unrecorded.ts'
-import { awaitsPromotion, needsFeedback, type SlotSituation, type WantedSlot, wantedSlots } from './wanted.ts'
 
 export interface SlotParts extends Context {
   readonly server: WatchedServer

@@ -4,9 +4,9 @@ import { setImmediate } from 'node:timers/promises'
 import { LogBook } from '../../../test/support/real.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
+import type { SlotSituation } from '../core/wanted-slots.ts'
 import type { SlotParts } from './slots.ts'
 import { StandbyCopies } from './standby-copies.ts'
-import type { SlotSituation } from './wanted.ts'
 
 test('an unverified copy follows the slot on the primary, whose position is not published during a switchover', async () => {
   const originals = [

@@ -9,6 +9,7 @@ import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import { type LogicalSlot, type SlotSituation, topOfChain } from '../core/wanted-slots.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { LogicalAdvance } from './advance.ts'
@@ -16,7 +17,6 @@ import { CopyPauses, copyObstacle, FETCHED_MOST_BYTES, type WalRange } from './c
 import { leaderSession, readOriginals, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
 import { OlderWal } from './older-wal.ts'
 import { CopyReadiness } from './readiness.ts'
-import { type LogicalSlot, type SlotSituation, topOfChain } from './wanted.ts'
 
 type CopiesParts = Context & { readonly sql: SqlSessions; readonly lifecycle: Lifecycle }
 

@@ -3,9 +3,9 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import type { LogicalSlot } from '../core/wanted-slots.ts'
 import { type LogicalAdvance, SLOT_IN_USE } from './advance.ts'
 import type { SlotStep } from './plan.ts'
-import type { LogicalSlot } from './wanted.ts'
 
 type Parts = Pick<Context, 'clock' | 'log'> & { readonly sql: SqlSessions }
 type PhysicalMove = Extract<SlotStep, { readonly kind: 'advance-physical' }>

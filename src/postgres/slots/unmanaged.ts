@@ -3,8 +3,8 @@ import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import type { SlotSituation } from '../core/wanted-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
-import type { SlotSituation } from './wanted.ts'
 
 /** As long as the slot of an absent member may hold back WAL. */
 export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {

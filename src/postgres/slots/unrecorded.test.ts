@@ -10,9 +10,9 @@ import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
+import type { SlotSituation } from '../core/wanted-slots.ts'
 import { gapText, slotRecords } from './gaps.ts'
 import { isUnrecorded, withPresumed, withReported } from './unrecorded.ts'
-import type { SlotSituation } from './wanted.ts'
 
 const PERMANENT = { slots: { l: { database: 'd', plugin: 'p' } } }
 const ledBy = (name: string) => ({ last_leader: { name, conn_url: 'c', api_url: 'a', version: '4', lease_ms: 1 } })

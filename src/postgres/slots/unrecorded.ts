@@ -9,8 +9,8 @@ import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
+import { type SlotSituation, wantedSlots } from '../core/wanted-slots.ts'
 import { type GapFacts, isAcknowledged } from './gaps.ts'
-import { type SlotSituation, wantedSlots } from './wanted.ts'
 
 /*
  * A primary records its slots once per cycle, and may fail before that. Its successor learns of such a slot from the

@@ -7,7 +7,6 @@ import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, printNames, textForm } from '../../cluster/text/values.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
-import type { ServerVersion } from '../version.ts'
 
 /** A replication slot that this server should have. */
 export type WantedSlot =
@@ -35,7 +34,8 @@ export interface SlotSituation {
   readonly name: string
   readonly tags: Tags
   readonly role: Role
-  readonly version: ServerVersion
+  /** As `server_version_num`. */
+  readonly version: number
   /** Of a member of a Citus formation. */
   readonly citusDatabase?: string | null
 }
