@@ -20,6 +20,7 @@ import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
+import { judgeFailure, judgeResumption, judgeSource, type RewindVerdict } from '../core/rewind-outcome.ts'
 import { syncData } from '../data-change/sync-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
@@ -167,14 +168,9 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const unready = upstream.kind === 'remote' ? await this.prepareRemote(upstream, signal) : null
     if (unready) return { kind: 'postponed', reason: unready }
-    const found = await this.rewindSource(upstream, signal)
-    if (found.kind === 'in-recovery') return { kind: 'postponed', reason: 'is_in_recovery=true' }
-    if (found.kind === 'unreachable') return { kind: 'postponed', reason: found.reason }
-    if (found.systemIdentifier !== (await this.#parts.dataDirectory.systemIdentifier(signal)))
-      return {
-        kind: 'postponed',
-        reason: `its system identifier, ${found.systemIdentifier}, is not that of these data`,
-      }
+    const answer = await this.rewindSource(upstream, signal)
+    const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))
+    if (found.kind === 'postponed') return found
     // A half-rewound directory has the source's marks.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
@@ -219,9 +215,10 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const { dataDirectory, files } = this.#parts
     const note = this.#parts.note()
     const earlier = await note.read()
-    if (await this.isRewindLost()) return this.#giveUp('an interrupted pg_rewind cannot be resumed')
-    if (earlier?.kind === 'rewind' && earlier.timeline !== timeline)
-      return this.#giveUp('it was half rewound to a server that is no longer the primary')
+    if (earlier?.kind === 'rewind') {
+      const verdict = judgeResumption({ timeline: earlier.timeline, isLost: await this.isRewindLost() }, timeline, this)
+      if (verdict) return this.#carryOut(verdict)
+    }
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
     const before = await rewindWork(dataDirectory.path, timeline)
@@ -246,25 +243,23 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
     // pg_rewind may have made the shutdown clean itself: that is no damage
     if (!isHalfDone) await note.remove()
-    // An outage passes, and must not count as a failure for which the data may be removed.
-    if (result.outage) return { kind: 'postponed', reason: result.outage }
-    const now = await this.rewindSource(upstream, signal)
-    const sourceHealthy = now.kind === 'primary' && now.timeline === timeline
-    if (isHalfDone && sourceHealthy && !signal.aborted) return this.#giveUp(reason)
-    return { kind: 'failed', reason, sourceHealthy }
+    const { outage } = result
+    const now = outage ? ({ kind: 'outage', reason: outage } as const) : await this.rewindSource(upstream, signal)
+    return this.#carryOut(
+      judgeFailure({ reason, timeline, source: now, isHalfDone, isCancelled: signal.aborted }, this),
+    )
   }
 
-  /** A mixture of two histories is of no use to anybody but an investigator: it makes room for a copy. */
-  async #giveUp(reason: string): Promise<RewindOutcome> {
+  async #carryOut({ outcome, data }: RewindVerdict): Promise<RewindOutcome> {
     const { dataDirectory, guard, log, server } = this.#parts
-    log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${reason}`)
-    // With these settings the caller replaces the data, also where there is no room to keep them.
-    if (!this.removeOnRewindFailure && !this.removeOnDivergedTimelines)
+    if (data !== 'keep')
+      log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${outcome.reason}`)
+    if (data === 'move aside')
       await guard.giveUpRewind().then(
         () => server.becomes('uninitialized'),
         (error: unknown) => log.error(errorText(error)),
       )
-    return { kind: 'failed', reason, sourceHealthy: true }
+    return outcome
   }
 
   /** Before 11 pg_rewind copies the source's slots: they would hold back WAL for nobody. */

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import { type FailedRewind, judgeFailure, judgeResumption, judgeSource } from './rewind-outcome.ts'
+
+const OFF = { removeOnRewindFailure: false, removeOnDivergedTimelines: false }
+const source = { kind: 'primary', timeline: timeline(3), lsn: lsn(900), history: [], systemIdentifier: '71' } as const
+const FAILED: FailedRewind = { reason: 'code=1', timeline: 3, source, isHalfDone: true, isCancelled: false }
+
+test('a rewind waits for a primary of the same database', () => {
+  assert.equal(judgeSource(source, '71'), source)
+  assert.equal(judgeSource(source, '72').kind, 'postponed')
+  assert.equal(judgeSource({ kind: 'in-recovery' }, '71').kind, 'postponed')
+})
+
+test('an interrupted rewind is resumed only if it is intact and the timeline is the same', () => {
+  assert.equal(judgeResumption({ timeline: 3, isLost: false }, 3, OFF), null)
+  assert.equal(judgeResumption({ timeline: 3, isLost: true }, 3, OFF)?.data, 'move aside')
+  assert.equal(judgeResumption({ timeline: 3, isLost: false }, 4, OFF)?.data, 'move aside')
+})
+
+test('data are given up only when pg_rewind has failed halfway beside a healthy source', () => {
+  assert.equal(judgeFailure(FAILED, OFF).data, 'move aside')
+  for (const name of Object.keys(OFF)) assert.equal(judgeFailure(FAILED, { ...OFF, [name]: true }).data, 'give up')
+  const excuses: Partial<FailedRewind>[] = [
+    { isHalfDone: false },
+    { isCancelled: true },
+    { timeline: 2 },
+    { source: { kind: 'unreachable', reason: 'timeout' } },
+    { source: { kind: 'outage', reason: 'the archive does not answer' } },
+  ]
+  for (const excuse of excuses) assert.equal(judgeFailure({ ...FAILED, ...excuse }, OFF).data, 'keep')
+})

@@ -1,0 +1,64 @@
+/*
+ * Whether a rewind is postponed, repeated or given up.
+ *
+ * Invariants:
+ * - Only a failure beside a healthy source counts against the data. Otherwise an outage could have the last copy removed.
+ * - Half-rewound data are finished only from the timeline on which the rewind began. Any other would mix in a third history.
+ */
+import type { Recovery, RewindOutcome, RewindSource } from '../../ports/postgres-recovery.ts'
+
+export type RemovalSettings = Pick<Recovery, 'removeOnRewindFailure' | 'removeOnDivergedTimelines'>
+
+export interface RewindVerdict {
+  readonly outcome: Exclude<RewindOutcome, { kind: 'done' }>
+  /** With `give up` and `move aside`, the data are half rewound for good. After `give up` the HA cycle replaces them. */
+  readonly data: 'keep' | 'give up' | 'move aside'
+}
+
+/** What the marker of an interrupted rewind says. */
+export interface EarlierRewind {
+  readonly timeline: number
+  /** A second pg_rewind cannot finish it, for example after a reboot, which may have lost its unsynced writes. */
+  readonly isLost: boolean
+}
+
+export function judgeSource(
+  source: RewindSource,
+  ownIdentifier: string | null,
+): Extract<RewindSource, { kind: 'primary' }> | Extract<RewindOutcome, { kind: 'postponed' }> {
+  if (source.kind === 'in-recovery') return { kind: 'postponed', reason: 'is_in_recovery=true' }
+  if (source.kind === 'unreachable') return { kind: 'postponed', reason: source.reason }
+  if (source.systemIdentifier === ownIdentifier) return source
+  return { kind: 'postponed', reason: `its system identifier, ${source.systemIdentifier}, is not that of these data` }
+}
+
+/** @returns `null` if pg_rewind may run again, against a source on `timeline` */
+export function judgeResumption(earlier: EarlierRewind, timeline: number, settings: RemovalSettings): RewindVerdict | null {
+  if (earlier.isLost) return giveUp('an interrupted pg_rewind cannot be resumed', settings)
+  if (earlier.timeline === timeline) return null
+  return giveUp('it was half rewound to a server that is no longer the primary', settings)
+}
+
+export interface FailedRewind {
+  readonly reason: string
+  /** The source's timeline when pg_rewind began. */
+  readonly timeline: number
+  /** What the source answers now, or the passing outage that pg_rewind itself has reported. */
+  readonly source: RewindSource | { readonly kind: 'outage'; readonly reason: string }
+  readonly isHalfDone: boolean
+  readonly isCancelled: boolean
+}
+
+export function judgeFailure(failed: FailedRewind, settings: RemovalSettings): RewindVerdict {
+  const { reason, source } = failed
+  if (source.kind === 'outage') return { outcome: { kind: 'postponed', reason: source.reason }, data: 'keep' }
+  const sourceHealthy = source.kind === 'primary' && source.timeline === failed.timeline
+  if (failed.isHalfDone && sourceHealthy && !failed.isCancelled) return giveUp(reason, settings)
+  return { outcome: { kind: 'failed', reason, sourceHealthy }, data: 'keep' }
+}
+
+/** With either setting the HA cycle replaces the data, also where there is no room to keep them. */
+function giveUp(reason: string, settings: RemovalSettings): RewindVerdict {
+  const isReplaced = settings.removeOnRewindFailure || settings.removeOnDivergedTimelines
+  return { outcome: { kind: 'failed', reason, sourceHealthy: true }, data: isReplaced ? 'give up' : 'move aside' }
+}
