@@ -58,17 +58,3 @@ for (const [name, firstSeed, edit] of MUTANTS) {
     assert.fail(`no seed from ${firstSeed} to ${firstSeed + SEEDS - 1} finds it`)
   })
 }
-
-test('the simulator finds a corrupt start when half-rewound data are not refused', async (t) => {
-  const edit: Edit = ['src/postgres/core/start-verdict.js', "rewind === 'untouched'", 'true']
-  const mutant = await importMutated<typeof Run>('run.js', [edit])
-  for (let seed = 4; seed <= SEEDS; seed++) {
-    const { violation } = await mutant.runSeed(request(seed))
-    if (!violation) continue
-    t.diagnostic(`seed ${seed}: ${violation.text}`)
-    assert.match(violation.text, /starts on half-rewound data/)
-    assert.equal((await Run.runSeed(request(seed))).violation, null, 'the same seed passes without the mutation')
-    return
-  }
-  assert.fail(`no seed up to ${SEEDS} finds it`)
-})

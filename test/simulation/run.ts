@@ -4,10 +4,12 @@ import { healingBoundMs, mustRecover } from './checks/recovery.ts'
 import type { Violation } from './checks/violations.ts'
 import { Rng } from './engine/random.ts'
 import { putRight, sayWhichCopyCounts } from './faults/aftermath.ts'
+import { promoteByHand, restoreByHand } from './faults/by-hand.ts'
 import { CATALOGUE } from './faults/catalogue.ts'
 import { drill } from './faults/drills.ts'
 import type { PlannedFault } from './faults/fault.ts'
-import { faultsDuringRecovery } from './faults/second-faults.ts'
+import { untilWithReinit } from './faults/reinit.ts'
+import { faultDuringRewind, faultsDuringRecovery } from './faults/second-faults.ts'
 import { withSites } from './faults/sites.ts'
 import { planFaults, swarm, traitsOf } from './faults/swarm.ts'
 import type { RealStore } from './store/styles.ts'
@@ -31,7 +33,7 @@ export interface RunRequest {
   readonly hasArchive?: boolean
   /** `member cloned` is among the faults. */
   readonly hasClones?: boolean
-  /** How many lost primaries, with further faults during the recovery, follow the hours of random faults. */
+  /** How many lost primaries, with further faults during the recovery, follow the hours of random faults. If any do, so do `LAST_DRILLS`. */
   readonly recoveries?: number
 }
 
@@ -56,6 +58,8 @@ const STRETCH_MS = 600_000
 const MEAN_MS = 50_000
 const CHECKPOINT_MEAN_MS = 200_000
 const DRILL_CHANCE = 0.5
+/** Random faults reach these states rarely or never. */
+const LAST_DRILLS = [faultDuringRewind, restoreByHand, promoteByHand]
 
 /** One history: faults for ten minutes, then everything heals and must become whole, and again. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
@@ -101,7 +105,7 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
     trace: world.trace.lines(),
     traits: traitsOf(options),
     coverage: world.coverage,
-    configuration: `${options.members.join(',')} ${JSON.stringify(options.tags)}${options.sites ? ` ${JSON.stringify(options.sites)}` : ''} ${JSON.stringify(options.dynamicConfig)} ${JSON.stringify(options.store)}`,
+    configuration: `${options.members.join(',')} ${JSON.stringify(options.tags)}${options.sites ? ` ${JSON.stringify(options.sites)}` : ''} ${JSON.stringify(options.dynamicConfig)} ${JSON.stringify(options.store)} ${JSON.stringify({ rewind: options.rewind, ...options.removal })}`,
   }
   world.close()
   return result
@@ -110,8 +114,11 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
 /** @returns how often an operator had to say which copy of the data counts */
 async function drillRecoveries(world: World, { seed, recoveries = 0 }: RunRequest): Promise<number> {
   let orders = 0
-  for (let round = 0; round < recoveries && world.violations.found.length === 0; round++) {
-    await faultsDuringRecovery({ world, rng: new Rng(`recovery/${seed}/${round}`) })
+  const drills = Array.from({ length: recoveries }, () => faultsDuringRecovery)
+  if (recoveries > 0) drills.push(...new Rng(`last drills/${seed}`).shuffle(LAST_DRILLS))
+  for (const [round, play] of drills.entries()) {
+    if (world.violations.found.length > 0) break
+    await play({ world, rng: new Rng(`recovery/${seed}/${round}`) })
     orders += await mustHeal(world, healingBoundMs(world))
   }
   return orders
@@ -144,7 +151,7 @@ async function endure(
 /** @returns how often an operator had to say which copy of the data counts */
 async function mustHeal(world: World, boundMs: number): Promise<number> {
   world.trace.add('world', '--- all faults are over')
-  const isWhole = (): Promise<boolean> => world.until(() => illness(world) === null, boundMs, 250)
+  const isWhole = (): Promise<boolean> => untilWithReinit(world, () => illness(world) === null, boundMs)
   let whole = await isWhole()
   const orders = !whole && sayWhichCopyCounts(world) ? 1 : 0
   if (orders > 0) whole = await isWhole()

@@ -33,7 +33,11 @@ export function judgeSource(
 }
 
 /** @returns `null` if pg_rewind may run again, against a source on `timeline` */
-export function judgeResumption(earlier: EarlierRewind, timeline: number, settings: RemovalSettings): RewindVerdict | null {
+export function judgeResumption(
+  earlier: EarlierRewind,
+  timeline: number,
+  settings: RemovalSettings,
+): RewindVerdict | null {
   if (earlier.isLost) return giveUp('an interrupted pg_rewind cannot be resumed', settings)
   if (earlier.timeline === timeline) return null
   return giveUp('it was half rewound to a server that is no longer the primary', settings)

@@ -1,6 +1,6 @@
 /**
  * Invariant: when the faults have ended and a safe leader exists, a commit is acknowledged within `writesBoundMs`, and every
- * remaining member streams within `healingBoundMs`. No operator helps.
+ * remaining member streams within `healingBoundMs`. An operator helps only a member whose settings leave it no way back.
  *
  * Whether a safe leader exists is judged from the disks and the keys, not by the election rules under test.
  */
@@ -9,6 +9,7 @@ import { isSyncLeader, isSyncMember } from '../../../src/cluster/keys/sync-state
 import { isNofailover, isNosync, replicatefrom } from '../../../src/cluster/keys/tags.ts'
 import { failsafeMembers, memberNamed, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
+import { untilWithReinit } from '../faults/reinit.ts'
 import { commonPoint } from '../pg/wal.ts'
 import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
@@ -33,9 +34,9 @@ export async function mustRecover(world: World, lost: Host | null): Promise<void
   const { scheduler, writer, violations, coverage } = world
   const since = scheduler.now
   world.trace.add('world', `--- all faults are over${lost ? `, ${lost.name} stays away` : ''}`)
-  const writes = await world.until(() => writer.lastAckAt > since, writesBoundMs(world), 250)
+  const writes = await untilWithReinit(world, () => writer.lastAckAt > since, writesBoundMs(world))
   const leftMs = since + healingBoundMs(world) - scheduler.now
-  const isWhole = writes && (await world.until(() => illness(world, lost) === null, leftMs, 250))
+  const isWhole = writes && (await untilWithReinit(world, () => illness(world, lost) === null, leftMs))
   if (violations.found.length > 0) return
   const obstacle = isWhole ? null : whyNoSafeLeader(world, lost)
   coverage.recovery(obstacle ?? (isWhole ? 'recovered' : 'failed'))

@@ -13,6 +13,7 @@ export type Invariant =
   | 'no exceptions'
   | 'no haste'
   | 'no ambient inputs'
+  | 'hands off'
   | 'heals'
   | 'recovers'
   | 'fails over'

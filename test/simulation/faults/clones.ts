@@ -27,8 +27,8 @@ export function startClone(world: World, original: Host): Host {
     original.name,
   )
   world.trace.add(name, `!!! a clone of ${original.name} starts`)
-  const { files, canRewind } = original.server
-  Object.assign(clone.server, { files: files && { ...files }, canRewind })
+  const { files, canRewind, removal } = original.server
+  Object.assign(clone.server, { files: files && { ...files }, canRewind, removal })
   clone.dynamicConfig = original.dynamicConfig
   world.clone = clone
   world.startAgent(clone)

@@ -119,6 +119,11 @@ export function endPause(world: World): void {
 
 export function setPause(world: World, on: boolean): void {
   world.handsIn(['two writers', 'lost rows', 'timeline twice'])
+  writePause(world, on)
+}
+
+/** All invariants stay in force. */
+export function writePause(world: World, on: boolean): void {
   const { config } = viewFromKeys(world.store.tree.keys)
   const remembered = [...world.hosts.values()].find((host) => host.dynamicConfig)?.dynamicConfig
   const { pause: _, ...rest } = config?.document ?? remembered ?? world.options.dynamicConfig

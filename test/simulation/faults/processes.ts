@@ -84,6 +84,8 @@ export function crashHost(world: World, host: Host): void {
   host.guard.disarm()
   host.agent?.kill()
   host.server.kill()
+  const { files } = host.server
+  if (files?.damaged) files.damaged = { ...files.damaged, isLost: true }
 }
 
 export function bootHost(world: World, host: Host): void {

@@ -6,7 +6,7 @@ import { CATALOGUE } from './catalogue.ts'
 import { type FaultKind, holderOf, primaryOf, type Scene } from './fault.ts'
 import { standbysOf } from './hosts.ts'
 import { cutReplication } from './operator.ts'
-import { bootHost, crashHost } from './processes.ts'
+import { bootHost, crashHost, killAgent } from './processes.ts'
 
 /** None of these voids a guarantee, so nothing excuses a cluster that stays down. */
 const OTHER_FAULTS: readonly FaultKind[] = [
@@ -56,6 +56,29 @@ export async function faultsDuringRecovery(scene: Scene): Promise<void> {
   if (lost) lost.refusesWhileDown = rng.chance(0.5)
   await mustRecover(world, lost)
   if (lost) bootHost(world, lost)
+}
+
+/** A former primary is being rewound when it loses its agent or its power, its source, or both. */
+export async function faultDuringRewind(scene: Scene): Promise<void> {
+  const { world, rng } = scene
+  const ttlMs = Number(world.options.dynamicConfig['ttl']) * 1000
+  await world.run(ttlMs)
+  const first = primaryOf(world)
+  if (!first?.server.canRewind || world.remote) return
+  await loseWithUnsentWal(scene, first)
+  await world.until(() => primaryOf(world) !== null, 2 * ttlMs)
+  bootHost(world, first)
+  await world.until(() => Boolean(first.server.files?.damaged), 30_000)
+  const source = primaryOf(world)
+  const loss = rng.pick(['agent', 'power', 'nothing'])
+  if (loss === 'agent') killAgent(world, first, false)
+  if (loss === 'power') crashHost(world, first)
+  if (source && (loss === 'nothing' || rng.chance(0.7))) crashHost(world, source)
+  await world.run(rng.between(0, 3000))
+  bootHost(world, first)
+  await world.run(rng.between(0, 2 * ttlMs))
+  if (source) bootHost(world, source)
+  await mustRecover(world, null)
 }
 
 async function loseWithUnsentWal(scene: Scene, primary: Host): Promise<void> {

@@ -57,6 +57,7 @@ export function swarm(
   const kinds: FaultKind[] = [...drawn, ...(style.losesSessions ? (['session lost'] as const) : [])]
   const members = NAMES.slice(0, rng.pick([2, 3, 3, 3, 4, 5]))
   const standby = rng.chance(0.1)
+  const removal = rng.fork('removal')
   return {
     kinds: kinds.length > 0 ? kinds : ['agent killed'],
     options: {
@@ -67,6 +68,7 @@ export function swarm(
       standby,
       store: style,
       rewind: rng.chance(0.85),
+      removal: { removeOnRewindFailure: removal.chance(0.3), removeOnDivergedTimelines: removal.chance(0.3) },
       tempo: USUAL_TEMPO,
       fence: true,
       writeEveryMs: rng.between(200, 2000),
@@ -157,7 +159,8 @@ export function planFaults(
 }
 
 /** What the seed drew, in words: so that it can be seen what was run how often. */
-export function traitsOf({ archive, members, dynamicConfig, rewind, standby, store, tags }: WorldOptions): string[] {
+export function traitsOf(options: WorldOptions): string[] {
+  const { archive, members, dynamicConfig, removal = {}, rewind, standby, store, tags } = options
   const mode = dynamicConfig['synchronous_mode'] ?? false
   const replication = mode === false ? 'asynchronous' : mode === 'quorum' ? 'quorum' : 'synchronous'
   return [
@@ -172,6 +175,7 @@ export function traitsOf({ archive, members, dynamicConfig, rewind, standby, sto
     ...(dynamicConfig['primary_start_timeout'] === 0 ? ['primary_start_timeout 0'] : []),
     ...(archive ? ['WAL archive'] : []),
     ...(rewind === false ? ['no pg_rewind'] : []),
+    ...Object.entries(removal).flatMap(([name, isOn]) => (isOn ? [name] : [])),
     ...(store.usualDelayMs ? [`store: ${store.usualDelayMs} ms for every answer`] : []),
     `store: sessions ${store.sessions}`,
     ...(store.losesSessions ? ['store: loses sessions'] : []),

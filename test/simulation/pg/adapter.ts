@@ -18,6 +18,8 @@ import { SimSql } from './sql.ts'
 export interface SimPostgres extends PostgresPorts {
   /** As the agent does after a cycle. */
   applySettings(): void
+  /** As the agent does on SIGHUP. */
+  reload(): void
   close(): void
 }
 
@@ -53,8 +55,9 @@ export function simPostgres(local: Local, settingsInForce: () => ClusterSettings
     },
     configuration: simConfiguration(local, postgres, names),
     applySettings() {
-      if (postgres.state === 'running') names.write(postgres.role)
+      if (postgres.state === 'running') names.reconcile(postgres.role)
     },
+    reload: () => names.write(postgres.role, 'change'),
     close: () => postgres.close(),
   }
 }
@@ -70,7 +73,7 @@ export class SimLocalServer extends ServerStatus implements LocalServer {
     super(() => local.clock.now())
     this.#local = local
     const { files, postmaster } = local.server
-    const found: Role = files === null ? 'uninitialized' : files.standbySignal ? 'replica' : 'primary'
+    const found: Role = files === null ? 'uninitialized' : files.standbySignal || files.restore ? 'replica' : 'primary'
     this.becomes(postmaster === null && found === 'primary' ? 'demoted' : found)
     // A real agent finds the note that the one before has left with its request.
     if (postmaster?.isPromoting) this.becomes('promoted')
@@ -121,13 +124,14 @@ function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNam
       if (!files.standbySignal) return 'restart'
       return files.upstream === upstreamHost(upstream) && files.usesSlot === usesSlot(upstream) ? 'none' : 'reload'
     },
+    isInManualRecovery: async () => names.isInManualRecovery(),
     syncOverride: null,
     differsAsPrimary: false,
     forgetSyncOverride() {},
     async setSynchronousStandbyNames(text, signal) {
       await pause(local, 1, signal)
       names.chosen = text
-      names.write(postgres.role)
+      names.write(postgres.role, server.postmaster?.inRecovery ? 'takeover' : 'change')
       await pause(local, 3, signal)
     },
   }

@@ -1,6 +1,5 @@
 import { lsn } from '../../../src/cluster/wal/lsn.ts'
 import { timeline } from '../../../src/cluster/wal/timeline.ts'
-import type { RewindOutcome } from '../../../src/ports/postgres-recovery.ts'
 import { callWorld } from '../engine/call.ts'
 import type { Local } from './context.ts'
 import { copiedDataFiles, newDataFiles } from './data.ts'
@@ -97,30 +96,24 @@ export function baseBackup(local: Local, source: PgServer, signal: AbortSignal):
   )
 }
 
-/** pg_rewind of a stopped server against a running primary. */
-export async function rewindTo(local: Local, source: PgServer, signal: AbortSignal): Promise<RewindOutcome> {
+/** pg_rewind of a stopped server against a running primary. @returns its error, or `null` */
+export async function pgRewind(local: Local, source: PgServer, signal: AbortSignal): Promise<string | null> {
   const { around, server } = local
   const { files } = server
-  if (server.postmaster !== null) return { kind: 'postponed', reason: 'PostgreSQL still runs' }
-  if (!files) return { kind: 'failed', reason: 'there is no data directory', sourceHealthy: true }
-  if (!canReach(local, source) || source.postmaster?.inRecovery)
-    return { kind: 'failed', reason: 'the source is not reachable', sourceHealthy: false }
-  if (files.state === 'in archive recovery')
-    return { kind: 'failed', reason: 'target server must be shut down cleanly', sourceHealthy: true }
-  if (source.files && !commonPoint(files.position, source.files.position))
-    return { kind: 'failed', reason: 'no common ancestor', sourceHealthy: true }
-  if (source.files?.position.branch.timeline === files.position.branch.timeline) return { kind: 'done' }
+  if (!files || !source.files) return 'there is no data directory'
+  if (files.state === 'in archive recovery') return 'target server must be shut down cleanly'
+  if (!commonPoint(files.position, source.files.position)) return 'no common ancestor'
+  const { branch } = source.files.position
+  if (branch.timeline === files.position.branch.timeline) return null
   const took = source.postmaster
   const statements = source.clientStatements
-  let copying = false
   const done = await work(
     local,
     duration(around, around.tempo.rewind),
     signal,
     () => {
       if (!canReach(local, source) || source.postmaster !== took) return false
-      copying = true
-      files.damaged = true
+      files.damaged = { timeline: branch.timeline, isLost: false }
       return true
     },
     () => {
@@ -132,12 +125,7 @@ export async function rewindTo(local: Local, source: PgServer, signal: AbortSign
       server.files = { ...copiedDataFiles(source.files, copied), opensAfter: isBusy ? copied : null }
     },
   )
-  if (done) return { kind: 'done' }
-  return {
-    kind: 'failed',
-    reason: copying ? 'broken off while copying' : 'the source went away',
-    sourceHealthy: canReach(local, source),
-  }
+  return done ? null : 'broken off'
 }
 
 /** `postgres --single`: brings a crashed directory to a clean shutdown, on its own timeline, by adding WAL. */

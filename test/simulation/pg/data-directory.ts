@@ -44,7 +44,8 @@ export class SimDataDirectory implements DataDirectory {
   }
 
   async hasRecoverySignal(): Promise<boolean> {
-    return this.#local.server.files?.standbySignal ?? false
+    const { files } = this.#local.server
+    return files !== null && (files.standbySignal || files.restore !== null)
   }
 
   async hasBackupLabel(): Promise<boolean> {

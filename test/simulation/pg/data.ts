@@ -2,6 +2,7 @@ import { type Lsn, ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { WalDoubt } from '../../../src/cluster/wal/wal-end.ts'
 import type { ControlData } from '../../../src/ports/postgres-data.ts'
+import type { EarlierRewind } from '../../../src/postgres/core/rewind-outcome.ts'
 import { type Branch, FIRST_LSN, type WalPosition } from './wal.ts'
 
 export type ClusterState =
@@ -36,8 +37,17 @@ export interface DataFiles {
   synchronousStandbyNames: string
   /** Highest timeline of which a history file is known here. */
   newestTimeline: Timeline
-  /** A copy or a rewind was broken off: this directory cannot be started. */
-  damaged: boolean
+  /** A rewind was broken off: this directory cannot be started. */
+  damaged: EarlierRewind | false
+  /** `recovery.signal`, with the archive that the DBA restores from. */
+  restore: Restore | null
+}
+
+export interface Restore {
+  readonly archiveEnd: Lsn
+  readonly bytesPerSecond: number
+  /** postgresql.auto.conf still has the `restore_command`. */
+  hasCommand: boolean
 }
 
 export function newDataFiles(branch: Branch): DataFiles {
@@ -55,6 +65,7 @@ export function newDataFiles(branch: Branch): DataFiles {
     synchronousStandbyNames: '',
     newestTimeline: branch.timeline,
     damaged: false,
+    restore: null,
   }
 }
 
@@ -69,6 +80,7 @@ export function copiedDataFiles(source: DataFiles, position: WalPosition): DataF
     upstream: null,
     synchronousStandbyNames: '',
     damaged: false,
+    restore: null,
   }
 }
 

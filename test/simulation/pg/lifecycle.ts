@@ -67,7 +67,7 @@ export class SimLifecycle implements ServerLifecycle {
     this.#postgres.becomes(request.role)
     if (server.postmaster?.inRecovery !== false && !server.postmaster?.isPromoting) this.#names.chosen = undefined
     if (means === 'reload') {
-      this.#names.write(request.role)
+      this.#names.write(request.role, 'takeover')
       reloadServer(this.#local)
       this.#callbacks.fire()
       return 'running'
@@ -157,7 +157,7 @@ export class SimLifecycle implements ServerLifecycle {
       this.#postgres.enters('start failed')
       return 'failed'
     }
-    this.#names.write(this.#postgres.role)
+    this.#names.write(this.#postgres.role, 'start')
     const outcome = await startServer(this.#local, request.timeoutMs, signal, () => launch.isWaitOver)
     if (outcome === 'running') {
       this.#postgres.enters('running')
@@ -180,7 +180,7 @@ export class SimLifecycle implements ServerLifecycle {
       return false
     }
     this.#refusedSince ??= clock.now()
-    const step = stepForDamaged(following ? 'leader' : 'hands off', elapsedMs(this.#refusedSince, clock.now()))
+    const step = stepForDamaged(server, following ? 'leader' : 'hands off', elapsedMs(this.#refusedSince, clock.now()))
     if (step === 'move aside') server.files = null
     return step !== 'forget the marker'
   }

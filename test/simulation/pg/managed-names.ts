@@ -1,5 +1,6 @@
 import type { Role } from '../../../src/cluster/instance.ts'
 import type { ClusterSettings } from '../../../src/cluster/settings/settings.ts'
+import { isManualRecovery, type WriteReason, writeScope } from '../../../src/postgres/core/hands-off.ts'
 import {
   inheritsSyncNames,
   type ManagedSyncNames,
@@ -7,12 +8,14 @@ import {
   usesStandbyNames,
   writtenSyncNames,
 } from '../../../src/postgres/core/sync-names.ts'
+import type { DataFiles } from './data.ts'
 import type { PgServer } from './server.ts'
 
-/** Gives a virtual server the `synchronous_standby_names` that the real rules choose. */
+/** Gives a virtual server the `synchronous_standby_names` that the real rules choose, where the real gate allows a write. */
 export class ManagedNames {
   readonly #server: PgServer
   readonly #settings: () => ClusterSettings
+  #written: string | null = null
   chosen: ManagedSyncNames = undefined
 
   constructor(server: PgServer, settings: () => ClusterSettings) {
@@ -20,19 +23,47 @@ export class ManagedNames {
     this.#settings = settings
   }
 
-  /** Reloads a running server if the value changes. */
-  write(believed: Role): void {
+  /** The model has no recovery target. */
+  isInManualRecovery(): boolean {
     const { files, postmaster } = this.#server
-    if (!files) return
+    return isManualRecovery({
+      isPaused: this.#settings().paused,
+      isRunning: postmaster !== null,
+      isPrimary: postmaster?.inRecovery === false,
+      signal: files?.standbySignal ? 'standby' : files?.restore ? 'recovery' : null,
+      hasTarget: false,
+      wasManual: false,
+      isReplayPaused: postmaster?.replayPaused ?? false,
+    })
+  }
+
+  /** Writes only if the files have another value. */
+  reconcile(believed: Role): void {
+    const { files } = this.#server
+    const names = files && this.#wanted(files, believed)
+    if (names !== files?.synchronousStandbyNames) this.write(believed, names === this.#written ? 'repair' : 'change')
+  }
+
+  /** Reloads a running server if the value changes. A write of all files takes the recovery settings out of postgresql.auto.conf. */
+  write(believed: Role, reason: WriteReason): void {
+    const { files, postmaster } = this.#server
+    const scope = writeScope(reason, { isPaused: this.#settings().paused, isManualRecovery: this.isInManualRecovery() })
+    if (!files || scope === 'nothing') return
+    if (files.restore && scope === 'all files') files.restore.hasCommand = false
+    this.#written = this.#wanted(files, believed)
+    if (this.#written === files.synchronousStandbyNames) return
+    files.synchronousStandbyNames = this.#written
+    postmaster?.reload()
+  }
+
+  #wanted(files: DataFiles, believed: Role): string {
+    const { postmaster } = this.#server
     const standbyRole = believed === 'standby_leader' ? believed : 'replica'
     const role: Role = files.standbySignal && !postmaster?.isPromoting ? standbyRole : 'primary'
     const settings = this.#settings()
     if (inheritsSyncNames({ settings, role, syncNames: this.chosen }))
       this.chosen = files.synchronousStandbyNames || undefined
     const facts = { settings, role, syncNames: this.chosen }
-    const names = usesStandbyNames(facts) ? standbySyncNames(settings) : (writtenSyncNames(facts, null) ?? '')
-    if (names === files.synchronousStandbyNames) return
-    files.synchronousStandbyNames = names
-    postmaster?.reload()
+    return usesStandbyNames(facts) ? standbySyncNames(settings) : (writtenSyncNames(facts, null) ?? '')
   }
 }

@@ -5,7 +5,7 @@ import { EPOCH_MS } from '../engine/clock.ts'
 import { Process } from '../engine/process.ts'
 import { ARCHIVE_EVERY_MS } from './archive.ts'
 import { CommitQueue } from './commits.ts'
-import type { DataFiles } from './data.ts'
+import type { DataFiles, Restore } from './data.ts'
 import type { ReplicationLink } from './link.ts'
 import { WalReceiver } from './receiver.ts'
 import type { PgServer } from './server.ts'
@@ -45,7 +45,7 @@ export class Postmaster {
     this.files = files
     this.process = new Process(server.around.scheduler, { wakesCode: false })
     this.startTime = new Date(EPOCH_MS + Math.floor(server.around.scheduler.now)).toISOString()
-    this.inRecovery = files.standbySignal
+    this.inRecovery = files.standbySignal || files.restore !== null
     const wasStandby = files.state === 'in archive recovery' || files.state === 'shut down in recovery'
     // A former primary has no minimum recovery point, so it replays everything before it accepts connections.
     if (!wasStandby || !this.inRecovery) files.minRecoveryLsn = files.position.lsn
@@ -65,7 +65,8 @@ export class Postmaster {
     disk.sync(this.process, files.damaged ? 50 : ms, () => {
       if (this.phase !== 'starting') return
       if (files.damaged) return this.end()
-      if (this.inRecovery) this.#replayLocalWal()
+      if (files.restore && !files.standbySignal) this.#replayArchive(files.restore)
+      else if (this.inRecovery) this.#replayLocalWal()
       else this.#openAsPrimary()
       this.openIfConsistent()
     })
@@ -78,6 +79,24 @@ export class Postmaster {
     this.files.opensAfter = null
     this.phase = 'ready'
     this.server.changed()
+  }
+
+  /** With `recovery.signal` the server never streams, and opens for writes at the first segment that it cannot get. */
+  #replayArchive(restore: Restore): void {
+    const { files, server } = this
+    server.disk.io(this.process, 1000, () => {
+      if (this.phase !== 'ready') return
+      const missing = restore.archiveEnd - this.replayLsn
+      if (missing > 0 && restore.hasCommand) {
+        this.replayLsn = lsn(this.replayLsn + Math.min(missing, restore.bytesPerSecond))
+        files.position = { ...files.position, lsn: this.replayLsn }
+        files.minRecoveryLsn = this.replayLsn
+        return this.#replayArchive(restore)
+      }
+      if (missing > 0) server.around.observer.restoreCutShort?.(server, missing)
+      this.hasReplayedLocalWal = true
+      if (!this.#promoting) this.#finishPromotion(duration(server.around, server.around.tempo.promotion))
+    })
   }
 
   #replayLocalWal(): void {
@@ -209,7 +228,7 @@ export class Postmaster {
   #finishPromotion(ms: number): void {
     const { server, files } = this
     server.disk.sync(this.process, ms, () => {
-      if (this.phase !== 'ready') return
+      if (this.phase !== 'ready' || !this.inRecovery) return
       if (server.promotionHangs || this.replayBlocked || !this.hasReplayedLocalWal) {
         this.process.after(500, () => this.#finishPromotion(0))
         return
@@ -230,6 +249,7 @@ export class Postmaster {
       files.position = { branch, lsn: end }
       files.state = 'in production'
       files.standbySignal = false
+      files.restore = null
       this.inRecovery = false
       server.around.observer.branchCreated(branch, 'promotion')
       server.around.archive?.store(files.position)

@@ -1,10 +1,12 @@
 import { ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
-import type { LocalPosition, Recovery } from '../../../src/ports/postgres-recovery.ts'
+import type { LocalPosition, Recovery, RewindOutcome, RewindSource } from '../../../src/ports/postgres-recovery.ts'
+import { judgeFailure, judgeResumption, judgeSource, type RewindVerdict } from '../../../src/postgres/core/rewind-outcome.ts'
+import type { PgServer } from './server.ts'
 import { askServer, type Local, limit, pause, readFile, serverOf } from './context.ts'
-import { canReach, recoverAlone, rewindTo } from './copying.ts'
+import { canReach, pgRewind, recoverAlone } from './copying.ts'
 import type { SimDataDirectory } from './data-directory.ts'
-import { stepForDamaged } from './marked-data.ts'
+import { isRewindLost, stepForDamaged } from './marked-data.ts'
 import { historyOf } from './wal.ts'
 
 export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Recovery {
@@ -21,12 +23,12 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
 
   return {
     rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),
-    removeOnRewindFailure: true,
-    removeOnDivergedTimelines: true,
+    ...server.removal,
     unfinished: {
-      isMarked: async () => server.files?.damaged ?? false,
-      settle: async (replacements) => (stepForDamaged(replacements, null) === 'leave' ? 'rewind' : null),
+      isMarked: async () => Boolean(server.files?.damaged),
+      settle: async (replacements) => (stepForDamaged(server, replacements, null) === 'leave' ? 'rewind' : null),
     },
+    isRewindLost: async () => isRewindLost(server),
     async localPosition(signal) {
       if (server.postmaster !== null) {
         const running = await askServer(local, limit(local, signal), 1.5, (pm) => ({
@@ -64,11 +66,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
     async rewindSource(upstream, signal) {
       const source = serverOf(local, upstream)
       await pause(local, 3, signal)
-      const postmaster = source && canReach(local, source) ? source.postmaster : null
-      if (!postmaster) return { kind: 'unreachable', reason: 'no connection' }
-      if (postmaster.inRecovery) return { kind: 'in-recovery' }
-      const { branch, lsn } = postmaster.files.position
-      return { kind: 'primary', timeline: branch.timeline, lsn, history: historyOf(branch) }
+      return describeSource(local, source)
     },
     async roleOf(upstream, signal) {
       const other = serverOf(local, upstream)
@@ -79,9 +77,9 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
       return other.postmaster.inRecovery ? 'standby' : 'primary'
     },
     async rewind(upstream, signal) {
-      const source = serverOf(local, upstream)
-      if (!source) return { kind: 'failed', reason: 'no such host', sourceHealthy: false }
-      return rewindTo(local, source, signal)
+      const { outcome, data } = await rewind(local, serverOf(local, upstream), signal)
+      if (data === 'move aside') await dataDirectory.moveAside()
+      return outcome
     },
     recoverAlone: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
     countUnarchived: async () => 0,
@@ -89,4 +87,32 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
     isArchiving: async () => false,
     archiveLatestCheckpoint: async () => false,
   }
+}
+
+function describeSource(local: Local, source: PgServer | null): RewindSource {
+  const postmaster = source && canReach(local, source) ? source.postmaster : null
+  if (!postmaster) return { kind: 'unreachable', reason: 'no connection' }
+  if (postmaster.inRecovery) return { kind: 'in-recovery' }
+  const { branch, lsn } = postmaster.files.position
+  const { timeline, systemIdentifier } = branch
+  return { kind: 'primary', timeline, lsn, history: historyOf(branch), systemIdentifier }
+}
+
+async function rewind(
+  local: Local,
+  source: PgServer | null,
+  signal: AbortSignal,
+): Promise<{ readonly outcome: RewindOutcome; readonly data?: RewindVerdict['data'] }> {
+  const { files, postmaster, removal } = local.server
+  if (postmaster) return { outcome: { kind: 'postponed', reason: 'PostgreSQL is still running' } }
+  if (!source) return { outcome: { kind: 'postponed', reason: 'it has no address' } }
+  const found = judgeSource(describeSource(local, source), files?.systemIdentifier ?? null)
+  if (found.kind === 'postponed') return { outcome: found }
+  const { timeline } = found
+  const refusal = files?.damaged && judgeResumption(files.damaged, timeline, removal)
+  if (refusal) return refusal
+  const reason = await pgRewind(local, source, signal)
+  if (reason === null) return { outcome: { kind: 'done' } }
+  const failed = { reason, timeline, isHalfDone: Boolean(files?.damaged), isCancelled: signal.aborted }
+  return judgeFailure({ ...failed, source: describeSource(local, source) }, removal)
 }

@@ -1,3 +1,4 @@
+import type { RemovalSettings } from '../../../src/postgres/core/rewind-outcome.ts'
 import type { Archive } from './archive.ts'
 import type { DataFiles } from './data.ts'
 import { Disk } from './disk.ts'
@@ -20,6 +21,7 @@ export class PgServer {
   prePromote = { ms: 1, passes: true }
   /** pg_rewind cannot be used: a copy takes its place. */
   canRewind = true
+  removal: RemovalSettings = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
   /** Fault: the disk of the data directory is gone for a while; what is on it. */
   unmounted: { readonly files: DataFiles | null } | null = null
   /** Fault: replay lags behind by so much. */

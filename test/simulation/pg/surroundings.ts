@@ -38,6 +38,8 @@ export interface PgObserver {
   historiesMixed(standby: PgServer, upstream: PgServer): void
   /** A real server would not notice, and would serve pages of two histories. */
   startedHalfRewound?(server: PgServer): void
+  /** A real server opens for writes without an error. */
+  restoreCutShort?(server: PgServer, missingBytes: number): void
 }
 
 export interface PgSurroundings {

@@ -4,6 +4,7 @@ import * as failsafe from './failsafe.ts'
 import * as idle from './idle-primaries.ts'
 import * as leases from './leases.ts'
 import * as lost from './lost-sessions.ts'
+import * as timeline from './new-timeline.ts'
 import * as pause from './pause.ts'
 import * as planned from './planned-stops.ts'
 import * as replication from './replication.ts'
@@ -26,4 +27,5 @@ export const MUSEUM: readonly Scenario[] = [
   ...Object.values(lost),
   ...Object.values(snapshots),
   ...Object.values(clones),
+  ...Object.values(timeline),
 ]

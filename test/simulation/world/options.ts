@@ -1,6 +1,7 @@
 import type { Tags } from '../../../src/cluster/keys/tags.ts'
 import type { Timing } from '../../../src/cluster/settings/settings.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
+import type { RemovalSettings } from '../../../src/postgres/core/rewind-outcome.ts'
 import type { PgTempo } from '../pg/surroundings.ts'
 import type { StoreStyle } from '../store/styles.ts'
 
@@ -23,6 +24,8 @@ export interface WorldOptions {
   readonly tempo: PgTempo
   /** Whether the servers can be rewound. */
   readonly rewind?: boolean
+  /** The two `remove_data_directory_*` settings. Without this option both are on. */
+  readonly removal?: RemovalSettings
   /** Primaries archive their WAL, and all members have a `restore_command`. */
   readonly archive?: boolean
   /** The lease guard is on. */

@@ -89,6 +89,8 @@ export class World {
         },
         startedHalfRewound: ({ host }) =>
           this.violations.report('no mixed histories', `${host} starts on half-rewound data`),
+        restoreCutShort: ({ host }, bytes) =>
+          this.violations.report('hands off', `the restore on ${host} ends without ${bytes} bytes of archived WAL`),
         historiesMixed: (standby, upstream) => {
           if (this.exemptions.allows('mixed histories')) return
           this.violations.report('no mixed histories', `${standby.host} follows ${upstream.host} on another history`)
@@ -97,7 +99,10 @@ export class World {
     }
     for (const name of options.members)
       this.hosts.set(name, new Host(name, this.around, this.rng.fork(`host/${name}`), options.tags[name] ?? {}))
-    for (const server of servers.values()) server.canRewind = options.rewind ?? true
+    for (const server of servers.values()) {
+      server.canRewind = options.rewind ?? true
+      server.removal = options.removal ?? server.removal
+    }
     this.network.onHeal(() => {
       for (const server of servers.values()) server.postmaster?.ship()
     })
