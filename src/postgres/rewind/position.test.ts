@@ -4,10 +4,11 @@ import { type Lsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Context } from '../context.ts'
 import { parseControlData } from '../control-data.ts'
+import { stoppedPosition } from '../core/stopped-position.ts'
 import type { RunOptions } from '../tools/command-runner.ts'
 import { substituted } from './archive.ts'
 import { missingSegment } from './pg-rewind.ts'
-import { shutdownCheckpointEnd, stoppedPosition } from './position.ts'
+import { shutdownCheckpointEnd } from './position.ts'
 
 const at = (text: string): Lsn => parseLsn(text) as Lsn
 

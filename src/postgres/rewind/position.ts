@@ -1,25 +1,10 @@
 import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { parseEndOfWal, recordEnd, type WalRecord } from '../../pg-tools/wal-record.ts'
-import type { ControlData } from '../../ports/postgres-data.ts'
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
 import type { Context } from '../context.ts'
 import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readWal } from '../wal/waldump.ts'
-
-/** Where a stopped server stands, by its control file; `null`: that cannot be told. */
-export function stoppedPosition(control: ControlData | null): LocalPosition | null {
-  if (!control) return null
-  const { clusterState, minRecoveryLsn, minRecoveryTimeline, checkpointLsn, checkpointTimeline } = control
-  const inRecovery = clusterState === 'shut down in recovery' || clusterState === 'in archive recovery'
-  if (!inRecovery && clusterState !== 'shut down') return null
-  // no minimum recovery point: a primary that was demoted after a crash
-  if (inRecovery && minRecoveryLsn && minRecoveryTimeline)
-    return { timeline: minRecoveryTimeline, lsn: minRecoveryLsn, inRecovery: true }
-  return checkpointLsn && checkpointTimeline
-    ? { timeline: checkpointTimeline, lsn: checkpointLsn, inRecovery: false }
-    : null
-}
 
 /** Where the shutdown checkpoint ends; 0: it is unreadable, or something was written after it. */
 export async function shutdownCheckpointEnd(

@@ -1,10 +1,10 @@
 import { lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
+import { stoppedPosition } from '../core/stopped-position.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readLocalWal } from '../diverged/local-wal.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { segmentOf, startupProcess } from '../restore-command/calls.ts'
-import { stoppedPosition } from '../rewind/position.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { measureWal } from './measure-wal.ts'
 

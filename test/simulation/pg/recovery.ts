@@ -1,26 +1,22 @@
 import { ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
-import type { LocalPosition, Recovery, RewindOutcome, RewindSource } from '../../../src/ports/postgres-recovery.ts'
-import { judgeFailure, judgeResumption, judgeSource, type RewindVerdict } from '../../../src/postgres/core/rewind-outcome.ts'
-import type { PgServer } from './server.ts'
+import type { Recovery, RewindOutcome, RewindSource } from '../../../src/ports/postgres-recovery.ts'
+import {
+  judgeFailure,
+  judgeResumption,
+  judgeSource,
+  type RewindVerdict,
+} from '../../../src/postgres/core/rewind-outcome.ts'
+import { stoppedPosition } from '../../../src/postgres/core/stopped-position.ts'
 import { askServer, type Local, limit, pause, readFile, serverOf } from './context.ts'
 import { canReach, pgRewind, recoverAlone } from './copying.ts'
 import type { SimDataDirectory } from './data-directory.ts'
 import { isRewindLost, stepForDamaged } from './marked-data.ts'
+import type { PgServer } from './server.ts'
 import { historyOf } from './wal.ts'
 
 export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Recovery {
   const { server } = local
-
-  async function stoppedPosition(signal: AbortSignal): Promise<LocalPosition | null> {
-    const control = await dataDirectory.controlData(signal)
-    if (!control || !/^shut down|^in archive recovery/.test(control.clusterState)) return null
-    const inRecovery = control.clusterState !== 'shut down' && (control.minRecoveryLsn ?? 0) > 0
-    const timeline = inRecovery ? control.minRecoveryTimeline : control.checkpointTimeline
-    const lsn = inRecovery ? control.minRecoveryLsn : control.checkpointLsn
-    return timeline === null || lsn === null ? null : { timeline, lsn, inRecovery }
-  }
-
   return {
     rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),
     ...server.removal,
@@ -40,7 +36,7 @@ export function simRecovery(local: Local, dataDirectory: SimDataDirectory): Reco
         const { hasReplayedLocalWal, files, replayLsn } = server.postmaster
         if (hasReplayedLocalWal) return { timeline: files.position.branch.timeline, lsn: replayLsn, inRecovery: true }
       }
-      return stoppedPosition(signal)
+      return stoppedPosition(await dataDirectory.controlData(signal))
     },
     measureWal: (_replayed, signal) =>
       readFile(local, { signal }, () => {
