@@ -122,13 +122,13 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/image': { rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes'], packages: ['node:'] },
   // Half of the contract runs on real servers.
   'test/simulation/pg/contract': { rooms: [...PURE, 'test/simulation', 'test/harness'], packages: ['node:'] },
-  // Of `agent` and `postgres` it runs two parts that do no I/O: the name check and the choice of slots.
+  // Of `agent` it runs only the name check, which does no I/O.
   'test/simulation': {
     rooms: [
       ...PURE,
       'diagnostics',
       'agent',
-      'postgres',
+      'postgres/core',
       'upgrade',
       'upgrade/core',
       'router/core',
