@@ -164,8 +164,7 @@ export function isAlwaysTaken(name: string): boolean {
 
 const SECTIONS =
   'scope namespace name log restapi ctl citus consul etcd etcd3 exhibitor kubernetes raft zookeeper bootstrap postgresql watchdog tags'
-const BOOTSTRAP_COMMENT = `# The bootstrap configuration. Works only when the cluster is not yet initialized.
-# If the cluster is already initialized, all changes in the \`bootstrap\` section are ignored!
+const BOOTSTRAP_COMMENT = `# This section describes a new cluster. Editing it changes nothing in a cluster that exists.
 `
 const DCS_COMMENT = `  # This section is written into <dcs>:/<namespace>/<scope>/config when a new cluster is initialized, and later on it
   # is the dynamic configuration: change it with edit-config.
