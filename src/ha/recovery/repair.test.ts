@@ -244,3 +244,12 @@ for (const isAllowed of [true, false])
     for (let i = 0; i < 4 && !s.did('clone'); i++) await s.cycle()
     assert.equal(s.did('clone'), isAllowed)
   })
+
+test('a primary that went down by itself keeps its known fork while its repair outlasts a cycle', async () => {
+  const s = diverged()
+  s.server.role = 'primary'
+  Object.assign(s.ha.recovery, { saveDivergedWal: () => new Promise(() => {}) })
+  assert.equal((await s.cycle()).rule, 'rewind')
+  await s.cycle()
+  assert.equal(s.ha.memory.divergence.finding?.fork, 900)
+})

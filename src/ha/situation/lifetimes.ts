@@ -36,8 +36,8 @@ const LIFETIMES: readonly Lifetime[] = [
   { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
   { lastsWhile: (now) => !leads(now), ends: [forgetFailsafe] },
-  // A primary writes WAL that no comparison has seen.
-  { lastsWhile: (now) => now.role !== 'primary', ends: [endComparison] },
+  // A primary writes WAL that no comparison has seen. A crashed one can still have that role while its repair runs.
+  { lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !leads(now)), ends: [endComparison] },
   { lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation), ends: [endCheckpoint] },
 ]
 
