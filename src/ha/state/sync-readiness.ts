@@ -14,6 +14,8 @@ export interface SyncReadiness {
   readonly requested: string | null
   /** The `sync` key that this primary last accepted or tried to write. */
   readonly key: Key | null
+  /** A write of that key had an unknown outcome, and can still arrive until the DCS has answered a later one. */
+  readonly isWriteOpen: boolean
   /** The log has said that there are too few standbys for strict mode. */
   readonly strictWarned: boolean
   /** The agent shuts down, and will stop a running standby. */

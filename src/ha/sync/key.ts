@@ -3,7 +3,7 @@ import { NameSet } from '../../cluster/name-set.ts'
 import type { SyncWrite } from '../../ports/dcs.ts'
 import { type Cycle, did, inStore } from '../world.ts'
 import { isSameKey, type Key, NO_VOTERS } from './plan.ts'
-import { forgetReadiness, noteKey } from './readiness.ts'
+import { forgetReadiness, noteKey, noteWrite } from './readiness.ts'
 
 /** The `sync` key as it is now: as read, or as we have written it since. */
 export function knownSync(c: Pick<Cycle, 'view'>): SyncState {
@@ -18,8 +18,8 @@ function storedKey({ view: { sync } }: Pick<Cycle, 'view'>): Key {
   return { voters: votersOf(sync), quorum: sync.quorum }
 }
 
-export function isStored(c: Pick<Cycle, 'name' | 'view'>, key: Key): boolean {
-  return isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
+export function isStored(c: Pick<Cycle, 'name' | 'view' | 'memory'>, key: Key): boolean {
+  return !c.memory.sync.isWriteOpen && isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
 }
 
 /**
@@ -48,6 +48,7 @@ export async function writeSync(
   noteKey(c.memory, { voters, quorum })
   const state: SyncWrite = { leader, voters: voters.names(), quorum }
   const outcome = await inStore(c, (budget) => c.dcs.writeSync(state, knownSync(c).version, budget))
+  noteWrite(c.memory, outcome.kind === 'unknown')
   did(c, 'write sync key', { leader, voters: state.voters, quorum, outcome: outcome.kind })
   if (outcome.kind !== 'done') return 'failed'
   c.view = { ...c.view, sync: { version: outcome.value, ...state } }

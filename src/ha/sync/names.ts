@@ -74,10 +74,12 @@ export async function assignNames(c: SyncScope, setting: Setting): Promise<void>
   })
 }
 
-/** Whether this standby's commits will wait from the moment of its promotion. An agent that took the lock earlier may just have set the names. */
+/** Whether this standby's commits will wait from the moment of its promotion. An earlier agent may have set the names during the running restartpoint. */
 export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
   if (!seen?.synchronousStandbyNames) return false
-  return seen.syncDoubt === undefined || (seen.syncDoubt === 'unproven' && memory.lease.taken)
+  // A server that does not show its checkpointer gives no proof, so names from before the election have to do.
+  const isUnprovable = seen.syncDoubt === 'unproven' && !seen.activity?.checkpointerPid
+  return seen.syncDoubt === undefined || (isUnprovable && memory.lease.taken)
 }
 
 /** Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end. */

@@ -10,6 +10,7 @@ export const NO_READINESS: SyncReadiness = {
   changedAtLsn: null,
   requested: null,
   key: null,
+  isWriteOpen: false,
   strictWarned: false,
   isFinalStop: false,
   progress: null,
@@ -32,6 +33,10 @@ export function noteNames(memory: Known, names: string, changedAtLsn: Lsn): void
 
 export function noteRequested(memory: Known, requested: string | null): void {
   change(memory, { requested, names: null })
+}
+
+export function noteWrite(memory: Known, isWriteOpen: boolean): void {
+  change(memory, { isWriteOpen })
 }
 
 export function noteKey(memory: Known, key: Key | null): void {

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NameSet } from '../../cluster/name-set.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { Scene } from '../testing/scene.ts'
+import { freshCycle } from '../view-loading.ts'
+import { isStored, writeSync } from './key.ts'
+import { isEnforcing } from './names.ts'
+import { NO_VOTERS } from './plan.ts'
+
+test('the sync key is not settled while an earlier write with an unknown outcome can still arrive', async () => {
+  const s = new Scene().primary()
+  s.keys.set('sync', '{"leader": "a"}')
+  const c = await freshCycle(s.ha, new AbortController().signal)
+  assert.ok(c)
+  const silent = { ...c, dcs: { ...c.dcs, writeSync: async () => ({ kind: 'unknown', reason: 'timeout' }) as const } }
+  await writeSync(silent, 'a', new NameSet(['b']), 0)
+  await writeSync(silent, 'a', new NameSet(), 0)
+  assert.equal(isStored(c, NO_VOTERS), false)
+  await writeSync(c, 'a', new NameSet(), 0)
+  assert.equal(isStored(c, NO_VOTERS), true)
+})
+
+test('names that a new agent finds do not count while the checkpointer has been busy ever since', () => {
+  const { ha } = new Scene().remembers('lease', { taken: true })
+  const found = (checkpointerPid: number | null) =>
+    ({ synchronousStandbyNames: 'b', syncDoubt: 'unproven', activity: { checkpointerPid } }) as Observation
+  assert.equal(isEnforcing(ha, found(7)), false)
+  assert.equal(isEnforcing(ha, found(null)), true, 'a server that hides its checkpointer could never be promoted')
+})
