@@ -1,101 +1,97 @@
+/*
+ * A member becomes leader by winning two ballots. The pre-vote changes no term and no disk, so a member that cannot win disturbs no
+ * leader. The vote is binding: a member gives one in each term, and only to a log that is at least as recent as its own.
+ *
+ * An answer counts while its ballot is open, whatever the role. Both can be open, so that a vote from a slow disk still wins its
+ * term while the next pre-vote runs. Winning, losing, a leader's message and a later term close both.
+ */
 import { tally } from './membership.ts'
-import { newProgress } from './progress.ts'
-import { appendOwn, broadcastAppend } from './replication.ts'
+import { publish } from './replication.ts'
 import { isInSlowSync } from './slow-disk.ts'
-import { becomeFollower, drawPatience, mayCampaign, type State, send } from './state.ts'
+import { type Ballot, becomeFollower, drawPatience, joinTerm, mayCampaign, type State, send } from './state.ts'
 import type { Body, Message, NodeId } from './types.ts'
 
-/** The follower has waited long enough for a leader. Asks first whether it could win, which disturbs nobody. */
 export function preCampaign(state: State): void {
   if (!mayCampaign(state)) return
-  const { log, hardState, options, votes } = state
-  begin(state, 'pre-candidate')
-  // The term is still the same, so a vote that waits for a slow disk can still win it.
-  state.votes = votes
-  ask(state, { kind: 'pre-vote', lastIndex: log.lastIndex, lastTerm: log.lastTerm }, hardState.term + 1)
-  countPreVote(state, options.id, true)
+  const { lastIndex, lastTerm } = state.log
+  const stillOpen = state.ballots.filter(({ kind }) => kind === 'vote')
+  becomeFollower(state)
+  state.role = 'pre-candidate'
+  state.ballots = stillOpen
+  openBallot(state, { kind: 'pre-vote', lastIndex, lastTerm }, state.hardState.term + 1, () => campaign(state, false))
 }
 
 export function campaign(state: State, transfer: boolean): void {
   if (!mayCampaign(state)) return
+  const { lastIndex, lastTerm } = state.log
+  const term = state.hardState.term + 1 + (state.options.termsToSkip?.() ?? 0)
+  becomeFollower(state, term)
+  state.role = 'candidate'
+  state.hardState = { term, vote: state.options.id }
+  openBallot(state, { kind: 'vote', lastIndex, lastTerm, transfer }, term, () => becomeLeader(state))
+}
+
+function openBallot(state: State, question: Body & { kind: Ballot['kind'] }, term: number, onWon: () => void): void {
   const { log, options } = state
-  state.hardState = { term: state.hardState.term + 1 + (options.termsToSkip?.() ?? 0), vote: options.id }
-  begin(state, 'candidate')
-  ask(state, { kind: 'vote', lastIndex: log.lastIndex, lastTerm: log.lastTerm, transfer }, state.hardState.term)
-  state.votes.set(options.id, true)
-  countVote(state, options.id, true)
+  state.ballots.push({ kind: question.kind, answers: new Map(), onWon })
+  for (const id of log.membership.voters) if (id !== options.id) send(state, id, question, term)
+  count(state, question.kind, options.id, true)
 }
 
-function begin(state: State, role: 'pre-candidate' | 'candidate'): void {
-  becomeFollower(state, state.hardState.term, null)
-  state.role = role
-}
-
-function ask(state: State, body: Body, term: number): void {
-  for (const id of state.log.membership.voters) if (id !== state.options.id) send(state, id, body, term)
-}
-
-export function countPreVote(state: State, from: NodeId, granted: boolean): void {
-  if (state.role === 'pre-candidate' && count(state, state.preVotes, from, granted)) campaign(state, false)
-}
-
-export function countVote(state: State, from: NodeId, granted: boolean): void {
-  const isCampaigning = state.role !== 'leader' && state.votes.has(state.options.id)
-  if (isCampaigning && count(state, state.votes, from, granted)) becomeLeader(state)
-}
-
-/** A member that has lost becomes a follower. @returns whether it has won */
-function count(state: State, votes: Map<NodeId, boolean>, from: NodeId, granted: boolean): boolean {
-  if (!votes.has(from)) votes.set(from, granted)
-  const outcome = tally(state.log.membership.voters, votes)
-  if (outcome === 'lost') becomeFollower(state, state.hardState.term, null)
-  return outcome === 'won'
+function count(state: State, kind: Ballot['kind'], from: NodeId, granted: boolean): void {
+  const ballot = state.ballots.find((open) => open.kind === kind)
+  if (!ballot || ballot.answers.has(from)) return
+  const outcome = tally(state.log.membership.voters, ballot.answers.set(from, granted))
+  if (outcome === 'won') ballot.onWon()
+  if (outcome === 'lost') becomeFollower(state)
 }
 
 function becomeLeader(state: State): void {
-  const { log, options } = state
   state.role = 'leader'
-  state.leader = options.id
+  state.leader = state.options.id
+  state.ballots = []
   state.elapsed = 0
   state.heartbeatElapsed = 0
   state.round = 0
-  const { voters, learners } = log.membership
-  for (const id of [...voters, ...learners]) {
-    if (id !== options.id) state.followers.set(id, newProgress(log.lastIndex + 1))
-  }
   // What earlier terms left is committed together with this entry: an entry of an older term alone never is.
-  appendOwn(state, { kind: 'nothing' })
-  broadcastAppend(state)
+  state.firstOwnIndex = publish(state, { kind: 'nothing' })
 }
 
-/**
- * Somebody asks for our vote, or whether he would get it.
- * @returns whether the request is to be passed over: a leader is there, nobody needs another one
- */
-export function isDisturbance(state: State, { term, body }: Message): boolean {
-  if (term <= state.hardState.term) return false
-  if (body.kind !== 'pre-vote' && !(body.kind === 'vote' && !body.transfer)) return false
+/** Such a member helps no candidate. A leader that has lost its majority steps down by itself. */
+function hasLiveLeader({ role, leader, elapsed, options }: State): boolean {
   // Ticks of two members do not fall together: one of them may be a tick behind.
-  return state.leader !== null && state.elapsed + 1 < state.options.electionTicks
+  return role === 'leader' || (leader !== null && elapsed + 1 < options.electionTicks)
 }
 
-export function answerPreVote(state: State, from: NodeId, term: number, body: Body & { kind: 'pre-vote' }): void {
+export function onPreVote(state: State, { from, term, body }: Message<'pre-vote'>): void {
+  const ours = state.hardState.term
+  const granted = term > ours && !hasLiveLeader(state) && state.log.isUpToDate(body.lastIndex, body.lastTerm)
   // The answer would leave together with this member's vote, and start a campaign against the winner.
-  if (isInSlowSync(state) && state.hardState.term > state.syncedTerm) return
-  const granted = term > state.hardState.term && state.log.isUpToDate(body.lastIndex, body.lastTerm)
-  // A promise about the future term; a refusal tells him the present one.
-  send(state, from, { kind: 'pre-vote-answer', granted }, granted ? term : state.hardState.term)
+  if (term >= ours && isInSlowSync(state) && ours > state.syncedTerm) return
+  send(state, from, { kind: 'pre-vote-answer', granted }, granted ? term : ours)
 }
 
-/** The message is of our term: a higher one has been taken over before. */
-export function answerVote(state: State, from: NodeId, body: Body & { kind: 'vote' }): void {
-  const { vote, term } = state.hardState
-  const free = vote === from || (vote === null && state.leader === null)
-  const granted = free && state.log.isUpToDate(body.lastIndex, body.lastTerm)
+/** A grant repeats the term that was asked for, which has not begun. A refusal carries the sender's real term. */
+export function onPreVoteAnswer(state: State, message: Message<'pre-vote-answer'>): void {
+  const { from, term, body } = message
+  const isCurrent = body.granted ? term === state.hardState.term + 1 : joinTerm(state, message)
+  if (isCurrent) count(state, 'pre-vote', from, body.granted)
+}
+
+export function onVote(state: State, message: Message<'vote'>): void {
+  const { from, term, body } = message
+  const wouldDepose = term > state.hardState.term && hasLiveLeader(state) && !body.transfer
+  if (wouldDepose || !joinTerm(state, message)) return
+  const choice = state.hardState.vote ?? state.leader ?? from
+  const granted = choice === from && state.log.isUpToDate(body.lastIndex, body.lastTerm)
   if (granted) {
     state.hardState = { term, vote: from }
     state.elapsed = 0
     drawPatience(state)
   }
   send(state, from, { kind: 'vote-answer', granted })
+}
+
+export function onVoteAnswer(state: State, message: Message<'vote-answer'>): void {
+  if (joinTerm(state, message)) count(state, 'vote', message.from, message.body.granted)
 }

@@ -413,3 +413,32 @@ test('nor does a member that missed that election win its term with the vote of 
   group.cut.clear()
   assert.throws(() => group.tick(30), /is committed here, but the leader has another one/)
 })
+
+test('a leader refuses a pre-vote at every tick, also from a member with a complete log', () => {
+  const group = new Group([A, B, C])
+  group.elect(A)
+  for (let tick = 1; tick <= 16; tick += 1) {
+    group.tick(1)
+    group.of(C).campaign()
+    group.settle()
+    assert.ok(group.of(A).isLeader, `at tick ${tick}`)
+  }
+})
+
+test('a new leader answers a read only once its first entry is committed', () => {
+  const group = new Group([A, B, C])
+  group.cut.add(A)
+  const raft = group.of(A)
+  const hear = (body: Message['body']): void => {
+    raft.step({ from: B, to: A, term: 2, body })
+    group.settle()
+  }
+  raft.campaign()
+  hear({ kind: 'pre-vote-answer', granted: true })
+  hear({ kind: 'vote-answer', granted: true })
+  raft.read(1)
+  hear({ kind: 'heartbeat-answer', round: 1 })
+  assert.ok(!group.reads.has(1))
+  hear({ kind: 'append-accepted', index: 2 })
+  assert.equal(group.reads.get(1), 2)
+})

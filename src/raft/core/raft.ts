@@ -1,21 +1,23 @@
-import { answerPreVote, answerVote, campaign, countPreVote, countVote, isDisturbance, preCampaign } from './election.ts'
-import { heardLeader, onAppend, onHeartbeat, onSnapshot } from './following.ts'
+import { preCampaign } from './election.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
 import { changed, isMember, type MembershipChange, majority } from './membership.ts'
-import { disturbed } from './progress.ts'
-import { askRead, confirmReads, leadRead } from './reads.ts'
-import {
-  advanceCommit,
-  ageFollowers,
-  appendOwn,
-  broadcastAppend,
-  onAccepted,
-  onHeartbeatAnswer,
-  onRejected,
-} from './replication.ts'
+import { askRead } from './reads.ts'
+import { receive } from './receive.ts'
+import { advanceCommit, publish } from './replication.ts'
 import { extraPatience, isDiskHung, isInSlowSync, takeHeartbeatAnswers } from './slow-disk.ts'
-import { answerRead, becomeFollower, newState, type State, send } from './state.ts'
-import type { Membership, Message, MessageKind, NodeId, Proposed, RaftOptions, Ready, Restored, Role } from './types.ts'
+import { becomeFollower, newState, type State, send } from './state.ts'
+import type {
+  EntryBody,
+  Membership,
+  Message,
+  MessageKind,
+  NodeId,
+  Proposed,
+  RaftOptions,
+  Ready,
+  Restored,
+  Role,
+} from './types.ts'
 
 /** So many entries may wait to be committed; more would only make everybody wait longer. */
 const UNCOMMITTED_MAX = 1000
@@ -70,11 +72,7 @@ export class Raft {
       applied: log.applied,
       firstIndex: log.firstIndex,
       lastIndex: log.lastIndex,
-      followers: [...followers].map(([id, { match, silentTicks }]) => ({
-        id,
-        match,
-        active: silentTicks <= options.electionTicks,
-      })),
+      followers: [...followers].map(([id, { match, isActive }]) => ({ id, match, active: isActive })),
     }
   }
 
@@ -129,100 +127,24 @@ export class Raft {
       state.elapsed = 0
       state.transferTo = null
       if (!this.#hasQuorum(state.log.membership)) {
-        becomeFollower(state, state.hardState.term, null)
+        becomeFollower(state)
         return
       }
     }
-    ageFollowers(state)
+    for (const feed of state.followers.values()) feed.tick()
     if (state.heartbeatElapsed >= state.options.heartbeatTicks) broadcastHeartbeat(state)
   }
 
   /** Whether a majority of the voters has been heard of within an election time-out. */
   #hasQuorum({ voters }: Membership): boolean {
     const { options, followers } = this.#state
-    const isThere = (id: NodeId): boolean =>
-      id === options.id || (followers.get(id)?.silentTicks ?? Number.POSITIVE_INFINITY) <= options.electionTicks
+    const isThere = (id: NodeId): boolean => id === options.id || followers.get(id)?.isActive === true
     return voters.filter(isThere).length >= majority(voters.length)
   }
 
   /** A message has arrived. It may be late, doubled or out of order, and from anybody. */
   step(message: Message): void {
-    const state = this.#state
-    const { from, term, body } = message
-    if (message.to !== state.options.id) return
-    if (isDisturbance(state, message)) {
-      // Who asks learns the term, and that somebody is there.
-      if (body.kind === 'pre-vote') send(state, from, { kind: 'pre-vote-answer', granted: false })
-      return
-    }
-    if (term > state.hardState.term) {
-      const ofTheFuture = body.kind === 'pre-vote' || (body.kind === 'pre-vote-answer' && body.granted)
-      if (!ofTheFuture) becomeFollower(state, term, isFromLeader(body.kind) ? from : null)
-    } else if (term < state.hardState.term) {
-      this.#answerThePast(message)
-      return
-    }
-    const progress = state.followers.get(from)
-    if (progress) progress.silentTicks = 0
-    switch (body.kind) {
-      case 'pre-vote':
-        answerPreVote(state, from, term, body)
-        return
-      case 'vote':
-        answerVote(state, from, body)
-        return
-      case 'pre-vote-answer':
-        if (!body.granted || term === state.hardState.term + 1) countPreVote(state, from, body.granted)
-        return
-      case 'vote-answer':
-        countVote(state, from, body.granted)
-        return
-      case 'append':
-        heardLeader(state, from)
-        onAppend(state, from, body)
-        return
-      case 'heartbeat':
-        heardLeader(state, from)
-        onHeartbeat(state, from, body)
-        return
-      case 'snapshot':
-        heardLeader(state, from)
-        onSnapshot(state, from, body.snapshot)
-        return
-      case 'append-accepted':
-        if (progress) onAccepted(state, from, progress, body.index)
-        return
-      case 'append-rejected':
-        if (progress) onRejected(state, from, progress, body)
-        return
-      case 'heartbeat-answer':
-        if (!progress) return
-        onHeartbeatAnswer(state, from, progress, body.round)
-        confirmReads(state)
-        return
-      case 'campaign-now':
-        if (state.role === 'follower' && from === state.leader) campaign(state, true)
-        return
-      case 'read-index':
-        if (state.role === 'leader') leadRead(state, from, body.read)
-        else answerRead(state, from, body.read, null)
-        return
-      case 'read-index-answer':
-        state.reads.push({ read: body.read, index: body.index })
-        return
-    }
-  }
-
-  /** A sender who does not know of our term yet: he may be a leader whom nobody else told, or stuck without us. */
-  #answerThePast({ from, body }: Message): void {
-    const state = this.#state
-    if (body.kind === 'append' || body.kind === 'heartbeat' || body.kind === 'snapshot') {
-      send(state, from, { kind: 'heartbeat-answer', round: 0 })
-    } else if (body.kind === 'pre-vote') {
-      send(state, from, { kind: 'pre-vote-answer', granted: false })
-    } else if (body.kind === 'read-index') {
-      send(state, from, { kind: 'read-index-answer', read: body.read, index: null })
-    }
+    if (message.to === this.#state.options.id) receive(this.#state, message)
   }
 
   /** Asks that a command be appended to the log. Being accepted does not mean that it will be committed. */
@@ -245,7 +167,7 @@ export class Raft {
     })
   }
 
-  #append(make: () => Parameters<typeof appendOwn>[1] | string): Proposed {
+  #append(make: () => EntryBody | string): Proposed {
     const state = this.#state
     const { role, leader, log, options, transferTo } = state
     if (role !== 'leader') return { kind: 'not-leader', leader: leader === options.id ? null : leader }
@@ -253,8 +175,7 @@ export class Raft {
     if (log.lastIndex - log.committed >= UNCOMMITTED_MAX) return { kind: 'waiting', reason: 'too much is under way' }
     const body = make()
     if (typeof body === 'string') return { kind: 'waiting', reason: body }
-    const index = appendOwn(state, body)
-    broadcastAppend(state)
+    const index = publish(state, body)
     return { kind: 'accepted', index, term: state.hardState.term }
   }
 
@@ -266,11 +187,11 @@ export class Raft {
   /** Hands the lead to that voter as soon as it has everything; given up after an election time-out. */
   transfer(to: NodeId): boolean {
     const state = this.#state
-    const progress = state.followers.get(to)
-    if (state.role !== 'leader' || !progress || !state.log.membership.voters.includes(to)) return false
+    const feed = state.followers.get(to)
+    if (state.role !== 'leader' || !feed || !state.log.membership.voters.includes(to)) return false
     state.transferTo = to
     state.elapsed = 0
-    if (progress.match === state.log.lastIndex) send(state, to, { kind: 'campaign-now' })
+    if (feed.match === state.log.lastIndex) send(state, to, { kind: 'campaign-now' })
     return true
   }
 
@@ -281,8 +202,7 @@ export class Raft {
 
   /** A connection has broken, or took no message: what was under way to this member may be lost. */
   reportLost(id: NodeId): void {
-    const progress = this.#state.followers.get(id)
-    if (progress) disturbed(progress)
+    this.#state.followers.get(id)?.connectionLost()
   }
 
   /** The state after `index`, which has been applied, stands in `data`; the last `keep` entries stay for others. */
@@ -348,8 +268,4 @@ export class Raft {
   get isInGroup(): boolean {
     return isMember(this.#state.log.membership, this.#state.options.id)
   }
-}
-
-function isFromLeader(kind: MessageKind): boolean {
-  return kind === 'append' || kind === 'heartbeat' || kind === 'snapshot'
 }

@@ -1,12 +1,12 @@
+/*
+ * Linearizable reads without a write. A read is given an index that covers every commit before it. The leader answers once that
+ * index is committed and a majority has answered a heartbeat sent after the read, which proves that there was no later leader.
+ */
 import { broadcastHeartbeat } from './heartbeat.ts'
 import { reachedByMajority } from './membership.ts'
 import { answerRead, type State, send } from './state.ts'
 import type { NodeId } from './types.ts'
 
-/**
- * Linearizable reads without a write: the leader notes what is committed, lets a majority confirm that it still leads,
- * and the reader waits until it has applied so much.
- */
 export function askRead(state: State, read: number): void {
   const { id } = state.options
   if (state.role === 'leader') leadRead(state, id, read)
@@ -15,32 +15,19 @@ export function askRead(state: State, read: number): void {
 }
 
 export function leadRead(state: State, from: NodeId, read: number): void {
-  const { log, hardState } = state
-  if (log.term(log.committed) !== hardState.term) {
-    // What earlier leaders have committed is not known for sure yet.
-    state.earlyReads.push({ read, from })
-    return
-  }
-  state.pendingReads.push({ read, from, index: log.committed, round: state.round + 1 })
+  // A new leader does not know how much its predecessors committed, but all of it precedes its own first entry.
+  const index = Math.max(state.log.committed, state.firstOwnIndex)
   broadcastHeartbeat(state)
+  state.pendingReads.push({ read, from, index, round: state.round })
   confirmReads(state)
 }
 
-export function releaseEarlyReads(state: State): void {
-  const early = state.earlyReads
-  state.earlyReads = []
-  for (const { from, read } of early) leadRead(state, from, read)
-}
-
-/** After an answer to a heartbeat. */
+/** Rounds and indexes never fall along the queue, so reads become due in order. */
 export function confirmReads(state: State): void {
-  const { log, options, followers, round } = state
+  const { log, options, followers, pendingReads } = state
   const confirmed = reachedByMajority(log.membership.voters, (id) =>
-    id === options.id ? round : (followers.get(id)?.round ?? 0),
+    id === options.id ? state.round : (followers.get(id)?.round ?? 0),
   )
-  while (state.pendingReads[0] && state.pendingReads[0].round <= confirmed) {
-    const { from, read, index } = state.pendingReads[0]
-    state.pendingReads.shift()
-    answerRead(state, from, read, index)
-  }
+  const due = pendingReads.findLastIndex(({ round, index }) => round <= confirmed && index <= log.committed) + 1
+  for (const { from, read, index } of pendingReads.splice(0, due)) answerRead(state, from, read, index)
 }

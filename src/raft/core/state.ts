@@ -1,5 +1,5 @@
+import type { Feed } from './feed.ts'
 import { RaftLog } from './log.ts'
-import type { Progress } from './progress.ts'
 import type { Body, HardState, Message, NodeId, RaftOptions, ReadState, Restored, Role } from './types.ts'
 
 /** A read that waits until a majority has confirmed that we led when it came. */
@@ -10,6 +10,13 @@ export interface PendingRead {
   readonly index: number
   /** Answers to this heartbeat round or later ones confirm it. */
   readonly round: number
+}
+
+/** A question that this member has put to the voters, with the first answer of each. */
+export interface Ballot {
+  readonly kind: 'pre-vote' | 'vote'
+  readonly answers: Map<NodeId, boolean>
+  readonly onWon: () => void
 }
 
 /** Everything that one member knows. Changed by the functions beside this file only. */
@@ -26,22 +33,21 @@ export interface State {
   heartbeatElapsed: number
   /** Ticks of silence after which this member campaigns. */
   patience: number
-  /** For this member's campaign in the current term; empty once it follows. */
-  votes: Map<NodeId, boolean>
-  preVotes: Map<NodeId, boolean>
+  /** The open ones: at most one of each kind, and none from an earlier term. */
+  ballots: Ballot[]
   /** Ticks that fell into the write that is under way, and into the last one. */
   syncTicks: number
   lastSyncTicks: number
   /** The term on the disk. */
   syncedTerm: number
   /** Leader only; of everybody but ourselves. */
-  followers: Map<NodeId, Progress>
+  followers: Map<NodeId, Feed>
   /** Leader only: who is to lead next. */
   transferTo: NodeId | null
   round: number
   pendingReads: PendingRead[]
-  /** Reads that came before the leader had committed anything in its term. */
-  earlyReads: { readonly read: number; readonly from: NodeId }[]
+  /** Leader only: the entry with which its term began. */
+  firstOwnIndex: number
   outbox: Message[]
   reads: ReadState[]
 }
@@ -57,8 +63,7 @@ export function newState(options: RaftOptions, restored: Restored): State {
     elapsed: 0,
     heartbeatElapsed: 0,
     patience: 0,
-    votes: new Map(),
-    preVotes: new Map(),
+    ballots: [],
     syncTicks: 0,
     lastSyncTicks: 0,
     syncedTerm: restored.hardState.term,
@@ -66,7 +71,7 @@ export function newState(options: RaftOptions, restored: Restored): State {
     transferTo: null,
     round: 0,
     pendingReads: [],
-    earlyReads: [],
+    firstOwnIndex: 0,
     outbox: [],
     reads: [],
   }
@@ -83,13 +88,20 @@ export function drawPatience(state: State): void {
   state.patience = electionTicks + Math.floor(random() * (jitterTicks + 1))
 }
 
-export function becomeFollower(state: State, term: number, leader: NodeId | null): void {
+/** Moves on to the sender's term if that is later, and notes that the sender is alive. @returns `false`: its term is over */
+export function joinTerm(state: State, { from, term }: Pick<Message, 'from' | 'term'>): boolean {
+  if (term < state.hardState.term) return false
+  if (term > state.hardState.term) becomeFollower(state, term)
+  state.followers.get(from)?.heard()
+  return true
+}
+
+export function becomeFollower(state: State, term = state.hardState.term): void {
   if (term > state.hardState.term) state.hardState = { term, vote: null }
   state.role = 'follower'
-  state.leader = leader
+  state.leader = null
   state.elapsed = 0
-  state.votes = new Map()
-  state.preVotes = new Map()
+  state.ballots = []
   state.followers = new Map()
   state.transferTo = null
   giveUpReads(state)
@@ -98,9 +110,8 @@ export function becomeFollower(state: State, term: number, leader: NodeId | null
 
 /** Nobody can confirm them any more; who asked will ask the next leader. */
 function giveUpReads(state: State): void {
-  for (const { read, from } of [...state.pendingReads, ...state.earlyReads]) answerRead(state, from, read, null)
+  for (const { read, from } of state.pendingReads) answerRead(state, from, read, null)
   state.pendingReads = []
-  state.earlyReads = []
 }
 
 export function answerRead(state: State, to: NodeId, read: number, index: number | null): void {

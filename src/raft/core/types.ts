@@ -66,11 +66,11 @@ export type Body =
 
 export type MessageKind = Body['kind']
 
-export interface Message {
+export interface Message<K extends MessageKind = MessageKind> {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: number
-  readonly body: Body
+  readonly body: Body & { readonly kind: K }
 }
 
 /** The answer to a read: it may be served once everything up to `index` is applied. `null`: ask again. */

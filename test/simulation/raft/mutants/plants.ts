@@ -19,7 +19,7 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'two votes in one term',
     file: `${CORE}/election.js`,
-    edits: [['const free = vote === from || (vote === null && state.leader === null)', 'const free = true']],
+    edits: [['state.hardState.vote ?? state.leader ?? from', 'from']],
     seeds: 60,
   },
   {
@@ -42,7 +42,10 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'no question before an election',
     file: `${CORE}/raft.js`,
-    edits: [['preCampaign(state)', 'campaign(state, false)']],
+    edits: [
+      ['import { preCampaign }', 'import { campaign, preCampaign }'],
+      ['preCampaign(state)', 'campaign(state, false)'],
+    ],
     seeds: 60,
   },
   {
@@ -55,7 +58,7 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'a candidate ignores votes that arrive after its election timeout',
     file: `${CORE}/election.js`,
-    edits: [['state.votes = votes', '']],
+    edits: [['state.ballots = stillOpen', '']],
     seeds: 60,
   },
   {
@@ -74,12 +77,7 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'a heartbeat commits what the follower may not have',
     file: `${CORE}/following.js`,
-    edits: [
-      [
-        'if (log.matches(commit, state.hardState.term))',
-        'log.committed = log.lastIndex; if (log.matches(commit, state.hardState.term))',
-      ],
-    ],
+    edits: [['if (log.matches(commit, term))', 'log.committed = log.lastIndex; if (log.matches(commit, term))']],
     seeds: 60,
   },
   {
@@ -107,12 +105,7 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'a leader answers reads without asking whether it still leads',
     file: `${CORE}/reads.js`,
-    edits: [
-      [
-        'state.pendingReads.push({ read, from, index: log.committed, round: state.round + 1 })',
-        'answerRead(state, from, read, log.committed)',
-      ],
-    ],
+    edits: [['round <= confirmed && index <= log.committed', 'index <= log.committed']],
     seeds: 60,
   },
   // Keys, sessions and leases.

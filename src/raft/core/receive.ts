@@ -1,0 +1,64 @@
+/* Each kind of message has one receiver, which also decides what the sender's term means for that kind. */
+import { campaign, onPreVote, onPreVoteAnswer, onVote, onVoteAnswer } from './election.ts'
+import type { Feed } from './feed.ts'
+import { onAppend, onHeartbeat, onSnapshot } from './following.ts'
+import type { RaftLog } from './log.ts'
+import { leadRead } from './reads.ts'
+import { onAccepted, onHeartbeatAnswer, onRejected } from './replication.ts'
+import { answerRead, becomeFollower, joinTerm, type State, send } from './state.ts'
+import type { Body, Message, MessageKind } from './types.ts'
+
+type Receiver<K extends MessageKind> = (state: State, message: Message<K>) => void
+
+const RECEIVERS: { readonly [K in MessageKind]: Receiver<K> } = {
+  'pre-vote': onPreVote,
+  'pre-vote-answer': onPreVoteAnswer,
+  vote: onVote,
+  'vote-answer': onVoteAnswer,
+  append: fromLeader(onAppend),
+  snapshot: fromLeader(onSnapshot),
+  heartbeat: fromLeader(onHeartbeat),
+  'append-accepted': fromFollower(onAccepted),
+  'append-rejected': fromFollower(onRejected),
+  'heartbeat-answer': fromFollower(onHeartbeatAnswer),
+  'campaign-now': (state, message) => {
+    if (joinTerm(state, message) && state.role === 'follower' && message.from === state.leader) campaign(state, true)
+  },
+  'read-index': (state, message) => {
+    if (joinTerm(state, message) && state.role === 'leader') leadRead(state, message.from, message.body.read)
+    else answerRead(state, message.from, message.body.read, null)
+  },
+  'read-index-answer': (state, message) => {
+    if (joinTerm(state, message)) state.reads.push({ read: message.body.read, index: message.body.index })
+  },
+}
+
+export function receive<K extends MessageKind>(state: State, message: Message<K>): void {
+  const kind: K = message.body.kind
+  RECEIVERS[kind](state, message)
+}
+
+function fromLeader<K extends MessageKind>(answer: (log: RaftLog, message: Message<K>) => Body): Receiver<K> {
+  return (state, message) => {
+    const { from } = message
+    if (!joinTerm(state, message)) {
+      // This answer tells a former leader the later term. Round 0 confirms no read.
+      send(state, from, { kind: 'heartbeat-answer', round: 0 })
+      return
+    }
+    if (state.role !== 'follower') becomeFollower(state)
+    state.leader = from
+    state.elapsed = 0
+    send(state, from, answer(state.log, message))
+  }
+}
+
+/** Only a leader has feeds, and only for members of the group. */
+function fromFollower<K extends MessageKind>(
+  note: (state: State, feed: Feed, message: Message<K>) => void,
+): Receiver<K> {
+  return (state, message) => {
+    const feed = joinTerm(state, message) && state.followers.get(message.from)
+    if (feed) note(state, feed, message)
+  }
+}
