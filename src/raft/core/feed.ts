@@ -26,7 +26,9 @@ export class Feed {
   #sent: number
   /** One gap fails every append behind it. Going back once serves them all, until the window moves or a tick passes. */
   #hasGoneBack = false
+  /** Nothing follows a snapshot until its index is acknowledged or these ticks have passed. */
   #snapshotTicksLeft = 0
+  #snapshotIndex = 0
   #silentTicks = 0
 
   constructor(log: RaftLog, options: RaftOptions, start: number) {
@@ -51,7 +53,7 @@ export class Feed {
     if (this.#snapshotTicksLeft > 0) this.#snapshotTicksLeft -= 1
   }
 
-  /** The answer to the next append shows what has arrived. */
+  /** A snapshot is sent again. For entries, the answer to the next append shows what has arrived. */
   connectionLost(): void {
     this.#hasGoneBack = false
     this.#snapshotTicksLeft = 0
@@ -84,8 +86,7 @@ export class Feed {
   #takeSnapshot(): Body {
     const { snapshot } = this.#log
     if (!snapshot) throw new Error('entries are missing and there is no snapshot of them')
-    this.#start = snapshot.index
-    this.#sent = snapshot.index
+    this.#snapshotIndex = snapshot.index
     this.#snapshotTicksLeft = SNAPSHOT_TIMEOUTS * this.#options.electionTicks
     return { kind: 'snapshot', snapshot }
   }
@@ -97,7 +98,7 @@ export class Feed {
     this.#start = index
     this.#sent = Math.max(this.#sent, index)
     this.#hasGoneBack = false
-    this.#snapshotTicksLeft = 0
+    if (index >= this.#snapshotIndex) this.#snapshotTicksLeft = 0
   }
 
   /** @returns whether the rejection was news, so that the follower needs another message */
