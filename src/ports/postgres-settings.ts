@@ -9,8 +9,6 @@ import type { Upstream } from './upstream.ts'
 export interface ServerConfiguration {
   /** The reasons why a restart is pending: parameter to old and new value. */
   readonly pendingRestart: PendingRestart
-  /** A primary has other parameters or access rules than a replica or a standby leader. */
-  readonly differsAsPrimary: boolean
   /** What would have to be done to follow `upstream`; `none` while the server cannot be asked. */
   recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference>
   /** A synchronous_standby_names of ALTER SYSTEM under which this primary has run, until it is forgotten; `null`: none. */

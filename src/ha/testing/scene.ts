@@ -629,7 +629,6 @@ export class Scene {
       configuration: {
         pendingRestart: {},
         syncOverride: null,
-        differsAsPrimary: false,
         forgetSyncOverride: () => {},
         recoveryDifference: async () => server.difference,
         setSynchronousStandbyNames: async (text) => act(`names ${text ?? 'none'}`, undefined),

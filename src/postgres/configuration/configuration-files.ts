@@ -1,6 +1,5 @@
 import { appendFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import { type Role, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import type { Config } from '../../config/types.ts'
@@ -165,12 +164,6 @@ export class ConfigurationFiles implements ServerFiles {
   compute(role = this.#parts.server.role): ServerParameters {
     const computed = this.#configured(role)
     return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
-  }
-
-  get differsAsPrimary(): boolean {
-    const wanted = (role: Role): unknown => [this.config(role).postgresql, this.#configured(role)]
-    const asPrimary = wanted('primary')
-    return (['replica', 'standby_leader'] as const).some((role) => !isDeepStrictEqual(asPrimary, wanted(role)))
   }
 
   #configured(role: Role): ServerParameters {

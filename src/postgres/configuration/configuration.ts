@@ -71,10 +71,6 @@ export class Configuration implements ServerConfiguration {
     return this.#files.syncOverride
   }
 
-  get differsAsPrimary(): boolean {
-    return this.#files.differsAsPrimary
-  }
-
   forgetSyncOverride(): void {
     if (!this.#overrides.isLeft) this.#files.syncOverride = null
   }

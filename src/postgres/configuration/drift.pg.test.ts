@@ -196,15 +196,3 @@ test('a new agent repairs a file that was overwritten while none ran', async () 
   await member.adopt()
   await cyclesUntil(isRepaired)
 })
-
-test('only settings of its own make a primary differ from a replica', () => {
-  assert.equal(member.configuration.differsAsPrimary, false)
-  for (const section of [
-    { parameters_primary: { jit: 'off' } },
-    { pg_hba_replica: ['local all all peer'] },
-    { parameters_standby_leader: { jit: 'off' } },
-  ]) {
-    member.change({ dynamic: STRICT, postgresql: { section } })
-    assert.equal(member.configuration.differsAsPrimary, true, JSON.stringify(section))
-  }
-})

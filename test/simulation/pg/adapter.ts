@@ -126,7 +126,6 @@ function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNam
     },
     isInManualRecovery: async () => names.isInManualRecovery(),
     syncOverride: null,
-    differsAsPrimary: false,
     forgetSyncOverride() {},
     async setSynchronousStandbyNames(text, signal) {
       await pause(local, 1, signal)
