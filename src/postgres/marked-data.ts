@@ -102,5 +102,9 @@ export async function underMarker<T>(
     writing = writing.then(record).catch(() => undefined)
     return writing
   }
-  return whileMeasuring(clock, recordInTurn, script).finally(recordInTurn)
+  try {
+    return await whileMeasuring(clock, recordInTurn, script)
+  } finally {
+    await recordInTurn()
+  }
 }

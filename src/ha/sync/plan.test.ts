@@ -108,7 +108,7 @@ test('from every state the setting reaches the goal without waiting, and the key
     const { goal } = start
     if (goal.count === 0) continue
     const waiting = settle(start)
-    check(`${acknowledging(waiting.setting)}` === `${acknowledging(goal)}`, 'wrong setting', start)
+    check(acknowledging(waiting.setting).join() === acknowledging(goal).join(), 'wrong setting', start)
     for (const from of [start, waiting]) {
       const end = settle({ ...from, caughtUp: goal.names })
       check(end.key.voters.equals(goal.names) && end.key.quorum === goal.names.size - goal.count, 'wrong key', start)

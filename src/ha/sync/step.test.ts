@@ -277,7 +277,7 @@ test('without strict mode a new primary keeps absent standbys for retry_timeout,
 for (const mode of [true, 'quorum']) {
   test(`commits wait for a standby as long as a write that makes it electable can still arrive (${mode})`, async () => {
     const s = new Synchronous({ synchronous_mode: mode }).key('a', null)
-    const { writeSync } = s.ha.dcs
+    const writeSync = s.ha.dcs.writeSync.bind(s.ha.dcs)
     Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'unknown', reason: 'timeout' }) })
     s.streaming = { b: 1000 }
     await s.step()
