@@ -157,3 +157,10 @@ test('more WAL on an older timeline is a vote only when replay proves that the l
   assert.equal(wins([900, 2]), false)
   assert.equal(wins([900, 1], 3), false, 'timeline 2 may not come from an election')
 })
+
+test('the leader of the sync key gives way to a higher priority only if that member has enough votes', () => {
+  const own = { ...OWN, quorum: quorum('b', ['a', 'c', 'd'], 2), syncLeader: 'b' }
+  const preferred = standby('c', 100, { failover_priority: 2 })
+  assert.equal(compare(own, [gone('a'), preferred, gone('d')]).won, true)
+  assert.equal(compare(own, [standby('a', 99), preferred, gone('d')]).won, false)
+})

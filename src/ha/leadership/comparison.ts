@@ -62,16 +62,19 @@ export interface Comparison {
 export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison {
   const peers = answers.filter((peer) => peer.kind === 'reachable')
   const notes = peers.flatMap((peer) => disregard(peer, own)).map(info)
-  const [objection] = peers.flatMap((peer) => objectionOf(peer, own) ?? [])
-  if (objection) return { won: false, because: objection.text, hasElectingSet: false, notes: [...notes, objection] }
   const { quorum: sync } = own
+  const electors = peers
+    .filter((peer) => sync && isSyncMember(sync, peer.name) && !isAhead(peer, own) && isConfirming(peer, own))
+    .map(({ name }) => name)
+  const missing = sync ? missingElectors(sync, [own.name, ...electors]) : 0
+  // Without an electing set only the leader of the key can win. If it gave way in a tie, no member would lead.
+  const isOnlyCandidate = sync !== null && missing > 0 && isSyncLeader(sync, own.name)
+  const ballot = isOnlyCandidate ? { ...own, barred: peers.map(({ name }) => name) } : own
+  const [objection] = peers.flatMap((peer) => objectionOf(peer, ballot) ?? [])
+  if (objection) return { won: false, because: objection.text, hasElectingSet: false, notes: [...notes, objection] }
   if (!sync) return { won: true, because: null, hasElectingSet: false, notes }
 
-  const electors = peers
-    .filter((peer) => isSyncMember(sync, peer.name) && !isAhead(peer, own) && isConfirming(peer, own))
-    .map(({ name }) => name)
   if (electors.length > 0) notes.push(info(`This member has all that ${electors.join(', ')} may have acknowledged`))
-  const missing = missingElectors(sync, [own.name, ...electors])
   // The leader of the key wrote every commit itself. A standby with more WAL shows that it has lost some since.
   const isIntactLeader =
     isSyncLeader(sync, own.name) && peers.every((peer) => !isAhead(peer, own) || isPassedOver(peer, own))
