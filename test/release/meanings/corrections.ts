@@ -34,4 +34,16 @@ export const CORRECTIONS: readonly Correction[] = [
     change: /\.members\[n2\]\.takeover\.can: false -> true$/,
     reason: 'The manual tells scripts to read it before a switchover, and that switchover works.',
   },
+  {
+    releases: ['fee2955', '3666aeb3', '8b1bd0d3', 'ea989bc5'],
+    states: ['no primary'],
+    change: /\[n1 error\]\.command: null -> "matriarchctl restart meanings n1"$/,
+    reason: 'In a pause, starting the last leader is the way to a primary that loses no commit.',
+  },
+  {
+    releases: ['fee2955', '3666aeb3', '8b1bd0d3', 'ea989bc5'],
+    states: ['no primary'],
+    change: /\[cluster warning\]\.command: "matriarchctl resume meanings" -> null$/,
+    reason: 'While the last leader is stopped, that command causes a failover which can lose its commits.',
+  },
 ]
