@@ -45,6 +45,10 @@ function losesNothing(title: string, play: (setting: Setting) => Promise<void>):
     await cluster.revive()
     const old = await cluster.healthy(LIMIT_MS)
     const replicas = cluster.members.filter((member) => member !== old)
+    for (const replica of replicas)
+      await until('the replica has proven its position', LIMIT_MS, async () =>
+        /"wal_end": \d/.test((await replica.rest('GET', '/patroni'))?.text ?? ''),
+      )
     const writer = await Writer.start(cluster, { everyMs: 50 })
     const cutReplication = async (): Promise<void> => {
       for (const { name } of replicas) links.faults.set(name, 'cut')

@@ -8,7 +8,7 @@ import { chooseUpstream, remoteMember } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
 import { mayHoldRealData } from './data-verdict.ts'
-import { noteNewData } from './divergence.ts'
+import { noteCleared, noteNewData, termOf } from './divergence.ts'
 import { isReliedOn } from './wal-check-plan.ts'
 import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
@@ -131,6 +131,8 @@ export async function cloneAndFollow(
     return false
   }
   log.info(`bootstrapped ${text}`)
+  // A comparison with the source would only delay the first cycle, and the member has no vote before that ends.
+  if (source) noteCleared(memory, termOf(source))
   dataDirectory.forgetSystemIdentifier()
   const fresh = await freshCycle(ha, signal)
   // The `sync` key names a member, not its disk: what the old data directory has confirmed may be missing here.

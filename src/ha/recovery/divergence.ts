@@ -61,7 +61,7 @@ export async function endClearance({ memory, recovery, signal }: Scope, source: 
   else noteCleared(memory, source && termOf(source), obstacle)
 }
 
-function termOf(source: Upstream): Term {
+export function termOf(source: Upstream): Term {
   const published = source.kind === 'member' ? source.member.data.timeline : null
   return { name: upstreamName(source), timeline: published ?? UNKNOWN_TIMELINE }
 }

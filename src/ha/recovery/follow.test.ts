@@ -106,6 +106,15 @@ test('a standby asks each leader once, and turns to a new one before it asks', a
   )
 })
 
+test('a new copy does not compare its history with that of its source', async () => {
+  const s = new Scene().leader('b')
+  Object.assign(s.server, { directory: { kind: 'empty' }, alive: false })
+  assert.equal((await s.cycle()).rule, 'clone')
+  s.server.directory = { kind: 'present' }
+  s.ha.recovery.rewindSource = () => assert.fail('the source was asked')
+  assert.equal((await s.cycle()).rule, 'following-leader')
+})
+
 test('a finding does not justify a rewind once the same leader is on a later timeline', async () => {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 2, checkpoint_after_promote: false })
   s.server.rewindSource = { kind: 'primary', timeline: timeline(2), lsn: lsn(5000), history: [] }
