@@ -74,7 +74,9 @@ story(
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
     const successor = cluster.members.find((one) => one !== old) as Member
-    // PostgreSQL's own checkpoint pauses for 0.1 s after each of these pages.
+    // A stopped checkpointer stands for a first checkpoint that takes long.
+    const [checkpointer] = await successor.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+    process.kill(Number(checkpointer?.['pid']), 'SIGSTOP')
     await old.sql('CREATE TABLE dirty AS SELECT generate_series(1, 400000) AS n')
     const answer = await old.rest('POST', '/switchover', { leader: old.name }, LIMIT_MS)
     assert.equal(answer?.status, 200, answer?.text)
