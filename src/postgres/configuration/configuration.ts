@@ -13,6 +13,7 @@ import type { WriteReason } from '../core/hands-off.ts'
 import { inheritsSyncNames, standbySyncNames, usesStandbyNames } from '../core/sync-names.ts'
 import { errorText } from '../files.ts'
 import { SERVER_SETTINGS } from '../monitoring/server-settings.ts'
+import { accessFilesOf } from './access-files.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
 import { Drift } from './drift.ts'
 import { mainFilePath, SYNC_NAMES } from './main-file.ts'
@@ -146,6 +147,9 @@ export class Configuration implements ServerConfiguration {
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#parts
     this.#postponed = { step: 'join', server: server.identity }
+    // A rewind or a new copy may replace edited access rules before the agent next reads them.
+    if (!server.isAlive())
+      for (const file of accessFilesOf(this.#files.majorVersion)) await this.#files.isAccessEdited(file)
     if (!(await this.isInManualRecovery())) {
       await this.#files.removeLeftoverBlock()
       await this.#catchUp(signal)
