@@ -56,7 +56,7 @@ function found() {
     clock: { now: () => 0, sleep: async () => {} },
     settings: () => clusterSettings({}, DEFAULT_TIMING),
     problems: new MemberProblems(),
-    server: { role: 'primary', state: 'running', reload: () => true },
+    server: { isAlive: () => true, role: 'primary', state: 'running', reload: () => true },
     sql: { rows },
     files,
   }
