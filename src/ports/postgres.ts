@@ -56,7 +56,8 @@ export interface ServerLifecycle {
   startAsPrimary(request: LaunchRequest, signal: AbortSignal): Promise<StartOutcome>
   /**
    * Makes it follow `upstream` (or nobody): writes recovery configuration, then starts it, restarts it, or with
-   * `reload` only reloads it. Fires the callbacks of spec postgres.md 9.1.
+   * `reload` only reloads it. Fires the callbacks of spec postgres.md 9.1. In a pause it fails for a standby that
+   * the DBA promotes: see `unlessPromoted`.
    */
   follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome>
   stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'>
@@ -132,6 +133,11 @@ export interface StopRequest {
   readonly callbackRole?: Role
   /** A restart: the state stays `restarting`, no callback is fired. */
   readonly forRestart?: boolean
+  /**
+   * The caller takes the server for a standby. In a pause the stop fails if the DBA promotes that server: it is left running, or
+   * started again as a primary if the promotion ends during the stop.
+   */
+  readonly unlessPromoted?: boolean
 }
 
 export type CallbackName = 'on_start' | 'on_stop' | 'on_restart' | 'on_reload' | 'on_role_change'

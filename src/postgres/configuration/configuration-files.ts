@@ -472,7 +472,8 @@ export class ConfigurationFiles implements ServerFiles {
       this.effective = this.withSyncNames()
     }
     this.recovery = this.followSettings(upstream, version)
-    await putRecoveryFiles(this.recovery, this.dataDir, version, this.#parts.passwordFile)
+    const mayBePromoted = this.#parts.settings().paused && server.isAlive()
+    await putRecoveryFiles(this.recovery, this.dataDir, version, this.#parts.passwordFile, mayBePromoted)
     this.#isTakingOver = true
   }
 

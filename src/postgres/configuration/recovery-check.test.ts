@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { PasswordFile } from '../connection/password-file.ts'
@@ -21,7 +22,7 @@ function standby(t: { after(end: () => void): void }) {
   t.after(() => rmSync(dataDir, { recursive: true }))
   const signalFile = join(dataDir, 'standby.signal')
   writeFileSync(signalFile, '')
-  const world = { looks: 0, nowMs: 0, postmaster: '7@1', rewriteAfterJoin: false, target: 'latest' }
+  const world = { looks: 0, nowMs: 0, postmaster: '7@1', rewriteAfterJoin: false, target: 'latest', paused: false }
   const watch = {
     get server() {
       return world.postmaster
@@ -43,7 +44,8 @@ function standby(t: { after(end: () => void): void }) {
   } as unknown as ConfigurationFiles
   const clock = { now: () => world.nowMs as Instant } as Clock
   const passwordFile = { path: join(dataDir, 'pgpass'), read: async () => null } as unknown as PasswordFile
-  const check = new RecoveryCheck({ files, passwordFile, clock })
+  const settings = () => ({ paused: world.paused }) as ClusterSettings
+  const check = new RecoveryCheck({ files, passwordFile, clock, settings })
   const difference = (target = 'latest') => {
     const wanted: RecoverySettings = {
       values: parametersFrom({ recovery_target_timeline: target }),
@@ -73,6 +75,16 @@ test('a change by hand is seen within a minute: of a setting, or that the server
   forgetStandby()
   world.nowMs = 120_000
   assert.equal(await difference(), 'restart')
+})
+
+test('in a pause a vanished standby.signal calls for no restart, even with a new upstream', async (t) => {
+  const { world, difference, forgetStandby } = standby(t)
+  world.paused = true
+  assert.equal(await difference('current'), 'reload')
+  forgetStandby()
+  assert.equal(await difference('current'), 'none')
+  world.paused = false
+  assert.equal(await difference('current'), 'restart')
 })
 
 test('what is wanted anew, another postmaster and a rewrite that waits are seen at once', async (t) => {

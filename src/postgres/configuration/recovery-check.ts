@@ -2,9 +2,11 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { passwordLines } from '../connection/password-file.ts'
+import { isPromotedByHand } from '../core/hands-off.ts'
 import { mustRestartToFollow, withInheritedFile } from '../core/recovery-difference.ts'
 import { readText } from '../files.ts'
 import { isUnprepared } from '../former-primary/prepare-standby.ts'
+import { promotionSigns } from '../lifecycle/promotion-signs.ts'
 import type { ServerVersion } from '../version.ts'
 import type { RunningParts } from './configuration-files.ts'
 import { settingsIn } from './edits.ts'
@@ -17,7 +19,7 @@ import type { RecoverySettings } from './recovery-settings.ts'
 /** The files belong to the user as well, but looking at them has its price: that nothing differs is good for so long. */
 const NOTHING_DIFFERS_MS = 60_000
 
-type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile'>
+type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile' | 'settings'>
 
 /** Compares what a running standby recovers with and what it should. */
 export class RecoveryCheck {
@@ -39,7 +41,7 @@ export class RecoveryCheck {
     observation: Observation | null,
     signal: AbortSignal,
   ): Promise<RecoveryDifference> {
-    const { clock, files } = this.#parts
+    const { clock, files, settings } = this.#parts
     const { rewriteAfterJoin, watch } = files
     const receiver = receiverOf(observation)
     const values = [...wanted.values]
@@ -51,7 +53,9 @@ export class RecoveryCheck {
     if (found === 'unknown') return 'none'
     const isByHand = await this.#isByHand(JSON.stringify({ ...wanted, values }), found)
     this.isLeft = found !== 'none' && isByHand && (await files.scopeOf('repair')) === 'nothing'
-    return this.isLeft ? 'none' : found
+    if (this.isLeft || found === 'none') return 'none'
+    // A promotion removes standby.signal, which would otherwise call for a restart.
+    return isPromotedByHand(await promotionSigns(files.dataDir), settings().paused) ? 'none' : found
   }
 
   /** A new leader or a changed configuration is followed also in a pause. */

@@ -18,12 +18,16 @@ export function recoveryFilePath(dataDir: string): string {
   return join(dataDir, NAMES.file)
 }
 
-/** Puts the settings in place (spec postgres.md 2.8). From 12 on the caller writes them into postgresql.conf as well. */
+/**
+ * Puts the settings in place (spec postgres.md 2.8). From 12 on the caller writes them into postgresql.conf as well.
+ * @param mayBePromoted the DBA may be promoting the server, so a standby.signal that is gone must not come back
+ */
 export async function putRecoveryFiles(
   settings: RecoverySettings,
   dataDir: string,
   version: ServerVersion,
   passwordFile: PasswordFile,
+  mayBePromoted = false,
 ): Promise<void> {
   const { file: mode } = await dataDirectoryModes(dataDir)
   if (settings.primaryConninfo && majorOf(version) >= 100000) await passwordFile.write(settings.primaryConninfo)
@@ -31,6 +35,7 @@ export async function putRecoveryFiles(
     const { parameters } = checkRecoverySettings(writtenSettings(settings, version, passwordFile.path), version, null)
     await replaceFile(join(dataDir, NAMES.file), printRecoveryFile(parameters), mode)
   } else if (isStandby(settings)) {
+    if (mayBePromoted && !(await exists(join(dataDir, NAMES.archive)))) return
     await updateFile(join(dataDir, NAMES.standby), '', mode)
     // A restore tool may have made this one. Where PostgreSQL finds both files, a promotion removes only standby.signal.
     await rm(join(dataDir, NAMES.archive), { force: true })

@@ -47,3 +47,16 @@ export function writeScope(
   if (!facts.isPaused || reason === 'start') return 'all files'
   return reason === 'change' ? 'own files' : 'nothing'
 }
+
+/** What the data directory of a standby shows of a promotion, by `pg_ctl promote` and `pg_promote()` alike. */
+export interface PromotionSigns {
+  /** The file `promote` is there. PostgreSQL removes it when it takes up the request, and at each start. */
+  readonly isRequested: boolean
+  /** `standby.signal` is gone. Sessions show the end of the recovery only later. */
+  readonly hasLeftRecovery: boolean
+}
+
+/** The agent's last query is older than these signs. Outside a pause they protect nothing, because a primary needs the lock. */
+export function isPromotedByHand(signs: PromotionSigns, isPaused: boolean): boolean {
+  return isPaused && (signs.isRequested || signs.hasLeftRecovery)
+}

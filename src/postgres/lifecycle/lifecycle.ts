@@ -9,6 +9,7 @@ import type {
   StartOutcome,
   StopRequest,
 } from '../../ports/postgres.ts'
+import { isPromotedByHand } from '../core/hands-off.ts'
 import { adoptedRole, type FoundServer } from '../core/start-role.ts'
 import { planTurn, type Turn } from '../core/turn.ts'
 import { errorText } from '../files.ts'
@@ -18,6 +19,7 @@ import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'
 import { wasToldToPromote } from './promotion-note.ts'
+import { promotionSigns } from './promotion-signs.ts'
 import { cannotStart, type LifecycleParts, launchWithFallback, runHook, type ServerStart } from './start.ts'
 import { firstOf, stopServer } from './stop.ts'
 
@@ -103,11 +105,38 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
-    this.#parts.sql.forgetObservation()
-    const outcome = await stopServer(this.#parts, request, signal)
+    const { server, settings, sql } = this.#parts
+    sql.forgetObservation()
+    const mayBePromoted = request.unlessPromoted === true && settings().paused && server.isAlive()
+    const isCalledOff = mayBePromoted ? () => this.#isLeftToDba() : undefined
+    const outcome = await stopServer(this.#parts, request, signal, isCalledOff)
     // A failover from a disk that hangs does not wait for that disk.
     if (!request.untilFenced) await this.#awaitCopying(signal)
-    return outcome
+    return mayBePromoted && outcome === 'stopped' && (await this.#reopensPrimary(request, signal)) ? 'failed' : outcome
+  }
+
+  async #isLeftToDba(): Promise<boolean> {
+    const { dataDirectory, settings, log } = this.#parts
+    const isLeft = settings().paused && isPromotedByHand(await promotionSigns(dataDirectory.path), settings().paused)
+    if (isLeft) log.info('The agent leaves PostgreSQL as it is, because it is being promoted by hand in a pause')
+    return isLeft
+  }
+
+  /**
+   * No check before a stop can rule out a promotion, but the files of the stopped server are final. Only a pause allows a primary
+   * without the lock, so it must last until the launch. An unfinished promotion is not repeated: the DBA's command has not reported
+   * success, and the DBA may have turned to another standby.
+   */
+  async #reopensPrimary({ forRestart }: StopRequest, signal: AbortSignal): Promise<boolean> {
+    const { dataDirectory, settings, log } = this.#parts
+    const { isRequested, hasLeftRecovery } = await promotionSigns(dataDirectory.path)
+    if (isRequested && !hasLeftRecovery)
+      log.warning('A promotion by hand was requested while PostgreSQL shut down, and has not taken place')
+    const mayLaunch = (): boolean => settings().paused
+    if (!hasLeftRecovery || !mayLaunch()) return false
+    log.warning('PostgreSQL was promoted by hand while the agent stopped it, so it starts again as a primary')
+    await this.#start({ timeoutMs: null, mayLaunch }, forRestart ? 'on_restart' : 'on_start', signal)
+    return true
   }
 
   /** Stops (fast, with checkpoint) and starts with new files. @param request `callback: false`: none is fired */
@@ -127,10 +156,11 @@ export class Lifecycle implements ServerLifecycle {
   ): Promise<StartOutcome> {
     const { server } = this.#parts
     return this.#launching(callback, async (launch) => {
+      const unlessPromoted = request.following !== undefined && this.#runsAsStandby()
       server.enters('restarting')
       const hook = beforeSignal ? { beforeSignal } : {}
       const stopped = await this.stop(
-        { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook },
+        { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, unlessPromoted, ...hook },
         signal,
       )
       const mayStart = stopped === 'stopped' && !launch.cancelled && (await this.#staysStandby(request, signal))
@@ -140,7 +170,12 @@ export class Lifecycle implements ServerLifecycle {
     })
   }
 
-  /** A promotion by hand during the stop removes `standby.signal`, and the server would start as a primary without the lock. */
+  #runsAsStandby(): boolean {
+    const { server } = this.#parts
+    return server.isAlive() && (server.role === 'replica' || server.role === 'standby_leader')
+  }
+
+  /** Outside a pause a promotion by hand during the stop is undone, or the server would start as a primary without the lock. */
   async #staysStandby({ following }: ServerStart, signal: AbortSignal): Promise<boolean> {
     if (!following || (await this.#parts.dataDirectory.hasRecoverySignal())) return true
     return this.#prepareToFollow(following, signal)
@@ -200,6 +235,7 @@ export class Lifecycle implements ServerLifecycle {
 
   async follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome> {
     const { server, callbacks } = this.#parts
+    if (this.#runsAsStandby() && (await this.#isLeftToDba())) return 'failed'
     if (!(await this.#prepareToFollow(request, signal))) return 'failed'
     const turn = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
     if (turn.means === 'reload') return this.#turnByReload(turn, request, signal)

@@ -22,11 +22,15 @@ const CHECKPOINT_POLL_MS = 3
 const FIRST_HOOK_PAUSE_MS = 5
 const LONGEST_HOOK_PAUSE_MS = 100
 
-/** Stops PostgreSQL by signals, never by pg_ctl. */
+/**
+ * Stops PostgreSQL by signals, never by pg_ctl.
+ * @param isCalledOff asked after the CHECKPOINT, which may take minutes, and before `before_stop`, which nothing would undo
+ */
 export async function stopServer(
   parts: LifecycleParts,
   request: StopRequest,
   signal: AbortSignal,
+  isCalledOff?: () => Promise<boolean>,
 ): Promise<'stopped' | 'failed'> {
   const { server, callbacks, log, sql } = parts
   const { onShutdownCheckpoint: offer } = request
@@ -36,7 +40,11 @@ export async function stopServer(
     onSafePoint: once(parts, request.onSafePoint),
     ...(offer ? { onShutdownCheckpoint: (positions) => (offered = offer(positions)) } : {}),
   }
-  const end = await shutDown(parts, hooked, signal)
+  const end = await shutDown(parts, hooked, signal, isCalledOff)
+  if (end === 'called off') {
+    server.settle('stopped')
+    return 'failed'
+  }
   // The hook may be releasing the lock: the caller must not decide about it meanwhile.
   await Promise.allSettled([offered])
   parts.problems.report('shutdown_waits', null)
@@ -53,9 +61,14 @@ export async function stopServer(
 }
 
 type Hooked = StopRequest & { readonly onSafePoint: () => Promise<void> }
-type ShutDown = 'was-not-running' | 'signalled' | 'failed'
+type ShutDown = 'was-not-running' | 'signalled' | 'failed' | 'called off'
 
-async function shutDown(parts: LifecycleParts, request: Hooked, signal: AbortSignal): Promise<ShutDown> {
+async function shutDown(
+  parts: LifecycleParts,
+  request: Hooked,
+  signal: AbortSignal,
+  isCalledOff?: () => Promise<boolean>,
+): Promise<ShutDown> {
   const { server, config, log, sql } = parts
   const postmaster = server.current()
   if (!postmaster) {
@@ -63,6 +76,7 @@ async function shutDown(parts: LifecycleParts, request: Hooked, signal: AbortSig
     return 'was-not-running'
   }
   const isSuspect = request.seemsHung === true || (await checkpointHangs(parts, postmaster, request, signal))
+  if (isCalledOff && (await isCalledOff())) return 'called off'
   if (!request.forRestart) server.enters('stopping')
   const { beforeStop } = config().postgresql
   const usualMs = request.mode === 'immediate' ? parts.settings().retryTimeoutMs : (request.checkpointLimitMs ?? null)

@@ -122,6 +122,7 @@ function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNam
       const { postmaster, files } = server
       const isStartingStandby = postmaster?.phase === 'starting' && postmaster.inRecovery
       if (!files || (postmaster?.phase !== 'ready' && !isStartingStandby)) return 'none'
+      if (names.isPromotedByHand()) return 'none'
       const host = upstreamHost(upstream)
       if (mustRestartToFollow({ hasStandbySignal: files.standbySignal, isUnprepared: false }, host !== null))
         return 'restart'

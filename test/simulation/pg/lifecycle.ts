@@ -82,6 +82,8 @@ export class SimLifecycle implements ServerLifecycle {
     const { server } = this.#local
     const { files } = server
     if (!files || this.#isUnfinished(request.upstream !== null)) return 'failed'
+    const isStandby = this.#postgres.role === 'replica' || this.#postgres.role === 'standby_leader'
+    if (server.postmaster && isStandby && this.#names.isPromotedByHand()) return 'failed'
     const { means, callback } = planTurn(
       { isAlive: server.postmaster !== null, role: this.#postgres.role, isRoleKnown: this.#callbacks.attempted },
       request,
@@ -102,6 +104,7 @@ export class SimLifecycle implements ServerLifecycle {
 
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
     const { forRestart } = request
+    if (request.unlessPromoted && this.#postgres.isAlive() && this.#names.isPromotedByHand()) return 'failed'
     let isSignalled = false
     const begins = (): void => {
       isSignalled = true

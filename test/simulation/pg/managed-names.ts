@@ -1,6 +1,11 @@
 import type { Role } from '../../../src/cluster/instance.ts'
 import type { ClusterSettings } from '../../../src/cluster/settings/settings.ts'
-import { isManualRecovery, type WriteReason, writeScope } from '../../../src/postgres/core/hands-off.ts'
+import {
+  isManualRecovery,
+  isPromotedByHand,
+  type WriteReason,
+  writeScope,
+} from '../../../src/postgres/core/hands-off.ts'
 import {
   inheritsSyncNames,
   type ManagedSyncNames,
@@ -37,6 +42,14 @@ export class ManagedNames {
       wasManual: false,
       isReplayPaused: postmaster?.replayPaused ?? false,
     })
+  }
+
+  /** In the model a request stays visible until the promotion has ended. */
+  isPromotedByHand(): boolean {
+    const { files, postmaster } = this.#server
+    const isRequested = postmaster?.isPromoting === true && postmaster.inRecovery
+    const hasLeftRecovery = files !== null && !files.standbySignal && !files.restore
+    return isPromotedByHand({ isRequested, hasLeftRecovery }, this.#settings().paused)
   }
 
   /** Writes only if the files have another value. */

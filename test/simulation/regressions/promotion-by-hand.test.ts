@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setPause } from '../faults/operator.ts'
+import { perform, type Stage } from '../scenario.ts'
+import { type Filters, overriding } from '../world/filters.ts'
+import type { Host } from '../world/host.ts'
+
+test('a paused agent leaves a standby running whose promotion by hand ends in the middle of a cycle', async () => {
+  let inCycle: (() => Promise<void>) | null = null
+  const postgres: Filters['postgres'] = (ports) => ({
+    ...ports,
+    configuration: overriding(ports.configuration, {
+      async recoveryDifference(...asked) {
+        await inCycle?.()
+        return ports.configuration.recoveryDifference(...asked)
+      },
+    }),
+  })
+  async function play(stage: Stage): Promise<void> {
+    const { world, leader } = stage
+    const [{ server, name }] = stage.standbys as [Host]
+    const postmaster = server.postmaster ?? assert.fail()
+    setPause(world, true)
+    await stage.run(20_000)
+    const held = new Promise<() => void>((reached) => {
+      inCycle = () => new Promise((goOn) => reached(goOn))
+    })
+    await stage.run(5500)
+    inCycle = null
+    leader.server.postmaster?.stop('fast')
+    await stage.until('the primary has stopped', () => leader.server.postmaster === null)
+    postmaster.promote()
+    await stage.until('the promotion has ended', () => server.isWritable)
+    ;(await held)()
+    await stage.until('the promoted server has the lock', () => stage.holder === name)
+    stage.expect(server.postmaster === postmaster && server.isWritable, 'it was not restarted')
+  }
+  const scenario = {
+    name: 'promoted',
+    members: ['a', 'b'],
+    filters: { postgres },
+    guard: { name: 'none', out: {} },
+    play,
+  }
+  const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 40 })
+  assert.deepEqual(violations, [], trace.join('\n'))
+})
