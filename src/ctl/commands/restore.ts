@@ -67,7 +67,7 @@ export default defineCommand({
     const left = own && (await takeUp(session, cluster, own, asked))
     if (left) return finish(session, cluster, left, 'restored, as the interrupted run was asked')
     const group = await readGroup(session, cluster)
-    const leader = localLeader(session, group)
+    const leader = localLeader(session, cluster, group)
     const origin = await findOrigin(session, cluster, group, { ...given, tool: null, stanza: null })
     await replaceData(session, cluster, leader, { origin, asked, force })
     await finish(session, cluster, leader, untilText(origin.until))
@@ -110,7 +110,12 @@ async function takeUp(session: Session, cluster: string, own: LocalMember, asked
     if (group.settings.paused && !signalCopy(dataDir, 0))
       await start(session, target, isSwapped ? 'restore' : 'failed-restore')
     await awaitLock(session, cluster, target)
-    if (isSwapped) return { own, target }
+    if (isSwapped) {
+      session.terminal.write(
+        `That run has restored the data, and commits since then stay. To restore again, let this run end, move ${replacedBy(dataDir)} away, and repeat the command\n`,
+      )
+      return { own, target }
+    }
     await resume(session, cluster)
   }
   await removeInterrupted(dataDir, session.clock, session.signal)
@@ -119,7 +124,11 @@ async function takeUp(session: Session, cluster: string, own: LocalMember, asked
 }
 
 /** The data are exchanged on this host, so this host has to have those of the leader. */
-function localLeader({ config }: Session, group: Group): Leader {
+function localLeader({ config }: Session, cluster: string, group: Group): Leader {
+  if (group.settings.standbyCluster)
+    throw new CtlError(
+      `${cluster} is a standby cluster, and restored data would be a second primary. Restore its primary cluster, or make a separate instance with matriarchctl clone`,
+    )
   if (group.settings.paused) throw new CtlError('The cluster is paused: matriarchctl resume')
   const leader = lockOwner(group.view)
   const member = group.view.members.find(({ name }) => name === leader)
@@ -200,7 +209,11 @@ async function finish(session: Session, cluster: string, { own, target }: Leader
 
 async function resume(session: Session, cluster: string): Promise<void> {
   const { settings, number } = await readGroup(session, cluster)
-  if (settings.paused) await setPause(session, false, { cluster, group: number, wait: true })
+  if (!settings.paused) return
+  await setPause(session, false, { cluster, group: number, wait: true })
+  // No replica rewinds in a pause, so each would seem to need a new copy.
+  if ((await readGroup(session, cluster)).settings.paused)
+    throw new CtlError('The cluster is still paused. Run this command again')
 }
 
 /** Restoring can take hours. If another member leads by now, the restored data would become a second primary. */

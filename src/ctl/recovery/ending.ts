@@ -46,7 +46,10 @@ export async function awaitReplicas(session: Session, group: Group): Promise<boo
   const { clock, terminal, log } = session
   const { view, settings } = group
   const leader = leaderMember(view)
-  const replicas = view.members.filter((one) => one !== leader).map((member) => ({ name: member.name, group, member }))
+  // Until `upgrade finish`, one member stays stopped with the data of the old version.
+  const replicas = view.members
+    .filter((one) => one !== leader && !one.data.problems.some(({ code }) => code === 'way_back'))
+    .map((member) => ({ name: member.name, group, member }))
   const copied = new Set<string>()
   const refusals = new Set<string>()
   const seen = new Map<string, { readonly progress: string; readonly since: Instant }>()

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { noteFile } from '../../backup/restore-note.ts'
+import { replacedBy } from '../../backup/swap.ts'
+import { answered, type Keys, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
+
+const AT = '2030-05-01 09:00:00+00'
+const RESTORE = ['restore', 'orders', '--at', AT, '--force']
+
+/** The host of db1, which has the lock. Each agent reports what its member key says. */
+function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; readonly dataDir: string } {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-restore-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const dataDir = join(folder, 'data')
+  mkdirSync(dataDir)
+  const keys = { ...ORDERS, ...changes }
+  const world = testWorld({ orders: keys })
+  world.env = { ...world.env, PATRONI_NAME: 'db1', PATRONI_POSTGRESQL_DATA_DIR: dataDir }
+  world.answer = ({ url }) => answered(200, JSON.stringify(keys[`members/db${new URL(url).hostname.at(-1)}`]))
+  return { world, dataDir }
+}
+
+/** As a run leaves it that was interrupted after it had swapped the data. */
+function afterSwap(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
+  const host = onLeader(t, changes)
+  mkdirSync(replacedBy(host.dataDir))
+  const target = JSON.stringify([AT, null, null, null, null])
+  writeFileSync(noteFile(host.dataDir), JSON.stringify({ pid: 2 ** 30, target, hasPaused: true }))
+  return host
+}
+
+const reinitialized = ({ sent }: TestWorld): readonly string[] =>
+  sent.map(({ url }) => url).filter((url) => url.endsWith('/reinitialize'))
+
+test('restore refuses a standby cluster, whose restored data would be a second primary', async (t) => {
+  const { world } = onLeader(t, {
+    config: { standby_cluster: { host: 'east1' } },
+    'members/db1': memberKey('10.20.0.11', { role: 'standby_leader' }),
+  })
+  const { code, err } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.sent, world.written], [1, [], []])
+  assert.match(err, /orders is a standby cluster.*Restore its primary cluster/)
+})
+
+test('restore leaves the replica alone that keeps the old data of an upgrade', async (t) => {
+  const kept = { state: 'stopped', problems: [{ code: 'way_back', text: 'it keeps the data of PostgreSQL 15' }] }
+  const { world } = afterSwap(t, { 'members/db3': memberKey('10.20.0.13', kept) })
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, reinitialized(world)], [0, []])
+  assert.match(out, /db2 follows the restored data\nSuccess/)
+})
+
+test('restore fails if the cluster stays paused, and neither copies a replica nor forgets the run', async (t) => {
+  const waiting = memberKey('10.20.0.12', { timeline: 3, replication_state: '' })
+  const { world, dataDir } = afterSwap(t, { config: { pause: true }, 'members/db2': waiting })
+  const { answer } = world
+  world.answer = (sent) => (sent.method === 'PATCH' ? answered(503, 'the DCS does not answer') : answer(sent))
+  const { code, err } = await world.run(...RESTORE)
+  assert.deepEqual([code, reinitialized(world), existsSync(noteFile(dataDir))], [1, [], true])
+  assert.match(err, /still paused.*Run this command again/)
+})
+
+test('a run that only finishes an earlier one says that it has restored nothing, and how to restore again', async (t) => {
+  const { world, dataDir } = afterSwap(t, {})
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, existsSync(noteFile(dataDir))], [0, false])
+  assert.match(out, /commits since then stay. To restore again, .*data\.before-restore/)
+})
