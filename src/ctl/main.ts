@@ -1,4 +1,4 @@
-import { homedir } from 'node:os'
+import { constants, homedir } from 'node:os'
 import { basename } from 'node:path'
 import { VERSION } from '../cluster/version.ts'
 import type { Log } from '../ports/log.ts'
@@ -35,10 +35,12 @@ function main(): void {
     exitAfterOutput(1, INTERRUPTED_MS)
   }
   process.on('SIGINT', onInterrupt)
-  process.on('SIGTERM', () => {
-    tools.cleanUp()
-    process.exit(143)
-  })
+  // Only an exit ends the backup tools and private servers, which have process groups of their own.
+  for (const name of ['SIGTERM', 'SIGHUP'] as const)
+    process.on(name, () => {
+      tools.cleanUp()
+      process.exit(128 + constants.signals[name])
+    })
   endWithReaders()
   const terminal = processTerminal({ input: stdin, output: stdout, error: stderr }, onInterrupt)
   const world = {
