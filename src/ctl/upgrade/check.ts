@@ -1,3 +1,4 @@
+import { parsePartnerSite } from '../../cluster/partner-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 import { bytesText, printServerVersion } from '../../cluster/text/quantities.ts'
@@ -6,7 +7,7 @@ import { carriedSlots } from '../../upgrade/check/slots.ts'
 import { findInstallation } from '../../upgrade/check/target.ts'
 import { targetFacts } from '../../upgrade/check/target-facts.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
-import type { Finding } from '../../upgrade/core/finding.ts'
+import { differs, type Finding } from '../../upgrade/core/finding.ts'
 import { findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import type { Group } from '../dcs/snapshot.ts'
@@ -54,11 +55,21 @@ export async function checkUpgrade(
       findings: [
         ...findingsInPlace(source, target, { slots: await carriedSlots(server), parameters }),
         ...(await checkArchiver(server, to, signal)),
+        ...ofPartner(view.config?.document ?? {}),
       ],
     }
   } catch (error) {
     throw error instanceof ServerRefused ? new CtlError(`The primary cannot be asked: ${error.message}`) : error
   }
+}
+
+function ofPartner(dynamic: JsonObject): readonly Finding[] {
+  const partner = parsePartnerSite(dynamic['partner_site'])
+  if (!partner) return []
+  const text = `The standby cluster at ${partner.host} cannot follow the upgraded data, so it will lack all later writes`
+  return [
+    differs(null, text, ['After upgrade finish, create it again: see "With a standby cluster" in docs/upgrade.md']),
+  ]
 }
 
 function parametersOf(document: JsonObject): JsonObject {
@@ -76,12 +87,12 @@ export function checkText(cluster: string, { source, target, findings }: Checked
   const release = target.kind === 'installed' ? target.release : String(target.major)
   const head = `${cluster}: PostgreSQL ${printServerVersion(source.version)} to ${release}, ${bytesText(bytes)} in ${names}\n`
   const stops = findings.filter(({ severity }) => severity === 'error')
-  const differs = findings.filter(({ severity }) => severity === 'warning')
+  const warnings = findings.filter(({ severity }) => severity === 'warning')
   const verdict =
     stops.length === 0
       ? 'No issue blocks the upgrade.'
       : `${stops.length} ${stops.length === 1 ? 'issue blocks' : 'issues block'} the upgrade.`
-  return `${head}${part('Blocking issues', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Warnings', differs)}\n${verdict}\n`
+  return `${head}${part('Blocking issues', stops).replaceAll('CLUSTER_NAME', cluster)}${part('Warnings', warnings)}\n${verdict}\n`
 }
 
 function part(title: string, findings: readonly Finding[]): string {

@@ -52,6 +52,15 @@ test('upgrade check --in-place names what upgrade in-place would refuse', async 
   assert.ok(out.includes(`Blocking issues:\n  - ${refusal}\n`), out)
 })
 
+test('upgrade check --in-place warns that a second site cannot follow', async () => {
+  for (const config of [{ partner_site: { host: 'west1' } }, {}]) {
+    const world = testWorld({ orders: { ...ORDERS, config } })
+    answering(world, { postgres: CLUSTER, shop: SHOP })
+    const { out } = await world.run('upgrade', 'check', '--in-place', '--to', '99')
+    assert.equal(/Warnings:[^]*standby cluster at west1 cannot follow/.test(out), 'partner_site' in config, out)
+  }
+})
+
 test('upgrade says what it needs: a version, a leader, a server that answers', async () => {
   const world = testWorld({ orders: ORDERS, idle: {} })
   const error = async (...argv: string[]) => (await world.run('upgrade', 'check', ...argv)).err
