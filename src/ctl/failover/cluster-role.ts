@@ -6,6 +6,7 @@ import { readSnapshot } from '../dcs/reading.ts'
 import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
+import { restoreCommandKeys } from '../rejoin/plan.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { confirm } from '../term/prompts.ts'
@@ -43,6 +44,10 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   const slots = action === 'demote' ? requiredSlots(group.view.status.logicalSlots) : []
   if (slots.length > 0)
     session.log.warning(`A standby cluster drops its logical slots, and their consumers get a gap: ${slots.join(', ')}`)
+  if (action === 'demote' && restoreCommandKeys(group.view.config?.document ?? {}).length > 0)
+    session.log.warning(
+      `If the other cluster was promoted while ${cluster} was a primary, the archive of ${cluster} has abandoned WAL, which can crash its servers later. In that case use demote-cluster --rejoin`,
+    )
   if (!force && !(await confirm(terminal, `Are you sure you want to ${action} ${cluster} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`)
   await patch(session, group, leader, change)

@@ -44,6 +44,10 @@ export function archiveKeys(document: JsonObject): readonly string[] {
   return presentKeys(document, ARCHIVE_KEYS)
 }
 
+export function restoreCommandKeys(document: JsonObject): readonly string[] {
+  return presentKeys(document, RESTORE_COMMANDS)
+}
+
 /** Such an agent would rewind its data instead of keeping them. */
 function isTooOld({ data }: Member): boolean {
   return agentKind(data) !== 'matriarch' || /^5\.[0-2](\.|$)/.test(data.agentVersion ?? '')
@@ -56,7 +60,7 @@ export function ownBlockers({ view, settings }: Group, file: JsonObject): readon
     ...(settings.paused ? ['it is paused; resume it'] : []),
     ...(view.members.length === 0 ? ['none of its agents runs; start them'] : []),
     ...view.members.filter(isTooOld).map(({ name }) => `${name} needs Matriarch 5.3 or later to keep its old data`),
-    ...presentKeys(file, RESTORE_COMMANDS).map(
+    ...restoreCommandKeys(file).map(
       (key) => `the member's file sets ${key}, which could restore abandoned WAL; remove it on every host, and reload`,
     ),
   ]

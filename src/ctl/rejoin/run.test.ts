@@ -62,3 +62,10 @@ test('a repeated command refuses another source, and says how to change it', asy
   assert.equal((await world.run(...REJOIN, '--host=west1', '--port=5432')).code, 0)
   assert.deepEqual(world.written, [])
 })
+
+test('without --rejoin, a cluster that restores from its own archive is warned of abandoned WAL there', async () => {
+  for (const recovery_conf of [{ restore_command: 'pgbackrest archive-get %f %p' }, {}]) {
+    const { err } = await east({ role: 'primary' }, { postgresql: { recovery_conf } }).run('demote-cluster', '--host=w')
+    assert.equal(/abandoned WAL.*--rejoin/.test(err), 'restore_command' in recovery_conf, err)
+  }
+})
