@@ -880,6 +880,8 @@ test('a paused cluster without a primary is told to start its last one or to fin
   assert.deepEqual(commands({ n1: stopped, n3: stopped }), ['restart', 'n1'])
   assert.deepEqual(commands({ n1: stopped, n2: leader({}, { holds_lock: false }) }), ['resume'])
   assert.deepEqual(commands({ n1: stopped, n2: replica({ problems: [{ code: 'manual_recovery', text: 'x' }] }) }), [])
+  const closed = replica({ state: 'stopped', xlog: null, problems: [{ code: 'site_replaced', text: 'x' }] })
+  assert.deepEqual(commands({ n1: stopped, n3: closed }), ['resume'])
 })
 
 test('no start is promised in a pause, and no reason is an empty sentence', () => {

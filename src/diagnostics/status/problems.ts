@@ -95,7 +95,8 @@ function stoppedLastLeader(facts: ClusterFacts): string | undefined {
   const last = members.find(({ name }) => name === view.status.leader?.name)
   if (!settings.paused || !last?.report || (lockOwner(view) ?? last.name) !== last.name) return undefined
   const hasPrimary = members.some(({ report }) => report?.state === 'running' && report.inRecovery === false)
-  if (hasPrimary || inManualRecovery(facts)) return undefined
+  const isClosed = members.some(({ report }) => report?.problems.some(({ code }) => code === 'site_replaced'))
+  if (hasPrimary || isClosed || inManualRecovery(facts)) return undefined
   const { state, role } = last.report
   return role !== 'uninitialized' && ['stopped', 'crashed'].includes(state) ? last.name : undefined
 }
