@@ -67,3 +67,31 @@ test('a server that is started by hand in a closed site is stopped, except in a 
     assert.deepEqual([await isClosed(s), s.did('stop')], [!pause, !pause])
   }
 })
+
+test('a site that returns in a pause is closed too, so that its last leader is not started by advice', async () => {
+  const s = returned().config({ ...PARTNER, pause: true })
+  assert.ok(await isClosed(s))
+  assert.deepEqual([s.problems.list[0]?.code, s.did('stop')], ['site_replaced', false])
+})
+
+test('in a pause a silent partner is asked once, and again when the cluster is resumed', async () => {
+  const s = returned().config({ ...PARTNER, pause: true })
+  const promoted = s.server.rewindSource
+  s.server.rewindSource = SILENT
+  assert.equal(await isClosed(s), false)
+  s.server.rewindSource = promoted
+  assert.equal(await isClosed(s), false)
+  assert.ok(await isClosed(s.config(PARTNER)))
+})
+
+test('a server that is started by hand in a pause, while the partner is asked, keeps running', async () => {
+  const s = returned().config({ ...PARTNER, pause: true })
+  const promoted = s.server.rewindSource
+  Object.defineProperty(s.server, 'rewindSource', {
+    get: () => {
+      s.server.alive = true
+      return promoted
+    },
+  })
+  assert.deepEqual([await isClosed(s), s.server.alive, s.did('stop')], [false, true, false])
+})

@@ -17,6 +17,8 @@ export class ReturningSite {
   #isOpen = false
   /** Proof does not expire: the partner is also silent during its own failovers. */
   #proof: string | null = null
+  /** A pause can last for days, and a silent partner would hold up each of its cycles. */
+  #hasAsked = false
 
   /** @returns why this member must not start; `null`: it may */
   async closure(c: SiteScope): Promise<string | null> {
@@ -34,7 +36,8 @@ export class ReturningSite {
     const partner = settings.standbyCluster ? null : parsePartnerSite(view.config?.document['partner_site'])
     if (postgres.isAlive() && (this.#proof === null || settings.paused)) return this.#open()
     if (!partner) return null
-    if (settings.paused) return this.#proof
+    if (settings.paused && this.#hasAsked) return this.#proof
+    this.#hasAsked = true
     const witness = view.members.find(
       ({ name, data }) => name !== c.name && data.problems.some(({ code }) => code === 'site_replaced'),
     )
@@ -47,7 +50,10 @@ export class ReturningSite {
     return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, async ({ signal }) => {
       const proof = known ?? findProof(c, partner, signal).catch(() => null)
       const answers = await askMembersUntil(c, others, (said) => said.some(showsOpenSite))
-      return (answers.some(showsOpenSite) ? null : await proof) ?? this.#open()
+      const found = answers.some(showsOpenSite) ? null : await proof
+      if (!settings.paused) return found ?? this.#open()
+      // The DBA may have started the server meanwhile. Otherwise the question is repeated when the cluster is resumed.
+      return postgres.isAlive() ? this.#open() : found
     })
   }
 

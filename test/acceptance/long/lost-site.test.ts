@@ -82,6 +82,21 @@ told('a site that returns after the promotion of its partner neither starts nor 
   assert.deepEqual(readdirSync(archiveOf(east)), archived)
 })
 
+told('a site that returns in a pause is closed too, and stays so when it is resumed', async ({ east }) => {
+  assertSucceeded(await ctl(east, ['pause', '--wait']))
+  await lose(east)
+  const logged = east.members.map((member) => member.logSize())
+  await start(east)
+  await until('both agents are closed', LIMIT_MS, () =>
+    east.members.every((member, i) => member.logSince(logged[i]).includes('PAUSE: not starting PostgreSQL')),
+  )
+  const status = await statusOf(east)
+  assert.match(status, /stays closed/)
+  assert.doesNotMatch(status, /before you resume|matriarchctl restart/)
+  assertSucceeded(await ctl(east, ['resume', '--wait']))
+  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
+})
+
 told('the promoted site opens again after a restart of all its members', async ({ west }) => {
   await lose(west)
   await start(west)
