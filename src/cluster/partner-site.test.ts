@@ -44,6 +44,11 @@ test('a timeline number that was passed over hides no takeover, and proves none'
   assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 3: 200 }), null)
 })
 
+test('a PITR of the partner to before an earlier failover hides no takeover', () => {
+  assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 2: 200, 3: 50 }), 2)
+  assert.equal(leftAt(site(3, { 1: 100, 2: 50 }), { 1: 100, 2: 50, 3: 70 }), 3)
+})
+
 test('another database proves nothing', () => {
   assert.equal(leftAt(site(1, {}), { 1: 100 }, '8'), null)
 })

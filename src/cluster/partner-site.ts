@@ -4,10 +4,10 @@
  * Invariant: only proof keeps a site closed. A partner that is silent, a standby, another database, or on a timeline that did not
  * leave this site's present one proves nothing. So two sites cannot both close: at most one history continues the other.
  */
-import { clusterTimeline, type History } from './keys/history.ts'
+import { clusterTimeline, type History, switchesIn } from './keys/history.ts'
 import { isObject, type Json, type JsonObject } from './text/json.ts'
 import { isTruthy, textForm, textItems } from './text/values.ts'
-import type { Timeline, TimelineSwitch } from './wal/timeline.ts'
+import { asWritten, type Timeline, type TimelineSwitch } from './wal/timeline.ts'
 
 /** The section `partner_site` of the dynamic configuration. Host and port may be comma-separated lists. */
 export interface PartnerSite {
@@ -56,14 +56,11 @@ export interface PartnerPrimary {
 export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSwitch | null {
   if (partner.systemIdentifier !== own.systemIdentifier) return null
   const present = Math.max(own.local?.timeline ?? 0, clusterTimeline(own.recorded))
-  const known = [
-    ...(own.local?.switches ?? []),
-    ...(own.recorded?.records ?? []).map(({ timeline, lsn }) => ({ timeline, switchpoint: lsn })),
-  ]
+  const known = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
+  const theirs = asWritten(partner.history)
   // Both sites may have used one number for different timelines. A number that was passed over ends where its parent did.
   const isShared = known.every(
-    ({ timeline, switchpoint }) =>
-      partner.history.findLast((one) => one.timeline <= timeline)?.switchpoint === switchpoint,
+    ({ timeline, switchpoint }) => theirs.findLast((one) => one.timeline <= timeline)?.switchpoint === switchpoint,
   )
   return isShared ? (partner.history.find(({ timeline }) => timeline === present) ?? null) : null
 }

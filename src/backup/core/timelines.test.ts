@@ -67,3 +67,9 @@ test('a backup leads to a timeline unless it ended after the fork, or on another
   assert.deepEqual(labels(1), ['b9', 'b12'])
   assert.deepEqual(backupsLeadingTo({ ...facts, backups: backups.slice(1, 3) }, timeline(3)), [])
 })
+
+test('a backup from between the target of a PITR and the failover after it does not lead to the restored timeline', () => {
+  const backups = [backup(1, 8, 0x100), backup(1, 9, 0x900)]
+  const facts = archive({ 3: `${failover(1)}2\t0/800\tbefore 2026-12-17 08:30:00+00\n` }, backups)
+  assert.deepEqual(backupsLeadingTo(facts, timeline(3)), backups.slice(0, 1))
+})

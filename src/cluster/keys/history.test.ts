@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../wal/lsn.ts'
-import { timeline } from '../wal/timeline.ts'
+import { parseTimelineHistory, timeline } from '../wal/timeline.ts'
 import { clusterTimeline, parseHistory, printHistory, sharedWalEnd, withPassedOver } from './history.ts'
 import { version } from './stored.ts'
 
@@ -75,4 +75,25 @@ test('records of three, four and five fields are kept as they are, what is none 
   )
   assert.equal(stored(text)?.whole, true)
   for (const damaged of ['{}', 'no list', '[[1]]']) assert.equal(stored(damaged)?.whole, false)
+})
+
+test('a PITR to before a failover ends the earlier timeline at its target too, and the key stays as it was written', () => {
+  const text = '[[1,500,"why"],[2,200,"before"]]'
+  const cases = [
+    [1, 100, 100],
+    [1, 300, 200],
+    [1, 900, 200],
+    [2, 900, 200],
+    [3, 900, 900],
+  ] as const
+  for (const [own, position, shared] of cases)
+    assert.equal(sharedWalEnd(stored(text), timeline(own), lsn(position)), shared, `timeline ${own} at ${position}`)
+  assert.equal(JSON.stringify(printHistory(stored(text)?.records ?? [])), text)
+  const cameBy = parseTimelineHistory('1\t0/1F4\twhy\n2\t0/C8\tbefore')
+  assert.deepEqual(
+    withPassedOver(cameBy, timeline(4)).map(({ switchpoint }) => switchpoint),
+    [500, 200, 200],
+  )
+  for (const key of [text, '[[1,500,"why"]]'])
+    assert.equal(sharedWalEnd(stored(key), timeline(3), lsn(900), cameBy), 900, key)
 })

@@ -1,18 +1,21 @@
 import { type Json, parseJson } from '../text/json.ts'
 import { type Lsn, parseLsn } from '../wal/lsn.ts'
 import {
+  asWritten,
   MOST_PASSED_OVER,
   parseTimeline,
   type Timeline,
   type TimelineSwitch,
   timeline,
   UNKNOWN_TIMELINE,
+  withRealEnds,
 } from '../wal/timeline.ts'
 import type { StoredValue, Version } from './stored.ts'
 
 /** One finished timeline in the `history` key. Time and leader are missing in records of old agents. */
 export interface HistoryRecord {
   readonly timeline: Timeline
+  /** As in the history file, where a later PITR may have undone it. `switchesIn` has the real ends. */
   readonly lsn: Lsn
   readonly reason: string
   readonly at: string | null
@@ -56,6 +59,13 @@ export function printHistory(records: readonly HistoryRecord[]): Json {
   })
 }
 
+/** The key as `parseTimelineHistory` gives a file. */
+export function switchesIn(history: History | null): readonly TimelineSwitch[] {
+  return withRealEnds(
+    (history?.records ?? []).map(({ timeline, lsn, reason }) => ({ timeline, switchpoint: lsn, reason })),
+  )
+}
+
 /** The timeline the cluster is on by its history: last finished one + 1; 1 for an empty list; 0 where nothing is known (spec dcs.md 2.8). */
 export function clusterTimeline(history: History | null): Timeline {
   if (!history?.records) return UNKNOWN_TIMELINE
@@ -72,12 +82,12 @@ export function parentTimeline(history: History | null, current: Timeline): Time
 }
 
 /**
- * The switches of a timeline with the numbers that were passed over on the way to it, as timelines that ended where they
- * began. Without them nobody could tell the history of timeline 3, begun on 1, from that of timeline 2, and whoever really is
- * on 2 would be taken for a member of the cluster's own timeline.
+ * The lines for the key: the switches of a timeline as written, with the numbers that were passed over on the way to it,
+ * as timelines that ended where they began. Without them the history of timeline 3, begun on 1, would look like that of timeline 2,
+ * and a server that really is on 2 would be taken for a member of the cluster's own timeline.
  */
 export function withPassedOver(switches: readonly TimelineSwitch[], current: Timeline): readonly TimelineSwitch[] {
-  return switches.flatMap((one, i) => {
+  return asWritten(switches).flatMap((one, i) => {
     const count = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
     if (count <= 0 || count > MOST_PASSED_OVER) return [one]
     const passed = Array.from({ length: count }, (_, k) => timeline(one.timeline + 1 + k))
@@ -96,14 +106,15 @@ export function sharedWalEnd(
   position: Lsn,
   cameBy: readonly TimelineSwitch[] | null = null,
 ): Lsn {
-  const records = history?.records ?? []
+  const records = switchesIn(history)
   const ends = (cameBy ?? []).flatMap((switched) => {
     const left = records.find((record) => record.timeline === switched.timeline)
-    return left && left.lsn !== switched.switchpoint ? [left.lsn, switched.switchpoint] : []
+    const isOther = left && (left.written ?? left.switchpoint) !== (switched.written ?? switched.switchpoint)
+    return isOther ? [left.switchpoint, switched.switchpoint] : []
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {
     const left = records.findLast((record) => record.timeline <= own) ?? records[0]
-    if (left) ends.push(left.lsn)
+    if (left) ends.push(left.switchpoint)
   }
   return ends.reduce((least, end) => (end < least ? end : least), position)
 }

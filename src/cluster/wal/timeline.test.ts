@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { highestCredible, MOST_PASSED_OVER, timeline } from './timeline.ts'
+import { asWritten, highestCredible, MOST_PASSED_OVER, parseTimelineHistory, timeline } from './timeline.ts'
 
 test('a promotion can always begin the timeline after the highest that is believed', () => {
   const own = timeline(7)
@@ -9,4 +9,30 @@ test('a promotion can always begin the timeline after the highest that is believ
     assert.ok(begins - own <= MOST_PASSED_OVER, `told ${told}, begins ${begins}`)
   }
   assert.equal(highestCredible(own, [null, timeline(9), undefined, timeline(8)]), 9)
+})
+
+test('a timeline ends no later than those after it, and the positions of the file stay known', () => {
+  for (const [written, real] of [
+    [[], []],
+    [
+      [1, 2, 2, 3],
+      [1, 2, 2, 3],
+    ],
+    [
+      [5, 2],
+      [2, 2],
+    ],
+    [
+      [1, 5, 7, 2, 9],
+      [1, 2, 2, 2, 9],
+    ],
+    [
+      [5, 3, 8, 4, 1],
+      [1, 1, 1, 1, 1],
+    ],
+  ] as const) {
+    const switches = parseTimelineHistory(written.map((end, i) => `${i + 1}\t0/${end}\twhy\n`).join('\n'))
+    const ends = [switches, asWritten(switches)].map((lines) => lines.map(({ switchpoint }) => switchpoint))
+    assert.deepEqual(ends, [real, written])
+  }
 })

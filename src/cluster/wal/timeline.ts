@@ -1,5 +1,5 @@
 import type { Brand } from '../brand.ts'
-import { type Lsn, parseLsn } from './lsn.ts'
+import { type Lsn, parseLsn, printLsn } from './lsn.ts'
 
 /** A timeline number: 1 for a new cluster, one more after each promotion. 0 stands for "unknown". */
 export type Timeline = Brand<number, 'Timeline'>
@@ -57,6 +57,35 @@ export interface TimelineSwitch {
   readonly timeline: Timeline
   readonly switchpoint: Lsn
   readonly reason: string
+  /** The later position that the file has, if a PITR has taken the end of this timeline back to `switchpoint`. */
+  readonly written?: Lsn
+}
+
+/** A server's timeline and how it came to it. */
+export interface Ancestry {
+  readonly timeline: Timeline
+  readonly history: readonly TimelineSwitch[]
+}
+
+/**
+ * A PITR that stops before the timeline that it follows has begun still names that timeline as its parent. PostgreSQL copies
+ * the parent's lines unchanged, so the positions fall: `1 0/E00330`, `2 0/800248`. Here both timelines really end at 0/800248.
+ *
+ * Invariant: no switchpoint of the result is beyond a later one. A timeline that was undone keeps its line, and has no WAL.
+ */
+export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[] {
+  let least: Lsn | null = null
+  const newestFirst = lines.toReversed().map((line) => {
+    if (least !== null && least < line.switchpoint) return { ...line, switchpoint: least, written: line.switchpoint }
+    least = line.switchpoint
+    return line
+  })
+  return newestFirst.reverse()
+}
+
+/** The lines as the file has them. They identify a history, and PostgreSQL's own tools go by them. */
+export function asWritten(switches: readonly TimelineSwitch[]): TimelineSwitch[] {
+  return switches.map(({ written, ...line }) => ({ ...line, switchpoint: written ?? line.switchpoint }))
 }
 
 /**
@@ -72,5 +101,14 @@ export function parseTimelineHistory(text: string): TimelineSwitch[] {
     if (parsedId !== null && switchpoint !== null && reason !== undefined && more.length === 0)
       switches.push({ timeline: parsedId, switchpoint, reason })
   }
-  return switches
+  return withRealEnds(switches)
+}
+
+/** The lines of a history that an operator wants to see: the last few, and the one that decides. */
+export function historyExcerpt(switches: readonly TimelineSwitch[], local: Timeline): string {
+  const history = asWritten(switches)
+  const at = history.findIndex((line) => line.timeline >= local)
+  const shown =
+    history.length > 4 && at >= 0 ? [...history.slice(Math.max(at - 1, 0), at + 2), ...history.slice(-1)] : history
+  return [...new Set(shown)].map((line) => `${line.timeline}\t${printLsn(line.switchpoint)}\t${line.reason}`).join('\n')
 }

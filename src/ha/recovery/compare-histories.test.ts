@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { type TimelineSwitch, timeline } from '../../cluster/wal/timeline.ts'
+import { historyExcerpt, type TimelineSwitch, timeline } from '../../cluster/wal/timeline.ts'
 import type { LastChange } from '../../ports/postgres-recovery.ts'
-import { compareHistories, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
+import { compareHistories, lossOf, lossText } from './compare-histories.ts'
 
 /** Timeline 1 ended at 100, timeline 2 at 200; the leader is on 3. */
 const HISTORY: readonly TimelineSwitch[] = [

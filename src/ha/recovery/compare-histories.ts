@@ -1,6 +1,6 @@
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
-import type { Timeline, TimelineSwitch } from '../../cluster/wal/timeline.ts'
+import { type Ancestry, asWritten, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
 import type { LastChange, LocalPosition } from '../../ports/postgres-recovery.ts'
 
 /** What the comparison found, in the words of the log. `switchpoint` is where the leader left the local timeline. */
@@ -18,10 +18,8 @@ export interface HistoryComparison {
 }
 
 /** The leader as it shows itself: its WAL is flushed up to `lsn`. */
-export interface LeaderHistory {
-  readonly timeline: Timeline
+export interface LeaderHistory extends Ancestry {
   readonly lsn: Lsn
-  readonly history: readonly TimelineSwitch[]
 }
 
 /** What the local files say, beyond where the server stands. */
@@ -40,7 +38,7 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
   const { history } = leader
   const { checkpointEnd } = files
   if (local.timeline > leader.timeline) return { needed: true, because: 'local-timeline-newer', switchpoint: null }
-  if (local.timeline === leader.timeline) return compareOnOneNumber(local, leader, files.history ?? [])
+  if (local.timeline === leader.timeline) return compareOnOneNumber(local, leader, asWritten(files.history ?? []))
   const line = history.find((one) => one.timeline >= local.timeline)
   if (!line || line.timeline !== local.timeline) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   const { switchpoint } = line
@@ -62,7 +60,7 @@ function compareOnOneNumber(
   leader: LeaderHistory,
   ownHistory: readonly TimelineSwitch[],
 ): HistoryComparison {
-  const { history } = leader
+  const history = asWritten(leader.history)
   const isSame = (own: TimelineSwitch, i: number): boolean =>
     own.timeline === history[i]?.timeline && own.switchpoint === history[i].switchpoint
   // No line: the file is missing, or only passes the number over.
@@ -101,12 +99,4 @@ export function lossText({ timeline, from, to, bytes }: Loss, leader: string): s
   if (from === null)
     return `WAL on timeline ${timeline} up to ${printLsn(to)} is not in the history of ${leader}, from where on is not known`
   return `${bytes} bytes of WAL on timeline ${timeline} from ${printLsn(from)} to ${printLsn(to)} are not in the history of ${leader}`
-}
-
-/** The lines of a history that an operator wants to see: the last few, and the one that decides. */
-export function historyExcerpt(history: readonly TimelineSwitch[], local: Timeline): string {
-  const at = history.findIndex((line) => line.timeline >= local)
-  const shown =
-    history.length > 4 && at >= 0 ? [...history.slice(Math.max(at - 1, 0), at + 2), ...history.slice(-1)] : history
-  return [...new Set(shown)].map((line) => `${line.timeline}\t${printLsn(line.switchpoint)}\t${line.reason}`).join('\n')
 }

@@ -1,11 +1,13 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
+import { historyExcerpt } from '../../cluster/wal/timeline.ts'
 import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { LastChange, LocalPosition, RewindSource } from '../../ports/postgres-recovery.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Cycle } from '../world.ts'
-import { compareHistories, type HistoryComparison, historyExcerpt, lossOf, lossText } from './compare-histories.ts'
+import { compareHistories, type HistoryComparison, lossOf, lossText } from './compare-histories.ts'
 import { awaitsRepair, isUnrepaired } from './comparison-plan.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
 import { noteCleared, noteFinding, noteJudged, noteObstacle, noteQuestion } from './divergence.ts'
@@ -28,6 +30,7 @@ interface Examination {
   readonly end: Lsn
   readonly lastChange: LastChange | null
   readonly verdict: DataVerdict
+  readonly misleads: boolean
 }
 
 /** Compares the local data with what the leader's server has said, and remembers the verdict. */
@@ -53,7 +56,8 @@ export async function examineData(
     isRunning: c.postgres.isAlive(),
   })
   noteJudged(c.memory, { leader: name, verdict, at: c.clock.now() })
-  return { found, end, lastChange, verdict }
+  const misleads = found.needed && misleadsRewind({ timeline: local.timeline, history: history ?? [] }, leader)
+  return { found, end, lastChange, verdict, misleads }
 }
 
 /** Asks the leader for its history, and remembers how the local one stands beside it. */
@@ -77,7 +81,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
     return
   }
   log.info(`primary_timeline=${leader.timeline}`)
-  const { found, end, lastChange, verdict } = await examineData(c, name, local, leader)
+  const { found, end, lastChange, verdict, misleads } = await examineData(c, name, local, leader)
   const term = { name, timeline: leader.timeline }
   if (verdict === 'other-system') {
     log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
@@ -86,7 +90,8 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = found.because === 'number-used-twice'
-  if (found.needed) noteFinding(memory, { ...term, fork: found.switchpoint, numberUsedTwice, loss })
+  const finding = { ...term, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
+  if (found.needed) noteFinding(memory, finding)
   else noteCleared(memory, term)
   journal.record({
     kind: 'decided',
@@ -100,6 +105,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
     },
   })
   if (loss) log.warning(lossText(loss, name))
+  if (misleads) log.warning(`${MISLED_REWIND}: a new copy is needed`)
   if (numberUsedTwice)
     log.warning(
       `Timeline ${local.timeline} here and timeline ${leader.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,

@@ -109,8 +109,9 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   const [verdict, hasWalGap] = [divergence.judged?.verdict, isWalUnreadable(wal.doubt)]
   if (verdict === 'other-system') return need('report', 'the leader is another database system')
   const isUnclean = wasReplaying && !isHalfRewound && start.crashRecovery === 'untried'
+  const wouldErr = divergence.finding?.numberUsedTwice || divergence.finding?.misleadsRewind
   // pg_rewind would undo only the changes before a gap, and delete the WAL after it together with the note of the doubt.
-  if (rewindObstacle === null && !hasWalGap && !divergence.finding?.numberUsedTwice)
+  if (rewindObstacle === null && !hasWalGap && !wouldErr)
     return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : towardsRewind(f)
   if (hasWalGap || staysOut(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
   // Old leader A and new leader B both call their history timeline 5: pg_rewind compares numbers, and would see nothing to do on A.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { timeline } from '../../cluster/wal/timeline.ts'
+import { parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 import { awaitsRepair } from './comparison-plan.ts'
 
@@ -132,6 +132,32 @@ test('where two histories bear one number pg_rewind would see nothing to do: a c
     assert.ok(!s.did('rewind'))
   }
 })
+
+/** The leader was restored to 900, before the failover at that position. The local WAL ends at 1000, on timeline 1. */
+function missedFailover(s: Scene, failover: number): Scene {
+  const history = parseTimelineHistory(`1\t0/${failover.toString(16)}\tpromoted\n2\t0/384\treached consistency`)
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(3), lsn: lsn(5000), history }
+  return s
+}
+
+for (const failover of [950, 2000]) {
+  test(`after a PITR to before a failover at ${failover}, a member that missed both is copied from the leader`, async (t) => {
+    const s = missedFailover(diverged(), failover)
+    const make = t.mock.method(s.ha.copies, 'make')
+    assert.equal((await s.cycle()).rule, 'reinitialize-diverged')
+    assert.ok(s.said('WARNING 100 bytes of WAL on timeline 1 from 0/384 to 0/3E8 are not in the history of b'))
+    assert.ok(s.said('WARNING pg_rewind would misread'))
+    assert.equal(make.mock.calls[0]?.arguments[0].basebackupOnly, true)
+    assert.ok(!s.did('rewind'))
+  })
+
+  test(`after a PITR to before a failover at ${failover}, a standby cluster that missed both keeps its data`, async () => {
+    const s = missedFailover(divergedStandby().member('b', { role: 'standby_leader', timeline: 3 }), failover)
+    assert.notEqual((await s.cycle()).rule, 'reinitialize-diverged')
+    assert.equal(s.ha.memory.divergence.obstacle, 'a standby cluster makes no new copy by itself')
+    assert.ok(!s.did('rewind'))
+  })
+}
 
 test('a pg_rewind that fails says why, in the log and in the member key, and is not repeated at once', async () => {
   const s = diverged().member('b', { role: 'primary', timeline: 2 })

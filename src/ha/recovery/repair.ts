@@ -79,7 +79,8 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
     return beginOrBusy(c, longAction('reinitialize-diverged'), result('reinitialize-diverged'), async (signal) => {
       // Its crash recovery may have run before another member took the lock.
       if (!c.postgres.isAlive()) await saveBacklogIfReplaced(c, signal)
-      return reinitializeFrom(c, source, signal)
+      // After a PITR only pg_basebackup will do: the newest backup may be of the abandoned history, and need this repair again.
+      return reinitializeFrom(c, source, signal, c.memory.divergence.finding?.misleadsRewind)
     })
   },
   'copy and keep': (c, { source }, because) => source && replaceSuspectData(c, source, because),

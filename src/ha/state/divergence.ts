@@ -16,6 +16,8 @@ export interface Finding extends Term {
   readonly fork: Lsn | null
   /** The histories differ though their timelines have one number. */
   readonly numberUsedTwice: boolean
+  /** pg_rewind would leave changes behind, so only a new copy repairs the data. */
+  readonly misleadsRewind?: boolean
   readonly loss: Loss | null
 }
 

@@ -1,16 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { timeline } from '../../cluster/wal/timeline.ts'
-import { type Ancestry, forkPoint, isUndoneByPitr } from './fork.ts'
+import { type Ancestry, parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
+import { forkPoint, isUndoneByPitr } from './fork.ts'
 
 function on(own: number, ends: Readonly<Record<number, number>> = {}): Ancestry {
-  const history = Object.entries(ends).map(([id, end]) => ({
-    timeline: timeline(Number(id)),
-    switchpoint: lsn(end),
-    reason: '',
-  }))
-  return { timeline: timeline(own), history }
+  const lines = Object.entries(ends).map(([id, end]) => `${id}\t0/${end.toString(16)}\twhy`)
+  return { timeline: timeline(own), history: parseTimelineHistory(lines.join('\n')) }
 }
 
 test('the fork point is where the first of two servers left their last common timeline', () => {

@@ -1,12 +1,6 @@
 import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { isPitrAfter } from '../../cluster/wal/pitr-reason.ts'
-import type { Timeline, TimelineSwitch } from '../../cluster/wal/timeline.ts'
-
-/** A server's timeline and how it came to it. */
-export interface Ancestry {
-  readonly timeline: Timeline
-  readonly history: readonly TimelineSwitch[]
-}
+import type { Ancestry, Timeline } from '../../cluster/wal/timeline.ts'
 
 /** A stretch of WAL on one timeline. */
 export interface WalSpan {
@@ -35,17 +29,10 @@ export function isUndoneByPitr(leader: Ancestry, fork: Lsn, lastCommitAt: number
 
 /** A server's WAL from a position on. It may have been promoted since then, even several times. */
 export function spansFrom({ timeline, history }: Ancestry, start: Lsn): readonly WalSpan[] {
-  // A PITR that stops before the timeline that it follows has begun still names that one as its parent, so a line can undo earlier ones.
-  const ended = history.map((line, i) => ({
-    timeline: line.timeline,
-    switchpoint: history
-      .slice(i)
-      .reduce((end, { switchpoint }) => (switchpoint < end ? switchpoint : end), line.switchpoint),
-  }))
-  return [...ended, { timeline, switchpoint: null }]
+  return [...history, { timeline, switchpoint: null }]
     .map((line, i) => ({
       timeline: line.timeline,
-      from: maxLsn(start, ended[i - 1]?.switchpoint),
+      from: maxLsn(start, history[i - 1]?.switchpoint),
       to: line.switchpoint,
     }))
     .filter(({ from, to }) => to === null || from < to)

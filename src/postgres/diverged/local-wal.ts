@@ -1,14 +1,14 @@
 import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/wal/lsn.ts'
-import { type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { type Ancestry, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import type { WalSizes } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import { walSizes } from '../control-data.ts'
 import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
 import type { Segment, SegmentRun } from '../wal/waldump.ts'
-import { type Ancestry, spansFrom } from './fork.ts'
+import { spansFrom } from './fork.ts'
 
 /** The WAL directory of a stopped server. */
 export interface LocalWal extends Ancestry, WalSizes {

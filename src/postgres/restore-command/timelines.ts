@@ -5,7 +5,7 @@
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { asWritten, parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
@@ -137,7 +137,7 @@ function primaryTimeline(cluster: ClusterTimelines): Timeline | null {
 }
 
 function switchPoints(history: string): string {
-  return parseTimelineHistory(history)
+  return asWritten(parseTimelineHistory(history))
     .map((one) => `${one.timeline} ${one.switchpoint}`)
     .join()
 }

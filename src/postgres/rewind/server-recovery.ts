@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import { isStarting } from '../../cluster/instance.ts'
 import type { DivergedWal } from '../../cluster/wal/diverged-wal.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
+import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
+import { type Ancestry, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type {
@@ -185,8 +187,18 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     if (suspect !== null) return { kind: 'postponed', reason: `${suspect} may be left over from a crash` }
     // A former primary's files name no restore_command.
     await files.configureAsStandby(upstream, signal)
+    // The source may have been restored since the histories were compared.
+    if (misleadsRewind(await this.#ancestry(signal), found))
+      return { kind: 'failed', reason: MISLED_REWIND, sourceHealthy: true }
     await this.#parts.dataDirectory.beforeSlotsAreLost()
     return this.#execute(upstream, source, found.timeline, signal)
+  }
+
+  async #ancestry(signal: AbortSignal): Promise<Ancestry> {
+    const { dataDirectory } = this.#parts
+    const control = await dataDirectory.controlData(signal)
+    const timeline = timelineOf(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
+    return { timeline, history: (await dataDirectory.timelineHistory(timeline))?.switches ?? [] }
   }
 
   /**

@@ -1,5 +1,11 @@
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
-import { parseTimeline, parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
+import {
+  type Ancestry,
+  parseTimeline,
+  parseTimelineHistory,
+  type Timeline,
+  type TimelineSwitch,
+} from '../../cluster/wal/timeline.ts'
 import type { PgUser } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { RewindSource, RoleAfterPause, ServerRole } from '../../ports/postgres-recovery.ts'
@@ -10,7 +16,6 @@ import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
 import { WRITE_WAL } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import type { Ancestry } from '../diverged/fork.ts'
 import { dataDirectoryVersion, type ServerVersion } from '../version.ts'
 
 const ANSWER_LIMIT_MS = 3000

@@ -1,0 +1,36 @@
+/*
+ * pg_rewind takes the positions of a history file as they are written, and assumes that they rise (see `withRealEnds`).
+ * After a PITR to before a failover it can therefore go wrong in two ways:
+ *
+ * - The target has missed that failover. pg_rewind undoes only what came after the failover, and leaves the changes between the
+ *   PITR's target and the failover in the pages. It exits with 0, and the server may open and stream.
+ * - The target's own history has such a PITR, and the rewind has to go back across it. pg_rewind then reads on along the abandoned
+ *   timeline, and does not see which pages the target has changed.
+ */
+import type { Ancestry } from './timeline.ts'
+
+export const MISLED_REWIND = 'pg_rewind would misread the timeline history of a PITR to before a failover'
+
+/** `false` also where pg_rewind finds no common timeline or no fork, because it then changes nothing. */
+export function misleadsRewind(target: Ancestry, source: Ancestry): boolean {
+  const [own, theirs] = [legsOf(target), legsOf(source)]
+  const parted = own.findIndex(
+    ({ timeline, begin }, i) => timeline !== theirs[i]?.timeline || begin !== theirs[i].begin,
+  )
+  const lastCommon = (parted < 0 ? own.length : parted) - 1
+  const ends = [target, source].flatMap(({ history }) => history[lastCommon] ?? [])
+  if (ends.length === 0 || target.timeline === source.timeline) return false
+  const fork = Math.min(...ends.map(({ switchpoint }) => switchpoint))
+  const assumed = Math.min(...ends.map(({ switchpoint, written }) => written ?? switchpoint))
+  return (
+    assumed > fork || target.history.some(({ switchpoint, written }) => written !== undefined && fork <= switchpoint)
+  )
+}
+
+/** The timelines as pg_rewind compares them. */
+function legsOf({ timeline, history }: Ancestry): readonly { readonly timeline: number; readonly begin: number }[] {
+  return [...history, { timeline }].map((leg, i) => ({
+    timeline: leg.timeline,
+    begin: history[i - 1]?.written ?? history[i - 1]?.switchpoint ?? 0,
+  }))
+}
