@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Role } from '../cluster/instance.ts'
 import { isSystemIdentifier } from '../cluster/keys/view.ts'
 import { localTimestamp, printTimestamp } from '../cluster/text/timestamp.ts'
-import { parseTimelineHistory, type Timeline, timelineHex } from '../cluster/wal/timeline.ts'
+import { historyFileName, parseTimelineHistory, type Timeline } from '../cluster/wal/timeline.ts'
 import type {
   ControlData,
   DataDirectory,
@@ -124,7 +124,7 @@ export function walDirectory(dataDir: string): string {
 
 /** The time of the file is the moment of the promotion. */
 export async function readTimelineHistory(dataDir: string, timeline: Timeline): Promise<TimelineHistory | null> {
-  const path = join(walDirectory(dataDir), `${timelineHex(timeline)}.history`)
+  const path = join(walDirectory(dataDir), historyFileName(timeline))
   try {
     const [text, found] = await Promise.all([readFile(path, 'utf8'), stat(path)])
     return { switches: parseTimelineHistory(text), modifiedAt: printTimestamp(localTimestamp(found.mtimeMs)) }

@@ -52,6 +52,10 @@ export function timelineHex(t: Timeline): string {
   return t.toString(16).toUpperCase().padStart(8, '0')
 }
 
+export function historyFileName(t: Timeline): string {
+  return `${timelineHex(t)}.history`
+}
+
 /** One line of a `.history` file: `timeline` ended at `switchpoint`. */
 export interface TimelineSwitch {
   readonly timeline: Timeline

@@ -1,7 +1,7 @@
 import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/wal/lsn.ts'
-import { type Ancestry, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { type Ancestry, historyFileName, type Timeline, timeline } from '../../cluster/wal/timeline.ts'
 import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import type { WalSizes } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
@@ -48,7 +48,7 @@ export async function readLocalWal(
   const hasSwitched = newest.history.some((line) => line.timeline === recorded && line.switchpoint >= knownEnd)
   const own = hasSwitched ? newest : await ancestryOf(recorded)
   const historyFiles = [...own.history, own]
-    .map((line) => `${timelineHex(line.timeline)}.history`)
+    .map((line) => historyFileName(line.timeline))
     .filter((name) => names.includes(name))
   return { ...own, path, pageBytes, segmentBytes, segments, historyFiles, knownEnd }
 }

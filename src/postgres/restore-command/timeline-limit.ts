@@ -8,7 +8,7 @@
 import { link, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
-import { type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -124,7 +124,7 @@ export class TimelineLimit {
   async #findHistory(signal: AbortSignal): Promise<void> {
     const cluster = this.#cluster()
     if (typeof cluster === 'string' || cluster.current === this.#available) return
-    const [command, name] = [this.#command, `${timelineHex(cluster.current)}.history`]
+    const [command, name] = [this.#command, historyFileName(cluster.current)]
     const isAvailable =
       cluster.current <= cluster.parent + 1 ||
       (await exists(join(walDirectory(this.#parts.dataDirectory.path), name))) ||

@@ -5,7 +5,13 @@
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { asWritten, parseTimelineHistory, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import {
+  asWritten,
+  historyFileName,
+  parseTimelineHistory,
+  type Timeline,
+  timeline,
+} from '../../cluster/wal/timeline.ts'
 import { historyFiles } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
@@ -28,7 +34,6 @@ const PRIMARY_CYCLES = 3
 const STANDBY_CYCLES = 10
 const FILES_IN_ONE_LOOK = 8
 
-const historyFile = (id: Timeline): string => `${timelineHex(id)}.history`
 const textOf = (path: string): Promise<string> => readFile(path, 'utf8')
 
 export class ArchivedTimelines {
@@ -74,7 +79,7 @@ export class ArchivedTimelines {
     const later = await this.#firstAfter(command, current ?? own, signal)
     const isForeign = later !== null && current !== null && current === primaryTimeline(cluster())
     const text = isForeign
-      ? `the archive has ${historyFile(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
+      ? `the archive has ${historyFileName(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
       : null
     if (problems.report('foreign_timeline', text) && text !== null) log.error(text)
   }
@@ -97,12 +102,12 @@ export class ArchivedTimelines {
     const { problems, log } = this.#parts
     const archived = await this.#history(command, own, signal)
     if (!archived) return
-    if (archived === switchPoints(await textOf(join(wal, historyFile(own))))) {
+    if (archived === switchPoints(await textOf(join(wal, historyFileName(own))))) {
       problems.report('timeline_collision', null)
       if (await this.#archivePassedOver(command, wal, signal)) this.#confirmed = own
       return
     }
-    const text = `another server has archived its own timeline ${own}: ${historyFile(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
+    const text = `another server has archived its own timeline ${own}: ${historyFileName(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
     if (problems.report('timeline_collision', text)) log.error(text)
   }
 
@@ -126,7 +131,7 @@ export class ArchivedTimelines {
 
   /** @returns `null`: the archive delivers none; empty: its file marks a number as passed over */
   async #history(command: string, id: Timeline, signal: AbortSignal): Promise<string | null> {
-    const fetched = await fetchFromArchive(this.#parts, { command, name: historyFile(id) }, textOf, signal)
+    const fetched = await fetchFromArchive(this.#parts, { command, name: historyFileName(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
   }
 }
