@@ -84,7 +84,7 @@ export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[]
     least = line.switchpoint
     return line
   })
-  return newestFirst.reverse()
+  return newestFirst.toReversed()
 }
 
 /** The lines as the file has them. They identify a history, and PostgreSQL's own tools go by them. */
