@@ -90,8 +90,8 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
 /** A step with a result ends the long action. After `false` the next cycle comes with a backoff, because it would do the same. */
 const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, signal: AbortSignal], boolean>> = {
   async stop(c, source, _, signal) {
-    const outcome = await c.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, signal)
-    return outcome === 'stopped' ? null : IN_ACTION.wait(c, source, 'PostgreSQL did not stop', signal)
+    const end = await c.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null, unlessPromoted: true }, signal)
+    return end === 'stopped' ? null : IN_ACTION.wait(c, source, 'PostgreSQL did not stop', signal)
   },
   wait(c, source, because) {
     c.log.info(`The rewind from ${upstreamName(source)} waits, because ${because}`)

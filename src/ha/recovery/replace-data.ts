@@ -44,8 +44,9 @@ export async function replaceData(
   if (fate.kind === 'refused') return fate
   if (isStillDue && (!(await isStillDue()) || signal.aborted)) return { kind: 'called off' }
   const stop = { mode: 'immediate', checkpoint: false, limitMs: ha.memory.settings.retryTimeoutMs } as const
-  if ((await ha.lifecycle.stop(stop, signal)) !== 'stopped')
-    return { kind: 'obstacle', reason: 'PostgreSQL did not stop' }
+  // Only a standby has a finding, so `reinit` still stops a stray primary.
+  const end = await ha.lifecycle.stop({ ...stop, unlessPromoted: ha.memory.divergence.finding !== null }, signal)
+  if (end !== 'stopped') return { kind: 'obstacle', reason: 'PostgreSQL did not stop' }
   // The source may be a replica that is still on the old timeline.
   const leader = ha.memory.store.view && leaderMember(ha.memory.store.view)
   await saveDivergedWal(ha, leader ? { kind: 'member', member: leader } : source, 'new copy', signal)

@@ -164,7 +164,8 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   async #rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
     const { config, files, guard, lifecycle, server } = this.#parts
     if (server.isAlive()) {
-      const stopped = await lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, signal)
+      const stop = { mode: 'fast', checkpoint: false, limitMs: null, unlessPromoted: true } as const
+      const stopped = await lifecycle.stop(stop, signal)
       if (stopped !== 'stopped') return { kind: 'postponed', reason: 'PostgreSQL is still running' }
     }
     await guard.tidyUp()

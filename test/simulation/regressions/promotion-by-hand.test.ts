@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setPause } from '../faults/operator.ts'
+import { cutReplication, orderFailover, setPause } from '../faults/operator.ts'
+import { crashHost } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
 import { type Filters, overriding } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
@@ -42,6 +43,42 @@ test('a paused agent leaves a standby running whose promotion by hand ends in th
     guard: { name: 'none', out: {} },
     play,
   }
+  const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 40 })
+  assert.deepEqual(violations, [], trace.join('\n'))
+})
+
+test('a paused agent does not rewind a diverged standby that is promoted by hand just before the stop', async () => {
+  let diverged: Host | null = null
+  const postgres: Filters['postgres'] = (ports, host) => ({
+    ...ports,
+    lifecycle: overriding(ports.lifecycle, {
+      async stop(...asked) {
+        if (host === diverged) {
+          host.server.postmaster?.promote()
+          await ports.sql.look(asked[1])
+        }
+        return ports.lifecycle.stop(...asked)
+      },
+    }),
+  })
+  async function play(stage: Stage): Promise<void> {
+    const { world, leader } = stage
+    const [behind, ahead] = stage.standbys as [Host, Host]
+    const { postmaster } = ahead.server
+    setPause(world, true)
+    await stage.run(20_000)
+    const repair = cutReplication(world, [behind])
+    await stage.run(1000)
+    crashHost(world, leader)
+    repair()
+    await stage.until('the lock expires', () => stage.holder === undefined)
+    diverged = ahead
+    orderFailover(world, behind)
+    await stage.until('the diverged standby is promoted', () => ahead.server.isWritable)
+    await stage.run(30_000)
+    stage.expect(ahead.server.postmaster === postmaster, 'it was not stopped')
+  }
+  const scenario = { name: 'promoted, not rewound', filters: { postgres }, guard: { name: 'none', out: {} }, play }
   const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 40 })
   assert.deepEqual(violations, [], trace.join('\n'))
 })
