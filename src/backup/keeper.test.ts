@@ -500,6 +500,19 @@ test('no member of a copy makes, tests or reports a backup in the repository of 
   assert.match(JSON.stringify(report?.['failure']), /this cluster is a copy/)
 })
 
+test('a takeover happens when its wait ends, however long the backoff has become', async () => {
+  const site = await siteOfSource()
+  const plan = parseBackupPlan({ take_over: new Date(site.nowMs + 40 * 60_000).toISOString() })
+  site.segments.clear()
+  const leader = site.member({ plan }, COPY)
+  for (let minute = 0; minute < 90 && !/waits until/.test(leader.problems.list[0]?.text ?? ''); minute++)
+    await site.cycle(leader, 60_000)
+  assert.match(leader.problems.list[0]?.text ?? '', /The takeover waits until .* unchanged for 65 s$/)
+  await site.cycle(leader, 65_000)
+  assert.deepEqual(site.begun, ['full'])
+  leader.keeper.end()
+})
+
 test('a copy that takes a repository over makes a full backup at once, and needs the setting no longer', async () => {
   const site = await siteOfSource()
   const plan = parseBackupPlan({ take_over: new Date(site.nowMs + 100_000).toISOString() })

@@ -125,6 +125,8 @@ export class BackupScheduler implements BackupApi {
   #askedMs: number | null = null
   #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
   #hasRunFailed = false
+  /** This run has found that a takeover waits until then. */
+  #takeOverDueMs: number | undefined
   #testTrouble: TestTrouble | null = null
   #expiryTrouble: string | null = null
   /** The host of the repository makes the backups; this member only monitors them. */
@@ -265,6 +267,7 @@ export class BackupScheduler implements BackupApi {
     begin(ordered ?? 'look')
     this.#ordered = null
     this.#hasRunFailed = false
+    this.#takeOverDueMs = undefined
     const failures = this.#failures
     try {
       await this.#step(facts, plan, ordered, begin, abort.signal)
@@ -286,9 +289,11 @@ export class BackupScheduler implements BackupApi {
   #outcome(plan: BackupPlan, wasCancelled: boolean): TaskOutcome {
     const failed = this.#hasRunFailed
     if (this.#ordered !== null || (wasCancelled && !failed)) return { failed, nextMs: 0 }
-    if (failed) return { failed }
     const { everyMs } = TASKS.backups
     const nowMs = this.#parts.clock.wallMs()
+    // The backoff could add an hour to the wait.
+    if (this.#takeOverDueMs !== undefined) return { failed, nextMs: Math.min(this.#takeOverDueMs - nowMs, everyMs) }
+    if (failed) return { failed }
     const due = this.#repository ? dueBackup(plan, this.#repository, nowMs, this.#watch.verdict) : null
     const isOthers = this.#isExternal(plan) || plan.isFromStandby === true
     const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : isOthers ? everyMs : 0
@@ -481,6 +486,7 @@ export class BackupScheduler implements BackupApi {
         const claim = await this.#claim.examine(tool, given, signal)
         if (signal.aborted) return null
         isUnlisted = claim.kind !== 'listed'
+        if (claim.kind === 'refused') this.#takeOverDueMs = claim.untilMs
         const obstacle = isUnlisted ? (mismatch(found, facts, tool) ?? ('reason' in claim ? claim.reason : null)) : null
         await this.#parts.noteRefusal(obstacle !== null)
         if (obstacle !== null) return refuseForeign(found, obstacle)

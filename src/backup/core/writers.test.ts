@@ -48,13 +48,14 @@ test('a takeover needs a writer that has been quiet since the given time, and a 
   assert.match(verdict({ takeOverMs: HOUR - 1 }, false), /has written at .*01:00:00 UTC, after the time/)
   assert.match(verdict({ takeOverMs: 2 * HOUR - 1 }), /has written at .*02:00:00 UTC, after the time/)
   assert.match(verdict({ takeOverMs: 5 * HOUR }), /has not come yet/)
-  assert.match(verdict({ takeOverMs: 2 * HOUR, nowMs: 2.5 * HOUR }), /waits until it has been quiet/)
+  assert.match(verdict({ takeOverMs: 2 * HOUR, nowMs: 2.5 * HOUR }), /waits until .*02:31:00 UTC.* quiet for 1860 s/)
   assert.match(verdict({ takeOverMs, use: { ...USE, highestTimeline: 4 } }), /its timeline 4 could collide/)
 })
 
 test("a takeover trusts neither the storage's clock nor a timeline that the copy has only meant to pass", () => {
   const takeOverMs = 3 * HOUR
-  assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1 }), /waits until it has been quiet for 1860 s/)
+  assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1000 }), /waits until .*04:00:01 UTC/)
+  assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1 }), /The takeover waits until/)
   assert.equal(verdict({ takeOverMs, timelines: [1, 5], use: { ...USE, highestTimeline: 4 } }), 'taken over')
 })
 

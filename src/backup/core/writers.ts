@@ -49,7 +49,8 @@ export interface ClaimFacts extends Claimant {
 
 export type Claim =
   | { readonly kind: 'listed' | 'unused' | 'taken over' | 'needs listing' }
-  | { readonly kind: 'refused'; readonly reason: string }
+  /** `untilMs`: when the refusal ends, if the repository stays as it is */
+  | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number }
 
 const OWN_PLACE = 'give this cluster a repository of its own'
 const WAY_OUT = "If the repository is this cluster's own, delete matriarch.copy in the data directory of each member"
@@ -80,7 +81,8 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
   if (facts.takeOverMs === null && promotedMs === null)
     return refused(`${OWN_PLACE}, or, if that cluster is gone for good, set backup.take_over to the present time`)
   const takeOverMs = Math.max(facts.takeOverMs ?? 0, promotedMs ?? 0)
-  if (takeOverMs > nowMs) return refused(`backup.take_over is ${printUtcSeconds(takeOverMs)}, which has not come yet`)
+  if (takeOverMs > nowMs)
+    return refused(`backup.take_over is ${printUtcSeconds(takeOverMs)}, which has not come yet`, takeOverMs)
   const lastWriteMs = Math.max(use?.lastWriteMs ?? 0, repository.backups.at(-1)?.stopMs ?? 0)
   const lastWrite = `it has written at ${printUtcSeconds(lastWriteMs)}`
   const declared = takeOverMs === promotedMs ? 'the promotion' : 'the time in backup.take_over'
@@ -92,15 +94,19 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
     return refused(`its timeline ${use.highestTimeline} could collide with this cluster's, so ${OWN_PLACE}. ${WAY_OUT}`)
   // A cluster with few writes archives only once in each archive_timeout.
   const quietMs = (facts.archiveTimeoutMs || USUAL_TIMEOUT_MS) + 60_000
-  if (nowMs - lastWriteMs < quietMs || facts.unchangedMs < WATCH_MS)
-    return refused(
-      `${lastWrite}. The takeover waits until it has been quiet for ${quietMs / 1000} s, a minute more than archive_timeout`,
-    )
-  return { kind: 'taken over' }
+  const [quietAtMs, watchedAtMs] = [lastWriteMs + quietMs, nowMs + WATCH_MS - facts.unchangedMs]
+  const untilMs = Math.max(quietAtMs, watchedAtMs)
+  if (untilMs <= nowMs) return { kind: 'taken over' }
+  const awaited =
+    quietAtMs > watchedAtMs
+      ? `it has been quiet for ${quietMs / 1000} s, a minute more than archive_timeout`
+      : `this agent has seen the repository unchanged for ${WATCH_MS / 1000} s`
+  return refused(`${lastWrite}. The takeover waits until ${printUtcSeconds(untilMs)}, when ${awaited}`, untilMs)
 }
 
-function refused(detail: string): Claim {
-  return { kind: 'refused', reason: `this cluster is a copy, and the repository is another cluster's: ${detail}` }
+function refused(detail: string, untilMs?: number): Claim {
+  const reason = `this cluster is a copy, and the repository is another cluster's: ${detail}`
+  return { kind: 'refused', reason, ...(untilMs === undefined ? {} : { untilMs }) }
 }
 
 /** A backup of the former writer can be restored, but does not protect the copy. */

@@ -143,9 +143,13 @@ export function backupEvidence(status: JsonObject): JsonObject | null {
   return listAt(status, 'conditions').some((one) => textAt(one, 'type') === BACKUP) ? mapAt(status, 'backup') : null
 }
 
-/** The first health condition that is false, for the one line that most users read. */
+/** A repository that refuses a clone makes its archiving fail too, and only the backup's failure says why and for how long. */
+const REFUSED_COPY = "the repository is another cluster's"
+
+/** The first health condition that is false, or its cause, for the one line that most users read. */
 export function firstComplaint(conditions: readonly Condition[]): string | null {
-  return conditions.find(({ status }) => status === 'False')?.message ?? null
+  const messages = conditions.filter(({ status }) => status === 'False').map(({ message }) => message)
+  return messages.find((message) => message.includes(REFUSED_COPY)) ?? messages[0] ?? null
 }
 
 /** The health conditions whose change from one status to the next is worth an event. */
