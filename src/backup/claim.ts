@@ -1,3 +1,5 @@
+import { readFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { parseInteger } from '../cluster/text/values.ts'
 import { ARCHIVE_GUARD, readCopyMark, readLineage } from '../pg-tools/copy-mark.ts'
@@ -27,15 +29,27 @@ export async function archiveUse(
   return use.highestTimeline === 0 ? null : use
 }
 
+/** The image writes this file beside its guard. It is neither in the data nor in the DCS, so no backup or clone has it. */
+export const ENDED_WRITER = 'archive-ended-writer'
+
+/** A file that is missing or not understood only means the full wait. */
+async function readEndedWriter(guard: string): Promise<Pick<Claimant, 'endedWriter'>> {
+  const text = await readFile(join(dirname(guard), ENDED_WRITER), 'utf8').catch(() => '')
+  const [, timeline, backup] = /^(\d{1,10}) (\S+)$/.exec(text) ?? []
+  return backup === undefined ? {} : { endedWriter: { timeline: Number(timeline), backup } }
+}
+
 /** @returns `null`: the data are no copy */
 export async function readClaimant(dataDir: string, parameters: JsonObject): Promise<Claimant | null> {
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
   const command = parameters['archive_command']
+  const guard = typeof command === 'string' ? ARCHIVE_GUARD.exec(command)?.[1] : undefined
   return {
     mark,
     ...(await readLineage(dataDir)),
-    isGuarded: typeof command === 'string' && ARCHIVE_GUARD.test(command),
+    ...(guard === undefined ? {} : await readEndedWriter(guard)),
+    isGuarded: guard !== undefined,
     archiveTimeoutMs: 1000 * (parseInteger(parameters['archive_timeout'], 's') ?? 0),
   }
 }

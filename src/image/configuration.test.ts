@@ -1,11 +1,16 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
+import { readClaimant } from '../backup/claim.ts'
 import { nextDueMs, parseBackupPlan } from '../cluster/settings/backup-plan.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { misplacedKeys } from '../config/validation/misplaced-keys.ts'
 import { unknownKeys } from '../config/validation/unknown-keys.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
+import { markAsCopy } from '../pg-tools/copy-mark.ts'
 import { imageConfiguration } from './configuration.ts'
 import type { ImageFacts } from './facts.ts'
 import type { Environment } from './variables.ts'
@@ -32,7 +37,7 @@ function made(env: Environment, facts: Partial<ImageFacts> = {}): Made {
   const result = imageConfiguration({ ...MINIMUM, ...env }, { ...FACTS, ...facts })
   assert.equal(result.kind, 'files', JSON.stringify(result))
   const files = new Map(result.files.map(({ path, text }) => [path, text]))
-  const parsed = parseYaml(files.get('/run/postgres.yml') ?? '')
+  const parsed = parseYaml(files.get(`${env['RW_DIR'] ?? '/run'}/postgres.yml`) ?? '')
   assert.ok(parsed.kind !== 'error' && isObject(parsed.value))
   return { document: parsed.value, files, notes: result.notes }
 }
@@ -438,4 +443,19 @@ test('a login module that cannot be loaded is named if this version uses it, and
   assert.deepEqual(told('17', { pamError: 'no module' }), ['no module', 'no module'])
   assert.deepEqual(told('18', { pamError: 'no module', validatorErrors: { 17: 'no library', 18: null } }), [''])
   assert.deepEqual(told('18', { validatorErrors: { 18: 'no library' } }), ['no library', 'no library'])
+})
+
+test('the agent learns of an ended writer from this container only', async (t) => {
+  const run = mkdtempSync(join(tmpdir(), 'ended-writer-'))
+  t.after(() => rmSync(run, { recursive: true }))
+  await markAsCopy(run, 3)
+  const afterStart = async (env: Environment): Promise<unknown> => {
+    const { document, files } = made({ RW_DIR: run, WAL_S3_BUCKET: 'b', AWS_REGION: 'eu-central-1', ...env })
+    for (const [path, text] of files) if (path.startsWith(`${run}/archive-`)) writeFileSync(path, text)
+    return (await readClaimant(run, at(document, 'postgresql.parameters') as JsonObject))?.endedWriter
+  }
+  const backup = '20261217-010000F_20261218-010000I'
+  assert.deepEqual(await afterStart({ BACKUP_ENDED_WRITER: `3 ${backup}` }), { timeline: 3, backup })
+  assert.equal(await afterStart({ BACKUP_ENDED_WRITER: 'yes' }), undefined)
+  assert.equal(await afterStart({}), undefined)
 })

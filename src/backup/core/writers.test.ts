@@ -78,3 +78,19 @@ test('a promoted standby cluster takes over by itself, unless its source has arc
   assert.match(verdict({ mark }), /has written at .*, after the promotion/)
   assert.equal(verdict({ mark, promotedMs: 2 * HOUR - 1000 }), 'taken over')
 })
+
+test('a takeover only watches the repository where its last writer was seen to end', () => {
+  const repository = { backups: [{ label: 'F', stopMs: HOUR } as Backup] }
+  const ended = { repository, takeOverMs: 2 * HOUR, nowMs: 2.1 * HOUR, endedWriter: { timeline: 3, backup: 'F' } }
+  assert.equal(verdict(ended), 'taken over')
+  assert.match(verdict({ ...ended, unchangedMs: 0 }), /waits until .*02:07:05 UTC/)
+  for (const endedWriter of [
+    { timeline: 3, backup: 'of another repository' },
+    { timeline: 2, backup: 'F' },
+    { timeline: 4, backup: 'F' },
+  ])
+    assert.match(verdict({ ...ended, endedWriter }), /waits until .*02:31:00 UTC/, JSON.stringify(endedWriter))
+  assert.match(verdict({ ...ended, takeOverMs: null }), /set backup.take_over/)
+  assert.match(verdict({ ...ended, takeOverMs: 2 * HOUR - 1 }), /may still run/)
+  assert.match(verdict({ ...ended, timelines: [1, 3], mark: { id: 'ours', forkedAbove: 2 } }), /could collide/)
+})

@@ -30,6 +30,8 @@ export interface Claimant {
   readonly isGuarded: boolean
   /** Its `archive_timeout`, which stands for that of the former writer; 0: none. */
   readonly archiveTimeoutMs: number
+  /** A cluster whose processes the operator has seen end: the timeline of its last primary, and the label of a backup that it made. */
+  readonly endedWriter?: { readonly timeline: number; readonly backup: string }
 }
 
 export interface ClaimFacts extends Claimant {
@@ -93,7 +95,7 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
   if (use && use.highestTimeline >= firstOwn)
     return refused(`its timeline ${use.highestTimeline} could collide with this cluster's, so ${OWN_PLACE}. ${WAY_OUT}`)
   // A cluster with few writes archives only once in each archive_timeout.
-  const quietMs = (facts.archiveTimeoutMs || USUAL_TIMEOUT_MS) + 60_000
+  const quietMs = hasLastWriterEnded(facts) ? 0 : (facts.archiveTimeoutMs || USUAL_TIMEOUT_MS) + 60_000
   const [quietAtMs, watchedAtMs] = [lastWriteMs + quietMs, nowMs + WATCH_MS - facts.unchangedMs]
   const untilMs = Math.max(quietAtMs, watchedAtMs)
   if (untilMs <= nowMs) return { kind: 'taken over' }
@@ -102,6 +104,12 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
       ? `it has been quiet for ${quietMs / 1000} s, a minute more than archive_timeout`
       : `this agent has seen the repository unchanged for ${WATCH_MS / 1000} s`
   return refused(`${lastWrite}. The takeover waits until ${printUtcSeconds(untilMs)}, when ${awaited}`, untilMs)
+}
+
+/** The backup shows that it wrote here, and the timeline that no other cluster has taken over since: a takeover needs a higher one. */
+function hasLastWriterEnded({ endedWriter, repository, use }: ClaimFacts): boolean {
+  if (!endedWriter || endedWriter.timeline !== use?.highestTimeline) return false
+  return repository.backups.some(({ label }) => label === endedWriter.backup)
 }
 
 function refused(detail: string, untilMs?: number): Claim {

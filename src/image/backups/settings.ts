@@ -1,3 +1,4 @@
+import { ENDED_WRITER } from '../../backup/claim.ts'
 import { parseSchedule, parseTakeOver, SCHEDULE_FORMS, TAKE_OVER_FORM } from '../../cluster/settings/backup-plan.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Variables } from '../variables.ts'
@@ -17,6 +18,7 @@ export function backupSettings(variables: Variables, container: Container, scope
   const full = readSchedule(variables)
   const takeOver = variables.text('BACKUP_TAKE_OVER')
   if (takeOver !== null && parseTakeOver(takeOver) === null) variables.refuse('BACKUP_TAKE_OVER', TAKE_OVER_FORM)
+  const ended = { path: `${container.places.run}/${ENDED_WRITER}`, text: variables.text('BACKUP_ENDED_WRITER') ?? '' }
   if (found === null) return null
   const archive = guarded(found, scope, container.places)
   const { tool, command } = archive
@@ -39,7 +41,7 @@ export function backupSettings(variables: Variables, container: Container, scope
     path: `${container.places.run}/${name}.json`,
     text: JSON.stringify({ backup }),
   }))
-  return { ...archive, section, files: [...archive.files, ...files] }
+  return { ...archive, section, files: [...archive.files, ...files, ended] }
 }
 
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday', 'sunday']

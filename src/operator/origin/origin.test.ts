@@ -26,8 +26,10 @@ function manifestOf(name: string, path: string, more: JsonObject = {}): Manifest
   return parsed.manifest
 }
 
-/** A namespace with a Backup of `shop`, whose path was `own`. @returns a reconcile, which gives the time of the takeover */
-async function afterDeletion(): Promise<(manifest: Manifest, now?: string) => Promise<string | undefined>> {
+/** A namespace with a Backup of `shop`, whose path was `own`. @returns a reconcile, which gives this variable of the pods */
+async function afterDeletion(
+  variable = 'BACKUP_TAKE_OVER',
+): Promise<(manifest: Manifest, now?: string, isEndSeen?: boolean) => Promise<string | undefined>> {
   const objects = new Map<string, JsonObject>([['last', { status: { phase: 'Completed', label: 'F' } }]])
   const api: Pick<KubernetesApi, 'get' | 'apply'> = {
     async get({ name }) {
@@ -43,10 +45,11 @@ async function afterDeletion(): Promise<(manifest: Manifest, now?: string) => Pr
   const scope = { api: api as KubernetesApi, namespace: 'a', budget }
   const set = statefulSet(manifestOf('shop', 'own'), settings, { replicas: 2, firstConfiguration: '' })
   await writeSecret(scope, { name: placeSecretOf('last') }, await readPlace(scope, mapAt(set, 'spec', 'template')))
-  return async (manifest, now = NOON) => {
+  return async (manifest, now = NOON, isEndSeen = false) => {
+    const ended = isEndSeen ? { backup: 'F', timeline: 3, pod: mapAt(set, 'spec', 'template') } : null
     const clock = { ...systemClock, wallMs: () => Date.parse(now) }
-    assert.equal(await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as Store), null)
-    return (await readData(scope, 'Secret', originSecretOf(manifest.name)))['BACKUP_TAKE_OVER']
+    assert.equal(await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as Store, ended), null)
+    return (await readData(scope, 'Secret', originSecretOf(manifest.name)))[variable]
   }
 }
 
@@ -61,4 +64,13 @@ test('a clone with another name, another repository or no Backup takes nothing o
   assert.equal(await reconcile(manifestOf('drill', 'own', FROM_BACKUP)), undefined)
   assert.equal(await reconcile(manifestOf('shop', 'production', FROM_BACKUP)), undefined)
   assert.equal(await reconcile(manifestOf('shop', 'own', { clone: { cluster: 'shop', timestamp: NOON } })), undefined)
+})
+
+test('a clone learns that its predecessor has ended only where both have the same repository', async () => {
+  const reconcile = await afterDeletion('BACKUP_ENDED_WRITER')
+  const clone = { clone: { cluster: 'shop', timestamp: NOON } }
+  assert.equal(await reconcile(manifestOf('shop', 'own', clone)), undefined)
+  assert.equal(await reconcile(manifestOf('shop', 'production', clone), NOON, true), undefined)
+  assert.equal(await reconcile(manifestOf('shop', 'own', clone), NOON, true), '3 F')
+  assert.equal(await reconcile(manifestOf('shop', 'own', clone)), '3 F', 'it stays while the first pod starts')
 })

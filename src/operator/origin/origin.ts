@@ -15,6 +15,7 @@ import { addressOf, hasAddress, unmountedPath, type Variables } from '../core/or
 import type { Settings } from '../core/settings.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { Store } from '../store.ts'
+import type { Predecessor } from './predecessors.ts'
 import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
 
 const CLUSTER = { apiVersion: API_VERSION, kind: 'postgresql' }
@@ -29,6 +30,7 @@ interface NewCluster {
 /**
  * Before the pods of a clone or a standby cluster are made: gives them what they need of their source. A cluster that has its data needs
  * no source any more.
+ * @param ended the cluster that had this namespace and name, if the operator has seen it end
  * @returns why the pods cannot be made yet
  */
 export async function prepareOrigin(
@@ -40,6 +42,7 @@ export async function prepareOrigin(
     settings,
   }: Pick<ReconcileScope, 'api' | 'budget' | 'clock' | 'manifest' | 'settings'>,
   { system }: Store,
+  ended: Predecessor | null = null,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
   const { clone, standby } = manifest.spec
@@ -67,7 +70,9 @@ export async function prepareOrigin(
     // The time is set once: a former writer that goes on archiving after it must keep its repository.
     const goneAt = before['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
     const takeOver = (await isSuccessor(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
-    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, { ...variables, ...takeOver })
+    const writer = (await endedWriter(cluster, ended)) ?? before['BACKUP_ENDED_WRITER']
+    const all = { ...variables, ...takeOver, ...(writer === undefined ? {} : { BACKUP_ENDED_WRITER: writer }) }
+    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, all)
     return null
   } catch (error) {
     return errorText(error)
@@ -81,10 +86,20 @@ const LAST_WAL_MS = 90_000
  * Whether the Backup shows that this cluster's repository belonged to a cluster of the same namespace and name. That one was deleted,
  * because this one has its name and no data.
  */
-async function isSuccessor({ scope, manifest, settings }: NewCluster, clone: CloneSpec): Promise<boolean> {
+async function isSuccessor(cluster: NewCluster, clone: CloneSpec): Promise<boolean> {
+  const { scope, manifest } = cluster
   if (clone.kind !== 'backup') return false
   const former = await readData(scope, 'Secret', placeSecretOf(clone.backup))
-  if (former['SCOPE'] !== manifest.name) return false
+  return former['SCOPE'] === manifest.name && isOwnRepository(cluster, former)
+}
+
+/** The agent compares it with its repository (src/backup/core/writers.ts). It shortens the wait of a takeover, and permits none. */
+async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
+  const isSame = ended && (await isOwnRepository(cluster, await readPlace(cluster.scope, ended.pod)))
+  return isSame ? `${ended.timeline} ${ended.backup}` : null
+}
+
+async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
   const own = await readPlace(scope, mapAt(wantedSet(manifest, settings), 'spec', 'template'))
   return addressOf(own) === addressOf(former)
 }

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { Predecessors } from './predecessors.ts'
+
+const SHOP = 'a/shop'
+const DELETED = { status: { backup: { last: 'F' } } }
+
+/** @param timeline of a primary */
+function pod(uid: string, phase: string, timeline?: number, nodeName = 'node'): JsonObject {
+  const status = JSON.stringify({ role: timeline ? 'primary' : 'replica', timeline: timeline ?? 9 })
+  return {
+    metadata: { uid, annotations: { status } },
+    spec: { nodeName, containers: [{ name: uid }] },
+    status: { phase },
+  }
+}
+
+const RUNNING = [pod('p', 'Running', 3), pod('r', 'Running')]
+const ENDED = [pod('p', 'Succeeded', 3), pod('r', 'Succeeded')]
+
+function after(...events: readonly JsonObject[]): Predecessors {
+  const seen = new Predecessors()
+  for (const event of events)
+    if ('spec' in event) seen.noticePod(SHOP, event)
+    else seen.noticeDeletion(SHOP, event, 0)
+  return seen
+}
+
+test('a deleted cluster has ended when the kubelets say so of all its pods, before or after its object has gone', () => {
+  const expected = { backup: 'F', timeline: 3, pod: { spec: { containers: [{ name: 'p' }] } } }
+  assert.deepEqual(after(...RUNNING, ...ENDED, DELETED).ended(SHOP), expected)
+  assert.deepEqual(after(...RUNNING, DELETED, ...ENDED, ...ENDED).ended(SHOP), expected)
+  assert.deepEqual(after(...RUNNING, pod('x', 'Pending', 0, ''), ...ENDED, DELETED).ended(SHOP), expected)
+  assert.equal(after(...RUNNING, ...ENDED, DELETED).ended('b/shop'), null)
+})
+
+test('a switchover during the deletion gives the later timeline', () => {
+  const switched = [pod('r', 'Running', 4), pod('p', 'Running', 3)]
+  assert.equal(after(...RUNNING, DELETED, ...switched, ...ENDED).ended(SHOP)?.timeline, 4)
+})
+
+const UNPROVEN: Readonly<Record<string, readonly JsonObject[]>> = {
+  'is only scaled to zero': [...RUNNING, ...ENDED],
+  'had a force-deleted replica': [...RUNNING, pod('p', 'Succeeded', 3), pod('r', 'Running'), DELETED],
+  'had its primary on a lost node': [...RUNNING, pod('p', 'Failed', 3), pod('r', 'Succeeded'), DELETED],
+  'had a pod force-deleted and replaced long ago': [pod('old', 'Running', 2), ...RUNNING, ...ENDED, DELETED],
+  'lost its primary before the operator started': [pod('r', 'Running'), pod('r', 'Succeeded'), DELETED],
+  'ended before the operator started': [...ENDED, DELETED],
+  'has had a pod since': [...RUNNING, ...ENDED, DELETED, pod('new', 'Running'), pod('new', 'Succeeded')],
+  'was refused by its repository': [...RUNNING, ...ENDED, { status: { backup: {} } }],
+}
+for (const [what, events] of Object.entries(UNPROVEN))
+  test(`a cluster that ${what} has not been seen to end`, () => assert.equal(after(...events).ended(SHOP), null))
+
+test('the deletions of earlier days are dropped with the next one', () => {
+  const seen = after(...RUNNING, ...ENDED, DELETED)
+  seen.noticeDeletion('a/other', DELETED, 2 * 86_400_000)
+  assert.equal(seen.ended(SHOP), null)
+})

@@ -1,0 +1,75 @@
+/*
+ * A takeover waits because an idle writer looks like one that is gone. This is what the operator has seen of deleted clusters itself.
+ *
+ * Invariant: a cluster counts as ended only if its object was deleted, one of its pods was seen as the primary, and a kubelet has reported
+ * the phase Succeeded for every pod of that name that was seen on a node. The control plane deletes the pods of a lost node, and sets their
+ * phase to Failed, without knowing whether they run. Nothing is stored, so an operator that has started since knows of no end.
+ */
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { listAt, textAt, valueAt } from '../core/fields.ts'
+import { memberKeyOf } from '../core/member-key.ts'
+
+export interface Predecessor {
+  /** The label of its last backup. A cluster that its repository refuses reports none. */
+  readonly backup: string
+  /** That of its last primary. */
+  readonly timeline: number
+  /** That primary's pod, as far as it says where the repository is. */
+  readonly pod: JsonObject
+}
+
+interface Watched {
+  /** By UID, with the timeline on which each was last seen as the primary; 0: never. */
+  readonly unended: Map<string, number>
+  /** `pod`: `null` until it has ended. */
+  primary: { readonly uid: string; readonly timeline: number; readonly pod: JsonObject | null } | null
+  deleted: { readonly backup: string; readonly atMs: number } | null
+}
+
+const KEPT_MS = 86_400_000
+
+/** Clusters are named `NAMESPACE/NAME`. */
+export class Predecessors {
+  readonly #clusters = new Map<string, Watched>()
+
+  noticePod(cluster: string, pod: JsonObject): void {
+    if (textAt(pod, 'spec', 'nodeName') === '') return
+    const uid = textAt(pod, 'metadata', 'uid')
+    const watched = this.#clusters.get(cluster) ?? { unended: new Map<string, number>(), primary: null, deleted: null }
+    this.#clusters.set(cluster, watched)
+    if (textAt(pod, 'status', 'phase') === 'Succeeded') {
+      watched.unended.delete(uid)
+      const containers = listAt(pod, 'spec', 'containers').slice(0, 1)
+      if (watched.primary?.uid === uid) watched.primary = { ...watched.primary, pod: { spec: { containers } } }
+      return
+    }
+    if (!watched.unended.has(uid)) {
+      watched.unended.set(uid, 0)
+      // The data may run again, under a StatefulSet that was left behind or under a new object.
+      watched.deleted = null
+      if (watched.primary?.pod) watched.primary = null
+    }
+    const member = memberKeyOf(pod)
+    const timeline = valueAt(member, 'timeline')
+    const isPrimary = ['primary', 'master'].includes(textAt(member, 'role'))
+    // A former primary keeps its last annotation while it stops.
+    if (!isPrimary || typeof timeline !== 'number' || watched.unended.get(uid) === timeline) return
+    watched.unended.set(uid, timeline)
+    watched.primary = { uid, timeline, pod: null }
+  }
+
+  /** @param object the cluster as it was last */
+  noticeDeletion(cluster: string, object: JsonObject, nowMs: number): void {
+    for (const [name, { deleted }] of this.#clusters)
+      if (deleted && nowMs - deleted.atMs > KEPT_MS) this.#clusters.delete(name)
+    const watched = this.#clusters.get(cluster)
+    if (watched) watched.deleted = { backup: textAt(object, 'status', 'backup', 'last'), atMs: nowMs }
+  }
+
+  /** @returns `null`: no cluster of this name was seen to end */
+  ended(cluster: string): Predecessor | null {
+    const { unended, primary, deleted } = this.#clusters.get(cluster) ?? {}
+    if (unended?.size !== 0 || !primary?.pod || !deleted?.backup) return null
+    return { backup: deleted.backup, timeline: primary.timeline, pod: primary.pod }
+  }
+}
