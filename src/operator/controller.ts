@@ -184,6 +184,7 @@ export class Controller {
     const isLost = isGone || textAt(object, 'metadata', 'annotations', CONTROLLER) !== this.#deps.controllerId
     this.#backups.noticeCluster(object, isLost)
     this.#deps.vitals.noteCluster(object, isLost)
+    if (isGone) this.#deps.reconciler.predecessors.noticeDeletion(key, object, this.#deps.clock.wallMs())
     if (isLost) {
       if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers)
         void this.#warnOfLeftovers(reference, object)
@@ -237,6 +238,7 @@ export class Controller {
     const { namespace, name } = namesOf(object)
     const key = `${namespace}/${textAt(labels, this.#deps.settings.cluster_name_label)}`
     const cluster = this.#clusters.get(key)
+    this.#deps.reconciler.predecessors.noticePod(key, object)
     const ready = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
     const member = memberKeyOf(object)

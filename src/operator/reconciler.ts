@@ -28,6 +28,7 @@ import { writesRecheckMs } from './core/writable.ts'
 import { keepDatabases } from './databases.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
+import { Predecessors } from './origin/predecessors.ts'
 import { planBootstrapSql, runBootstrapSql } from './parts/bootstrap-sql.ts'
 import { configure } from './parts/configuration.ts'
 import { type Connections, keepConnections } from './parts/connections.ts'
@@ -76,6 +77,7 @@ export class Reconciler {
   readonly #deps: Deps
   readonly #recent: RecentWork
   readonly teams: TeamDirectory
+  readonly predecessors = new Predecessors()
   /** Namespaces that are being deleted. Their clusters must not get the finalizer back. */
   readonly terminating = new Set<string>()
 
@@ -122,7 +124,7 @@ export class Reconciler {
     }
     const outcome =
       (await keepFinalizer(withTime(scope, OBJECTS_MS), object)) ??
-      (await make({ ...scope, manifest: parsed.manifest }, report, this.teams).catch((error: unknown) => {
+      (await make({ ...scope, manifest: parsed.manifest }, report, this).catch((error: unknown) => {
         log.debug(error instanceof Error ? (error.stack ?? '') : '')
         return errorText(error)
       }))
@@ -218,7 +220,11 @@ async function keepFoundation(
  * Everything that the cluster consists of, and then the next step for its members.
  * @returns when to reconcile again; as text: why this reconcile has ended early
  */
-async function make(given: ReconcileScope, report: Report, directory: TeamDirectory): Promise<number | null | string> {
+async function make(
+  given: ReconcileScope,
+  report: Report,
+  { teams: directory, predecessors }: Pick<Reconciler, 'teams' | 'predecessors'>,
+): Promise<number | null | string> {
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return NO_IMAGE
   const first = withTime(given, OBJECTS_MS)
@@ -226,7 +232,7 @@ async function make(given: ReconcileScope, report: Report, directory: TeamDirect
   if (typeof store === 'string') return store
   const lacking =
     (await whyNoBackupSection(first)) ??
-    (await prepareOrigin(given, store)) ??
+    (await prepareOrigin(given, store, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
   if (lacking !== null) return lacking
   const { manifest, failures } = await addInfrastructureRoles(withTime(given, OBJECTS_MS))
