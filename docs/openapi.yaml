@@ -2743,6 +2743,11 @@ paths:
         required: false
         description: '`failing`: the router cannot control one of its poolers. The primary reports that as a problem'
         schema: {type: string}
+      - name: leaving
+        in: query
+        required: false
+        description: '`true`: the router is being removed on purpose, so the primary reports no problem when it has gone'
+        schema: {type: string}
       security:
       - {}
       - basicAuth: []

@@ -31,6 +31,7 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
     since,
     waitMs: Number(wait) * 1000,
     ...(query.get('pooler') === 'failing' ? { isPoolerFailing: true } : {}),
+    ...(query.get('leaving') === 'true' ? { isLeaving: true } : {}),
   }
   return told(control, await control.routing.picture(request, signal))
 }

@@ -38,6 +38,8 @@ export interface RoutingApi {
       readonly since: string | null
       readonly waitMs: number
       readonly isPoolerFailing?: boolean
+      /** It is being removed on purpose. */
+      readonly isLeaving?: boolean
     },
     signal: AbortSignal,
   ): Promise<RoutingPicture>

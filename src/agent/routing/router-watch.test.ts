@@ -26,3 +26,12 @@ test('a router whose PgBouncer is still starting is no problem, and one that kee
   const at = (second: number, ...failing: string[]): string => watch.lasting(failing, (second * 1000) as Instant).join()
   assert.deepEqual([at(0, 'a'), at(10, 'a', 'b'), at(20, 'a', 'b'), at(25), at(40, 'a')], ['', '', 'a', '', ''])
 })
+
+test('of two routers that have gone, only the one that did not sign off is missed', () => {
+  const watch = new RouterWatch()
+  const at = (second: number, ...present: string[]): string | null => watch.see(present, (second * 1000) as Instant)
+  at(0, 'a', 'b')
+  watch.noteLeaving('a', true)
+  assert.deepEqual([at(10, 'a', 'b'), at(20)], [null, null])
+  assert.match(String(at(30)), /router on b$/)
+})

@@ -178,3 +178,26 @@ test('a router has arrived when it says so for the present epoch', async () => {
   await clock.advance(5000)
   assert.deepEqual(await missing, ['elsewhen', 'silent'])
 })
+
+test('the last router is not missed after it has said that it is leaving, also between two cycles', async () => {
+  const afterLeaving = async (...requests: readonly boolean[]): Promise<string | null> => {
+    const { clock, routing, ask } = member()
+    const gone = new AbortController()
+    const polling = ask((await ask()).seq, gone.signal)
+    for (const waitMs of [10_000, 1000]) {
+      routing.watchRouters()
+      await clock.advance(waitMs)
+    }
+    for (const isLeaving of requests)
+      await routing.picture({ router: 'app1', scope: 's', since: null, waitMs: 0, isLeaving }, NEVER)
+    gone.abort()
+    await polling
+    await clock.advance(10_000)
+    routing.watchRouters()
+    await clock.advance(10_000)
+    return routing.watchRouters()
+  }
+  assert.match(String(await afterLeaving()), /start matriarch router on app1/)
+  assert.equal(await afterLeaving(true), null)
+  assert.match(String(await afterLeaving(true, false)), /on app1/, 'it was started again under its name')
+})

@@ -81,7 +81,7 @@ export class Routing implements Routers, RoutingApi {
   }
 
   async picture(
-    { router, scope, since, waitMs, isPoolerFailing }: Parameters<RoutingApi['picture']>[0],
+    { router, scope, since, waitMs, isPoolerFailing, isLeaving = false }: Parameters<RoutingApi['picture']>[0],
     signal: AbortSignal,
   ): Promise<RoutingPicture> {
     const { clock, facts } = this.#parts
@@ -89,6 +89,7 @@ export class Routing implements Routers, RoutingApi {
     if (scope !== null && scope !== facts().scope) return this.#picture()
     const leave = this.#roster.enter(router)
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
+    if (this.present.includes(router)) this.#watch.noteLeaving(router, isLeaving)
     const deadline = later(clock.now(), waitMs)
     try {
       await this.#lookFirst(signal)
