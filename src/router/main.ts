@@ -139,6 +139,10 @@ async function run({ name, log: logConfig, clusters, listen }: RouterConfig): Pr
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
   log.info(`Leading clients as ${name}`)
   const routers = clusters.map((cluster) => new Router(cluster, { clock: systemClock, log, name }))
+  process.on('SIGUSR2', () => {
+    log.info('This router is being removed on purpose, and tells the members')
+    for (const router of routers) router.signOff()
+  })
   const server = listen && announcementServer(routers.map(({ announcing }) => announcing))
   // Clients are led all the same.
   server?.on('error', (error) => log.error(`Patronis cannot say here that they stop: ${error.message}`))

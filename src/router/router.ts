@@ -47,6 +47,7 @@ export class Router {
   #route: Route
   #wake: (() => void) | null = null
   #hasNews = false
+  #isLeaving = false
   #readers = NO_READERS
   /** What the proxies have been told to do. The next decision does not wait for it: one of them may not answer. */
   #work: Promise<void> = Promise.resolve()
@@ -77,8 +78,15 @@ export class Router {
       hasReaders: poolers.some(({ readers }) => Object.keys(readers).length > 0),
       isPoolerFailing: () => this.#poolers.some((pooler) => pooler.isFailing),
       areClientsWaiting: () => this.#route.hold !== null,
+      isLeaving: () => this.#isLeaving,
     }
     this.#members = new Members(members, listening, config.partner)
+  }
+
+  /** Tells the members that this router is being removed on purpose. It leads clients until it ends. */
+  signOff(): void {
+    this.#isLeaving = true
+    this.#members.signOff()
   }
 
   /** For members that are Patronis, and cannot tell routers that they stop. */

@@ -65,3 +65,33 @@ test('a refusing member is not followed if it is older, or of another cluster', 
   assert.equal((await listen([401, 401], OF_OLDER_AGENT)).seen.isHeard, false)
   assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isHeard, false)
 })
+
+test('a router that signs off says so at once, and in each later request', async () => {
+  const urls: URL[] = []
+  const end = new AbortController()
+  let isLeaving = false
+  const request = async ({ url }: { url: string }): Promise<object> => {
+    const count = urls.push(new URL(url))
+    if (count === 2) {
+      isLeaving = true
+      await listener.signOff(end.signal)
+    }
+    if (count === 4) end.abort()
+    return { kind: 'response', ...PICTURE }
+  }
+  const listener: MemberListener = new MemberListener('http://127.0.0.1:8008', {
+    clock: systemClock,
+    log: new LogBook(),
+    http: { request } as unknown as HttpClient,
+    router: 'r',
+    authorizations: [],
+    scope: null,
+    onNews: () => {},
+    isPoolerFailing: () => false,
+    areClientsWaiting: () => false,
+    isLeaving: () => isLeaving,
+  })
+  await listener.run(end.signal)
+  const asked = urls.map(({ searchParams }) => `${searchParams.get('since')} ${searchParams.get('leaving')}`)
+  assert.deepEqual(asked, ['null null', 'a-1 null', 'null true', 'a-1 true'])
+})

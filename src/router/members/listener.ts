@@ -27,6 +27,8 @@ export interface ListenerParts {
   readonly onNews: () => void
   readonly isPoolerFailing: () => boolean
   readonly areClientsWaiting: () => boolean
+  /** The router is being removed on purpose. */
+  readonly isLeaving?: () => boolean
   /** Clients are sent to replicas too. */
   readonly hasReaders?: boolean
 }
@@ -113,6 +115,11 @@ export class MemberListener {
     return this.#read(answer)
   }
 
+  /** The open request may outlast the router, so a second one says that it is leaving. */
+  async signOff(signal: AbortSignal): Promise<void> {
+    await this.#ask(signal, false)
+  }
+
   /** A member that does not tell its news is asked now. */
   hurry(): void {
     this.#patroni.wake()
@@ -142,15 +149,16 @@ export class MemberListener {
     if (sent.kind === 'failed') log.warning(`${this.#url} did not hear that ${news}: ${sent.reason}`)
   }
 
-  #ask(signal: AbortSignal): Promise<HttpResponse | HttpFailure> {
+  #ask(signal: AbortSignal, waits = true): Promise<HttpResponse | HttpFailure> {
     const { clock, http, router, scope } = this.#parts
     const { picture, isHeard } = this.#seen
-    const since = picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
+    const since = waits && picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
     const isFailing = this.#parts.isPoolerFailing()
     const usualS = this.#parts.hasReaders && picture?.reads ? READER_WAIT_S : WAIT_S
     const wait = isFailing ? `${Math.min(FAILING_WAIT_S, usualS)}&pooler=failing` : usualS
-    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${wait}${since}${cluster}`
+    const leaving = this.#parts.isLeaving?.() ? '&leaving=true' : ''
+    const url = `${this.#url}?router=${encodeURIComponent(router)}&wait=${wait}${since}${cluster}${leaving}`
     return http.request(
       { method: 'GET', url, headers: this.#headers() },
       { deadline: later(clock.now(), usualS * 1000 + GRACE_MS), connectMs: CONNECT_MS, signal, maxBodyBytes: BODY_MAX },

@@ -73,6 +73,11 @@ export class Members {
     await this.#listenerOf(member)?.arrive(arrival)
   }
 
+  signOff(): void {
+    this.#partner?.signOff()
+    for (const { listener, end } of this.#listeners.values()) void listener.signOff(end.signal)
+  }
+
   hurry(): void {
     this.#partner?.hurry()
     for (const { listener } of this.#listeners.values()) listener.hurry()
