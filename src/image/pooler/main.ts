@@ -35,13 +35,16 @@ async function pool(): Promise<number> {
   await rm(FOLDER, { recursive: true, force: true })
   await mkdir(FOLDER, { mode: 0o700 })
   for (const { path, text } of made.files) await putFile(path, text, 0o600)
-  return Promise.race([keepRouter(), serve(made.tlsFiles, end.signal)])
+  return Promise.race([keepRouter(end.signal), serve(made.tlsFiles, end.signal)])
 }
 
-/** Clients keep their connections when the router dies. */
-async function keepRouter(): Promise<never> {
+/** Clients keep their connections when the router dies. Kubernetes ends this pod on purpose, so the members must not miss its router. */
+async function keepRouter(end: AbortSignal): Promise<never> {
+  let router: ChildProcess | undefined
+  end.addEventListener('abort', () => router?.kill('SIGUSR2'))
   for (;;) {
-    await once(start('matriarch', ['router', FILES.router]), 'exit')
+    router = start('matriarch', ['router', FILES.router])
+    await once(router, 'exit')
     say('the router has ended and is started again')
     await clock.sleep(RESTART_MS, NEVER)
   }

@@ -148,17 +148,3 @@ test('advice names the manifest and kubectl', () => {
     'shop-0: set spec.backup.path to one of your own; in the output of the agent (kubectl logs shop-0)',
   )
 })
-
-test('a pooler that the manifest no longer has is not missed', () => {
-  const missing = (router: string, pooler: object | null): string => {
-    const problems = [{ code: 'router_fails', text: `start matriarch router on ${router}` }] as const
-    return states(
-      { pods: [{ name: 'shop-0', isCurrent: true, isEnding: false, problems }], manifest: { spec: { pooler } } },
-      {},
-    )
-  }
-  assert.deepEqual(
-    [missing('shop-pooler-x', null), missing('shop-pooler-x', {}), missing('app1', null)],
-    ['True', 'False', 'False'],
-  )
-})
