@@ -27,6 +27,7 @@ import { lockDataDirectory } from '../postgres/data-lock.ts'
 import type { WalSample } from '../postgres/wal-space/keeper.ts'
 import type { UpgradeKeeper } from '../upgrade/moving/keeper.ts'
 import { ActivityWatch } from './activity.ts'
+import { BackendCrashes } from './backend-crashes.ts'
 import { backupScheduler } from './backups.ts'
 import { CertificateKeeper } from './certificates.ts'
 import { Checkups } from './checkup.ts'
@@ -74,6 +75,7 @@ export class Agent {
   readonly #disks: Disks
   readonly #lost = new LostMembers()
   readonly #commitWaits = new CommitWaits()
+  readonly #backendCrashes = new BackendCrashes()
   readonly #tornRecords = new TornRecords()
   readonly #formerPrimaries = new FormerPrimaries()
   readonly #history = new WalHistory()
@@ -440,6 +442,7 @@ export class Agent {
       divergedWalExpiry: { run: () => recovery.divergedWal.saved.refresh() },
       oldDataDeletion: { run: () => copies.replacement.notice(sql.lastObserved, !isNostream(ha.identity().tags)) },
       commitWaits: { run: (signal) => this.#commitWaits.note(ha, sql.lastObserved, signal) },
+      backendCrashes: { run: () => ({ problem: this.#backendCrashes.note(ha, sql.lastObserved) }) },
       tornRecords: {
         run: (signal) => {
           const members = isLeader(ha) ? (ha.memory.store.view?.members ?? []) : []

@@ -30,6 +30,7 @@ export const TASKS = {
   divergedWalExpiry: {},
   oldDataDeletion: {},
   commitWaits: {},
+  backendCrashes: { problem: 'backend_crashed', logsProblem: true },
   tornRecords: {},
   backupStorage: {
     everyMs: MINUTE,

@@ -38,6 +38,8 @@ export type Seen = {
     readonly state: string
     readonly holdsLock: boolean
   }
+  /** The postmaster has replaced all its children, as it does when one of them has crashed. */
+  readonly 'backend crashed': null
   /** `at`: when it struck, in milliseconds since 1970; found out later. */
   readonly 'lease guard struck': { readonly at: number; readonly pid: number }
   /** The guard had suspended PostgreSQL. `lost`: it was then killed, because the leader key was gone; else it was resumed. */

@@ -340,6 +340,12 @@ export const PROBLEMS = {
     remedy:
       'The PostgreSQL log names the files. Another member may have the only intact copy, so do not reinitialize one from this member. After the repair, `pg_stat_reset()` in the affected database clears the count.',
   },
+  backend_crashed: {
+    meaning:
+      'In the last 4 minutes a PostgreSQL process crashed or was killed, so PostgreSQL ended all sessions and recovered by itself. `status` shows it as a note, and `why` keeps it.',
+    remedy:
+      'The PostgreSQL log names the process and its query. Signal 9 usually means the OOM killer: raise the memory limit, or lower `work_mem` or the number of sessions.',
+  },
   other: {
     meaning: 'A member with a newer Matriarch reports a code that this version does not know.',
     remedy: 'Read the text, and look the code up in the manual of that version.',

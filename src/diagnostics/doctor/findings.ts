@@ -93,7 +93,13 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
 function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
   const code = PROBLEM_CODES.find((known) => known === told) ?? 'other'
   const todo = remedyText(code)
-  const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near', 'ca_rotation_unfinished'].includes(code)
+  const isMild = [
+    'slot_unmanaged',
+    'certificate_expires',
+    'wraparound_near',
+    'ca_rotation_unfinished',
+    'backend_crashed',
+  ].includes(code)
   return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
 }
 

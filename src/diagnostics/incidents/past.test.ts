@@ -744,3 +744,11 @@ test('a fast failover is known as one without the journal of the voter that revo
   assert.match(text, /Why: Fast failover: n3 was told that the voters had revoked the leader key of n1\./)
   assert.doesNotMatch(text, /waiting for the lease/)
 })
+
+test('the crash of a backend is an incident, although the server has run in every cycle', () => {
+  const crashed = cycle(60_000, 'leader-with-lock', 'no action', step(59_000, 'saw', 'backend crashed'))
+  assert.match(
+    headline({ member: 'n1', records: [leading(50_000), crashed, leading(70_000)] }),
+    /^Crash of a PostgreSQL process at .*: n1\n {2}Why: n1 saw that PostgreSQL had ended all sessions.*OOM killer/,
+  )
+})

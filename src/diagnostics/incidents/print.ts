@@ -47,6 +47,7 @@ export function storyTitle(story: Story): string {
 function titleOf(story: Story): string {
   if (story.request?.isRecovery) return 'Disaster recovery'
   if (story.outage) return 'Outage and failover'
+  if (isStep(story.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
   if (isRegainedUnseen(story)) return 'Leader key lost and taken again'
   if (isCleanHandover(story)) return 'Handover after a clean shutdown'
   return isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]

@@ -50,7 +50,8 @@ function firstSign(story: Story): string {
   if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and no member had the leader key.`
   if (isRegainedUnseen(story))
     return `${subject} lost the leader key and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
-  if (story.kind === 'refusal') return `${anchor.member} ${stepWords(anchor) ?? ''}.`
+  if (story.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
+    return `${anchor.member} ${stepWords(anchor) ?? ''}.`
   return (
     revocationWords(story.events) ??
     ofMember(leaders ? leaders.before : subject, events, story) ??

@@ -22,6 +22,8 @@ const WORDS: StepWords = {
     },
     'PostgreSQL is not running': ({ role, holdsLock }) =>
       `saw that PostgreSQL does not run (it was ${textOf(role) ?? 'without a role'}${holdsLock === true ? ', with the leader key' : ''})`,
+    'backend crashed': () =>
+      'saw that PostgreSQL had ended all sessions because one process crashed or was killed, as by the OOM killer',
     'lease guard struck': () => 'the lease guard killed PostgreSQL, for the agent had not renewed its lease in time',
     'stall began': ({ cause, detail }) => `detected: ${causeWords(cause)}${because(detail)}`,
     'stall ended': ({ cause, forMs }) => `over after ${duration(numberOf(forMs) ?? 0)}: ${causeWords(cause)}`,

@@ -73,7 +73,12 @@ export function overtakenWords(leader: string | null): string {
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
 /** What a smaller story can be named after. */
 const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
-  saw: { 'lease guard struck': 'demotion', 'peer lease expired': 'stall', 'PostgreSQL is not running': 'crash' },
+  saw: {
+    'lease guard struck': 'demotion',
+    'peer lease expired': 'stall',
+    'PostgreSQL is not running': 'crash',
+    'backend crashed': 'crash',
+  },
   decided: { 'refuse request': 'refusal', 'stand back': 'refusal' },
   did: {
     demote: 'demotion',

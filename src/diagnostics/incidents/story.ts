@@ -4,7 +4,7 @@ export type StoryKind =
   | 'failover'
   | 'switchover'
   | 'demotion'
-  /** The server of a member was found stopped. */
+  /** The server of a member was found stopped, or has recovered from the crash of a backend. */
   | 'crash'
   | 'restart'
   /** Only the agent of a member was started. */

@@ -1065,3 +1065,12 @@ test("a takeover's reservation is read from its own field, and from the words of
     ['yes, but lacks logical slot a', 'yes, but lacks logical slot b', 'no: no member could take over'],
   )
 })
+
+test('the crash of a backend is a note, also where all members report it, and hides no other note', () => {
+  const problems = [{ code: 'backend_crashed', text: 'it crashed' }]
+  const all = { n1: leader({ problems }), n2: replica({ problems }), n3: replica({ problems, state: 'starting' }) }
+  assert.deepEqual(
+    stateOf(factsOf({ members: all })).problems.map(({ severity, member, text }) => `${severity} ${member}: ${text}`),
+    ['note n1: it crashed', 'note n2: it crashed', 'note n3: not ready: starting', 'note n3: it crashed'],
+  )
+})

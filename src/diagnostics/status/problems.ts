@@ -35,7 +35,13 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (foreign !== null) return [{ code: 'foreign_data', severity: 'error', text: foreign, todo: '' }]
   if (member.report === null) return [silent(facts, member)]
   const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
-  return found.length > 0 ? found : notReady(member)
+  return [...(found.length > 0 ? found : notReady(member)), ...pastCrash(member, facts)]
+}
+
+/** PostgreSQL has recovered by itself, so it does not change the exit code. */
+function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
+  const crashes = report?.problems.filter(({ code }) => code === 'backend_crashed') ?? []
+  return crashes.map((one) => ({ ...one, severity: 'note', todo: '', command: logCommand(facts, name) }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
@@ -180,7 +186,7 @@ function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): r
   const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
   const isToldWithFigures = report.disks.some(({ retained }) => retained)
   return report.problems
-    .filter(({ code }) => !common.has(code))
+    .filter(({ code }) => !common.has(code) && code !== 'backend_crashed')
     .filter(({ code }) => code !== 'wal_retained' || !isToldWithFigures)
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({

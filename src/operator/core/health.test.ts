@@ -148,3 +148,16 @@ test('advice names the manifest and kubectl', () => {
     'shop-0: set spec.backup.path to one of your own; in the output of the agent (kubectl logs shop-0)',
   )
 })
+
+test('the crash of a backend is a Warning event, also beside a problem that has lasted', () => {
+  const statusWith = (...codes: MemberProblem['code'][]): JsonObject => ({
+    conditions: healthConditions(facts(codes), {}).map((one) => ({ ...one })),
+  })
+  for (const standing of [[], ['wal_retained']] as const)
+    assert.deepEqual(
+      statusEvents(statusWith(...standing), statusWith(...standing, 'backend_crashed'), null).map(
+        ({ type, reason }) => `${type} ${reason}`,
+      ),
+      ['Warning BackendCrashed'],
+    )
+})

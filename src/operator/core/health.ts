@@ -74,11 +74,20 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   const broken = isForeign ? gap : excused(gap)
   const otherwise = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
   const isOther = (code: Code): boolean => ![...OF_ARCHIVING, ...OF_BACKUP, ...OF_WINDOW].includes(code)
+  // Only a new reason is an event.
+  const hasCrashed = pods.some(({ problems }) => problems.some(({ code }) => code === 'backend_crashed'))
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
     [ARCHIVING, stalled ?? otherwise(archiving(summary))],
     [BACKUP, failed ?? (makesBackups ? lastBackup(summary, unknown) : null)],
     [WINDOW, broken ?? otherwise(recoveryWindow(summary, stalled !== null))],
-    [OTHERS, failure(pods, 'MemberProblem', isOther) ?? ['True', OTHERS, 'no agent reports another problem']],
+    [
+      OTHERS,
+      failure(pods, hasCrashed ? 'BackendCrashed' : 'MemberProblem', isOther) ?? [
+        'True',
+        OTHERS,
+        'no agent reports another problem',
+      ],
+    ],
   ]
   return verdicts.flatMap(([type, verdict]) =>
     verdict ? [{ type, status: verdict[0], reason: verdict[1], message: verdict[2].slice(0, MESSAGE_MAX) }] : [],

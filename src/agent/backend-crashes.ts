@@ -1,0 +1,28 @@
+import { printUtcSeconds } from '../cluster/text/timestamp.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
+import { NO_CRASHES, seenRunning } from '../ha/progress/crashes.ts'
+import { type Ha, saw } from '../ha/world.ts'
+import type { Observation } from '../ports/postgres-sql.ts'
+
+/** Shorter than the 5 minutes after which the example alerts call for manual action. */
+const REPORTED_MS = 240_000
+
+/** After the crash of one backend PostgreSQL ends all sessions and recovers by itself, often between two cycles. */
+export class BackendCrashes {
+  #known = NO_CRASHES
+  #last: { readonly at: Instant; readonly text: string } | null = null
+
+  /** @returns the problem; `null`: there was no crash lately */
+  note(ha: Pick<Ha, 'clock' | 'journal'>, seen: Observation | null): string | null {
+    const { clock } = ha
+    if (seen?.activity?.checkpointerPid && seen.at !== this.#known.ranAt) {
+      this.#known = seenRunning(this.#known, seen)
+      if (this.#known.at.includes(seen.at)) {
+        saw(ha, 'backend crashed')
+        const text = `a PostgreSQL process crashed or was killed before ${printUtcSeconds(clock.wallMs())}, which ended all sessions. Look for it in the PostgreSQL log: signal 9 usually means the OOM killer`
+        this.#last = { at: seen.at, text }
+      }
+    }
+    return this.#last && elapsedMs(this.#last.at, clock.now()) < REPORTED_MS ? this.#last.text : null
+  }
+}
