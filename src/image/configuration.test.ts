@@ -459,3 +459,11 @@ test('the agent learns of an ended writer from this container only', async (t) =
   assert.equal(await afterStart({ BACKUP_ENDED_WRITER: 'yes' }), undefined)
   assert.equal(await afterStart({}), undefined)
 })
+
+test('CRONTAB is kept for its runner, and a bad one is told but keeps no database from starting', () => {
+  const CRONTAB = '["0 3 * * * vacuumdb --all"]'
+  const read = (env: Environment): unknown => [made(env).files.get('/run/crontab.yml'), ...made(env).notes]
+  assert.deepEqual(read({ CRONTAB }), [CRONTAB])
+  for (const env of [{}, { CRONTAB: '[]' }]) assert.deepEqual(read(env), [''])
+  assert.match(String(read({ CRONTAB: '0 3 * * * task' })), /^,CRONTAB: expected a list in YAML.*got 0 3 \* \* \*/)
+})

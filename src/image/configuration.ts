@@ -6,6 +6,7 @@ import { backupSettings } from './backups/settings.ts'
 import { readCertificates, type WrittenFile } from './certificates.ts'
 import { firstSettings, initdbOptions } from './cluster.ts'
 import { withImageDefaults, withoutSpiloLibraries } from './completed.ts'
+import { parseCrontab } from './cron/table.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import { firstStatements } from './first-database.ts'
 import { readHumanLogin } from './human-login.ts'
@@ -96,6 +97,9 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
   variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
+  // A bad entry is only told: earlier images ignored the variable, and a job is not worth a member that does not start.
+  const crontab = variables.text('CRONTAB') ?? ''
+  const cron = parseCrontab(crontab)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
   const files: readonly WrittenFile[] = [
     { path: `${places.run}/postgres.yml`, text: printYaml(whole, { sortKeys: false }) },
@@ -105,6 +109,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     ...login.files,
     // The operator shows it in the status.
     { path: `${places.run}/login-problem`, text: login.problem ?? '' },
+    { path: `${places.run}/crontab.yml`, text: cron.jobs.length > 0 ? crontab : '' },
     ...pooler,
     ...(backups?.files ?? []),
     ...origin.files,
@@ -119,6 +124,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       withoutEffect(variables),
       aboutLibraries,
       login.problem,
+      ...cron.problems,
       backups?.tool === 'pgbackrest' ? aboutOlderBackups(Object.keys(env)) : null,
     ].filter((note) => note !== null),
   }

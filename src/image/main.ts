@@ -1,11 +1,15 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
+import { setMaxListeners } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { availableParallelism, hostname, networkInterfaces } from 'node:os'
 import { dirname } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
+import { systemClock } from '../system/clock.ts'
 import { usableMemoryBytes } from '../system/memory.ts'
 import { imageConfiguration } from './configuration.ts'
+import { keepSchedules, runJob } from './cron/runner.ts'
+import { type CronJob, parseCrontab } from './cron/table.ts'
 import type { ImageFacts } from './facts.ts'
 import { loginModuleErrors } from './login-modules.ts'
 import { withoutServiceLinks } from './service-links.ts'
@@ -20,13 +24,14 @@ const BACKUP_KEYS = '/etc/backup-keys'
 /** Exit code: variables cannot be used. */
 const REFUSED = 78
 
+const say = (line: string): boolean => process.stderr.write(`matriarch image: ${line}\n`)
+
 /** Writes the configuration files of the member; with the argument `backups`, only those of the backup tool. @returns the exit code */
 async function configure(): Promise<number> {
   const made = imageConfiguration(
     { ...withoutServiceLinks(process.env), ...backupKeys() },
     await gatherFacts(process.env),
   )
-  const say = (line: string): boolean => process.stderr.write(`matriarch image: ${line}\n`)
   if (made.kind === 'refused') {
     for (const problem of made.problems) say(problem)
     return REFUSED
@@ -40,6 +45,23 @@ async function configure(): Promise<number> {
   for (const { path, text } of made.files) write(path, text)
   for (const { certificate, key } of made.certificates) if (!existsSync(certificate)) makeCertificate(certificate, key)
   for (const folder of made.folders) mkdirSync(folder, { recursive: true, mode: 0o700 })
+  return 0
+}
+
+/** With the arguments `cron FILE [reboot]`: runs the jobs of `CRONTAB` until SIGTERM. @returns the exit code */
+async function runCron(path: string, isReboot: boolean): Promise<number> {
+  const end = new AbortController()
+  setMaxListeners(0, end.signal)
+  process.once('SIGTERM', () => {
+    end.abort()
+    // A job that ignores the signal must not hold up the end of the container.
+    process.exit(0)
+  })
+  const { jobs } = parseCrontab(readFileSync(path, 'utf8'))
+  const start = (job: CronJob): void =>
+    void runJob(job, process.env, end.signal).then((failure) => failure !== null && say(failure))
+  for (const job of jobs) if (isReboot && job.schedule === null) start(job)
+  await keepSchedules(jobs, systemClock, start, end.signal)
   return 0
 }
 
@@ -111,7 +133,9 @@ function makeCertificate(certificate: string, key: string): void {
   execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] })
 }
 
-configure().then(
+const [mode, table = '', occasion] = process.argv.slice(2)
+const work = mode === 'cron' ? runCron(table, occasion === 'reboot') : configure()
+work.then(
   (code) => {
     process.exitCode = code
   },
