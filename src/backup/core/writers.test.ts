@@ -48,7 +48,10 @@ test('a takeover needs a writer that has been quiet since the given time, and a 
   assert.match(verdict({ takeOverMs: HOUR - 1 }, false), /has written at .*01:00:00 UTC, after the time/)
   assert.match(verdict({ takeOverMs: 2 * HOUR - 1 }), /has written at .*02:00:00 UTC, after the time/)
   assert.match(verdict({ takeOverMs: 5 * HOUR }), /has not come yet/)
-  assert.match(verdict({ takeOverMs: 2 * HOUR, nowMs: 2.5 * HOUR }), /waits until .*02:31:00 UTC.* quiet for 1860 s/)
+  assert.match(
+    verdict({ takeOverMs: 2 * HOUR, nowMs: 2.5 * HOUR }),
+    /the repository is another cluster's: .*waits until .*02:31:00 UTC.* quiet for 1860 s/,
+  )
   assert.match(verdict({ takeOverMs, use: { ...USE, highestTimeline: 4 } }), /its timeline 4 could collide/)
 })
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { judgeClaim } from '../../backup/core/writers.ts'
 import { type MemberProblem, PROBLEMS } from '../../cluster/reports/member-problem.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { backupSummary, parseReport } from './backups/report.ts'
@@ -120,12 +119,7 @@ test('status.backup has neither an inherited backup nor advice for hosts', () =>
 })
 
 test('the reason of a clone that waits for its takeover is that wait, and not the failing archive_command', () => {
-  const nowMs = Date.parse(AT)
-  const claim = judgeClaim({
-    ...{ mark: { id: 'ours', forkedAbove: 1 }, timelines: [1, 2], promotedMs: null, isGuarded: true },
-    ...{ repository: { backups: [] }, writers: ['other'], isPlaceByVersion: false, archiveTimeoutMs: 0 },
-    ...{ use: { lastWriteMs: nowMs, lowestTimeline: 1, highestTimeline: 1 }, takeOverMs: nowMs, nowMs, unchangedMs: 0 },
-  })
+  const wait = `this cluster is a copy, and the repository is another cluster's: The takeover waits until ${AT}`
   const reasonWith = (text: string): string => {
     const problems = [
       { code: 'archive_fails', text: 'archive_command fails' },
@@ -134,7 +128,7 @@ test('the reason of a clone that waits for its takeover is that wait, and not th
     const pods = [{ name: 'shop-0', isCurrent: true, isEnding: false, problems }]
     return String(firstComplaint(healthConditions({ pods }, {})))
   }
-  assert.match(reasonWith('reason' in claim ? claim.reason : ''), /The takeover waits until 2026-12-17 01:31:00 UTC/)
+  assert.equal(reasonWith(wait), `shop-0: ${wait}`)
   assert.equal(reasonWith('a full backup has failed'), 'shop-0: archive_command fails')
 })
 
