@@ -5,7 +5,7 @@ import { budgetOf } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
 import type { KubernetesApi } from '../api.ts'
 import { placeSecretOf } from '../core/backups/kinds.ts'
-import { mapAt, textAt } from '../core/fields.ts'
+import { listAt, mapAt, textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
@@ -45,8 +45,11 @@ async function afterDeletion(
   const scope = { api: api as KubernetesApi, namespace: 'a', budget }
   const set = statefulSet(manifestOf('shop', 'own'), settings, { replicas: 2, firstConfiguration: '' })
   await writeSecret(scope, { name: placeSecretOf('last') }, await readPlace(scope, mapAt(set, 'spec', 'template')))
+  const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
+  const env = [...listAt(container, 'env'), { name: 'AWS_STS_REGIONAL_ENDPOINTS', value: 'regional' }]
+  const pod = { spec: { containers: [{ env }] } }
   return async (manifest, now = NOON, isEndSeen = false) => {
-    const ended = isEndSeen ? { backup: 'F', timeline: 3, pod: mapAt(set, 'spec', 'template') } : null
+    const ended = isEndSeen ? { backup: 'F', timeline: 3, pod } : null
     const clock = { ...systemClock, wallMs: () => Date.parse(now) }
     assert.equal(await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as Store, ended), null)
     return (await readData(scope, 'Secret', originSecretOf(manifest.name)))[variable]

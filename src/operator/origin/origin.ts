@@ -95,8 +95,10 @@ async function isSuccessor(cluster: NewCluster, clone: CloneSpec): Promise<boole
 
 /** The agent compares it with its repository (src/backup/core/writers.ts). It shortens the wait of a takeover, and permits none. */
 async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
-  const isSame = ended && (await isOwnRepository(cluster, await readPlace(cluster.scope, ended.pod)))
-  return isSame ? `${ended.timeline} ${ended.backup}` : null
+  if (!ended) return null
+  // EKS adds this one to a pod, and not to its template.
+  const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...place } = await readPlace(cluster.scope, ended.pod)
+  return (await isOwnRepository(cluster, place)) ? `${ended.timeline} ${ended.backup}` : null
 }
 
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
