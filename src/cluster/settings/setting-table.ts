@@ -110,6 +110,13 @@ const CROSS_SITE: Kind<CrossSiteMode> = {
   schema: { type: 'string' },
 }
 
+const ZONES: Kind<JsonObject> = {
+  parse: (value) => (isObject(value) ? value : undefined),
+  fits: (value) => isObject(value) && Object.values(value).every((zone) => zone === null || typeof zone === 'string'),
+  expected: 'a dictionary (site: zone)',
+  schema: { type: 'object' },
+}
+
 const items = (value: Json | undefined): readonly Json[] | undefined =>
   Array.isArray(value) ? (value as readonly Json[]) : undefined
 
@@ -247,6 +254,15 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     inFile: { kind: 'text' },
     isOurs: true,
   }),
+  site_zones: setting(
+    ZONES,
+    {},
+    {
+      meaning:
+        'The zone of each site. `prefer_remote` chooses standbys in other zones first. The operator sets it for nodes.',
+      isOurs: true,
+    },
+  ),
   failsafe_mode: setting(BOOLEAN, false, {
     meaning: 'During a DCS outage the primary keeps running while all members consent.',
   }),

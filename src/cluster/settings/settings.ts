@@ -66,6 +66,7 @@ export interface ClusterSettings {
   readonly joiningHosts: readonly string[]
   readonly synchronousNodeCount: number
   readonly synchronousCrossSite: CrossSiteMode
+  readonly siteZones: JsonObject
   readonly failsafeMode: boolean
   readonly rebuildsReplicas: boolean
   /** False while the cluster is paused, and in a standby cluster, whose leader cannot list its buffers. */
@@ -194,6 +195,7 @@ export function clusterSettings(
     joiningHosts: read('joining_hosts'),
     synchronousNodeCount: read('synchronous_node_count'),
     synchronousCrossSite: read('synchronous_cross_site'),
+    siteZones: read('site_zones'),
     failsafeMode: read('failsafe_mode'),
     rebuildsReplicas: read('rebuild_replicas'),
     warmsStandbys: read('warm_standbys') && !read('pause') && parseStandbyCluster(document['standby_cluster']) === null,

@@ -1,14 +1,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CrossSiteMode } from '../../cluster/settings/sites.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { orderBySite, votersBySite } from './by-site.ts'
 
 /** `a1` is in site `a`, `-1` in none; `!` marks a standby that has stalled. The primary is in site `a`. */
-function chosen(mode: CrossSiteMode, names: string, quorumOf?: number, primarySite: string | null = 'a'): string {
+function chosen(
+  mode: CrossSiteMode,
+  names: string,
+  quorumOf?: number,
+  primarySite: string | null = 'a',
+  zones: JsonObject = {},
+): string {
   const standbys = names
     .split(' ')
     .map((name) => ({ name, site: name.startsWith('-') ? null : name.charAt(0), isDoubtful: name.endsWith('!') }))
-  const policy = { mode, primarySite }
+  const policy = { mode, primarySite, zones }
   const ordered = orderBySite(policy, standbys)
   return (quorumOf === undefined ? ordered : votersBySite(policy, ordered, quorumOf)).map(({ name }) => name).join(' ')
 }
@@ -39,4 +46,24 @@ test('a quorum has voters of other sites only while the preferred ones are too f
   assert.equal(chosen('prefer_remote', ALL, 1), 'b1 b2 c1')
   assert.equal(chosen('prefer_local', ALL, 3), 'a1 a2 -1')
   assert.equal(chosen('prefer_remote', 'a1 a2 b1!', 1), 'a1 b1!')
+})
+
+test('prefer_remote takes a standby in another zone first, and otherwise one in another site', () => {
+  assert.equal(chosen('prefer_remote', ALL, undefined, 'a', { a: 'x', b: 'x', c: 'y' }), 'c1 b1 b2 -1 a1 a2')
+  for (const zones of [
+    { a: 'x', b: 'x', c: 'x' },
+    { b: 'x', c: 'y' },
+    { a: 'x', b: 'x' },
+  ] as readonly JsonObject[]) {
+    assert.equal(chosen('prefer_remote', ALL, undefined, 'a', zones), 'b1 b2 c1 -1 a1 a2')
+    assert.equal(chosen('prefer_remote', ALL, 1, 'a', zones), 'b1 b2 c1')
+  }
+  assert.equal(chosen('remote_only', ALL, undefined, 'a', { a: 'x', b: 'x', c: 'y' }), 'b1 b2 c1')
+})
+
+test("a quorum has voters in the primary's zone only while the healthy ones elsewhere are too few", () => {
+  const zones = { a: 'x', b: 'x', c: 'y' }
+  assert.equal(chosen('prefer_remote', ALL, 1, 'a', zones), 'c1')
+  assert.equal(chosen('prefer_remote', ALL, 2, 'a', zones), 'c1 b1')
+  assert.equal(chosen('prefer_remote', 'a1 c1! b1 b2', 1, 'a', zones), 'b1 b2 c1!')
 })

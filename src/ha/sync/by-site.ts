@@ -1,10 +1,13 @@
 import type { CrossSiteMode } from '../../cluster/settings/sites.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 
 /** `synchronous_cross_site` as it applies to one primary. */
 export interface SitePolicy {
   readonly mode: CrossSiteMode
   /** `null`: the primary has no site, and the mode has no effect. */
   readonly primarySite: string | null
+  /** `site_zones`: the zone of each site. */
+  readonly zones?: JsonObject
 }
 
 export interface SitedStandby {
@@ -30,7 +33,7 @@ export function orderBySite<T extends SitedStandby>(policy: SitePolicy, standbys
   const healthy = allowed.filter(({ isDoubtful }) => !isDoubtful)
   const first =
     mode === 'balanced' ? inTurns(healthy, primarySite) : healthy.filter(({ site }) => isPreferred(policy, site))
-  return [...first, ...allowed.filter((standby) => !first.includes(standby))]
+  return [...new Set([...healthy.filter(({ site }) => isInOtherZone(policy, site)), ...first, ...allowed])]
 }
 
 /**
@@ -45,7 +48,14 @@ export function votersBySite<T extends SitedStandby>(
 ): readonly T[] {
   const { mode, primarySite } = policy
   if (primarySite === null || (mode !== 'prefer_local' && mode !== 'prefer_remote')) return ordered
-  return ordered.filter(({ site }, index) => index < wanted || isPreferred(policy, site))
+  const spansZones = ordered.some(({ site, isDoubtful }) => !isDoubtful && isInOtherZone(policy, site))
+  return ordered.filter(({ site }, index) => index < wanted || (spansZones ? isInOtherZone : isPreferred)(policy, site))
+}
+
+/** Only `prefer_remote` asks for zones, and an unknown zone is no other. */
+function isInOtherZone({ mode, primarySite, zones = {} }: SitePolicy, site: string | null): boolean {
+  const [own, other] = [zones[primarySite ?? ''], zones[site ?? '']]
+  return mode === 'prefer_remote' && typeof own === 'string' && typeof other === 'string' && own !== other
 }
 
 function isPreferred({ mode, primarySite }: SitePolicy, site: string | null): boolean {

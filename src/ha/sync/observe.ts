@@ -41,7 +41,8 @@ export async function observeSync(
   const text = seen.synchronousStandbyNames
   const setting = readNames(c, text)
   const usable = eligible(c, seen).filter(({ condition }) => condition.kind !== 'removed')
-  const policy = { mode: c.settings.synchronousCrossSite, primarySite: c.identity().site ?? null }
+  const { synchronousCrossSite: mode, siteZones: zones } = c.settings
+  const policy = { mode, zones, primarySite: c.identity().site ?? null }
   const wanted = wantedSync(c.settings)
   const candidates = orderBySite(policy, withinLag(c, seen, usable))
   // In quorum mode every candidate votes. A member that must not be promoted votes only if there are too few others.
