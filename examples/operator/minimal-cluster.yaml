@@ -23,4 +23,5 @@ spec:
     orders: app
   patroni:
     # A lost primary is replaced in seconds, not after ttl: docs/fast-failover.md.
-    dynamicConfig: {fast_failover: true}
+    # If you add synchronous_mode: true, the standby is in another zone or on another node: docs/operator-nodes.md.
+    dynamicConfig: {fast_failover: true, synchronous_cross_site: prefer_remote}

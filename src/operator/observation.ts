@@ -195,6 +195,7 @@ export function readPod(
     mustMove: node?.isDrained ?? false,
     ...(nodeName === '' ? {} : { nodeName }),
     ...(node ? { node } : {}),
+    site: textAt(memberKeyOf(pod), 'site'),
     trouble: podTrouble(pod),
     ip: textAt(pod, 'status', 'podIP'),
     hasRestTls: hasRestTls(pod),

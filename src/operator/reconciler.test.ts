@@ -111,10 +111,20 @@ test('the old manifest of a promoted standby cluster does not demote it', async 
   const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
   const { mock } = t.mock.method(agent, 'configure', async () => ({}))
   const scope = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
-  const told = await configure(scope, { agent, configuration: { ttl: 30, standby_cluster: {} }, problems: [] })
+  const told = await configure(scope, {
+    agent,
+    configuration: { ttl: 30, standby_cluster: {} },
+    problems: [],
+    pods: [],
+  })
   assert.equal(mock.callCount(), 0)
   assert.match(JSON.stringify(told), /spec.standby/)
-  await configure(scope, { agent, configuration: { ttl: 30, standby_cluster: { host: 'earlier' } }, problems: [] })
+  await configure(scope, {
+    agent,
+    configuration: { ttl: 30, standby_cluster: { host: 'earlier' } },
+    problems: [],
+    pods: [],
+  })
   assert.equal(mock.callCount(), 1)
 })
 
@@ -630,4 +640,38 @@ test('a primary without the lock, as in a pause, is not Writable while its Servi
   reports(t, { verdict: { code: 'writable', sentence: 'shop-0 is the primary, without the lock.' } })
   const writes = await site(INVALID, { ...objects, 'endpoints/shop': { metadata: { name: 'shop' } } }).writesOfLook()
   assert.match(conditionIn(writes, 'Writable') ?? '', /^False: .*without the lock.* Service shop/)
+})
+
+test('the agents learn the zones of the nodes that are their sites, and nothing else changes for that', async (t) => {
+  const spec = { ...TLS, patroni: { dynamicConfig: { synchronous_cross_site: 'prefer_remote' } } }
+  const patchesWith = async (
+    zones: readonly string[],
+    known: JsonObject = {},
+    sites = 'node',
+    given: JsonObject = spec,
+  ) => {
+    const { objects } = members(t, { ...dynamicConfiguration(site(given).manifest(), settings), ...known })
+    const { mock } = t.mock.method(MatriarchClient.prototype, 'configure', async () => ({}))
+    const items = objects.pods.items.map((pod, i) => ({
+      ...pod,
+      metadata: { ...pod.metadata, annotations: { status: JSON.stringify({ site: `${sites}${i}` }) } },
+    }))
+    const nodes = zones.map((zone, i) => [
+      `/api/v1/nodes/node${i}`,
+      { metadata: { labels: { 'topology.kubernetes.io/zone': zone } } },
+    ])
+    const writes = await site(given, { ...objects, pods: { items }, ...Object.fromEntries(nodes) }).writesOfLook()
+    assert.doesNotMatch(writes, /site_zones|configuration-changed-ms/)
+    return mock.calls.map((call) => call.arguments[0])
+  }
+  assert.deepEqual(await patchesWith(['a', 'b']), [{ site_zones: { node0: 'a', node1: 'b' } }])
+  assert.deepEqual(await patchesWith(['a', 'b'], { site_zones: { node0: 'a', gone: 'b' } }), [
+    { site_zones: { gone: null, node0: 'a', node1: 'b' } },
+  ])
+  // A pod that is being replaced is missing for a moment, and so is a node that cannot be read.
+  const known = { site_zones: { node0: 'a', node1: 'b', node2: 'c' } }
+  for (const zones of [['a', 'b'], ['a'], []]) assert.deepEqual(await patchesWith(zones, known), [])
+  assert.deepEqual(await patchesWith(['a', 'a']), [])
+  assert.deepEqual(await patchesWith(['a', 'b'], {}, 'east'), [])
+  assert.deepEqual(await patchesWith(['a', 'b'], {}, 'node', TLS), [])
 })

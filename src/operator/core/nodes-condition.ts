@@ -32,7 +32,7 @@ export function nodesCondition(facts: NodesFacts): Condition {
       ...sharedNodes(pods).map(([node, names]) => `${namesText(names)} share node ${node}`),
     ],
     SharedZone: sharedZone(facts),
-    NodesUnreadable: unreadNodes === null ? [] : [`the operator sees no drains and no lost nodes: ${unreadNodes}`],
+    NodesUnreadable: unreadNodes === null ? [] : [`the operator sees no drains, lost nodes or zones: ${unreadNodes}`],
   }).filter(([, texts]) => texts.length > 0)
   const reason = findings[0]?.[0] ?? NODES_HEALTHY
   const message =

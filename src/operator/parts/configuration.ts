@@ -6,6 +6,7 @@ import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
 import { configurationPatch, type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
+import { zonesPatch } from '../core/steps/site-zones.ts'
 import type { Observation } from '../observation.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
@@ -33,7 +34,7 @@ export interface Configured {
 /** Makes the dynamic configuration follow the manifest. @returns what went wrong, as text */
 export async function configure(
   { api, clock, log, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
-  { agent, configuration, problems }: Pick<Observation, 'agent' | 'configuration' | 'problems'>,
+  { agent, configuration, problems, pods }: Pick<Observation, 'agent' | 'configuration' | 'problems' | 'pods'>,
 ): Promise<Configured | string> {
   if (!agent || !configuration) return { isSpreading: agent !== null, problems: [] }
   if (manifest.spec.standby && takesWrites(configuration)) return NO_DEMOTION
@@ -64,6 +65,12 @@ export async function configure(
       (error: unknown) => `configuration: ${errorText(error)}`,
     )
   }
+  const zones = zonesPatch(configuration, wanted, pods)
+  // The cluster works without them, and NodesHealthy names a standby in the leader's zone.
+  if (zones !== null)
+    await agent.configure(zones, { signal: budget.signal }).catch((error: unknown) => {
+      log.warning(`${namespace}/${name}: the agents have not learnt the zones of their nodes: ${errorText(error)}`)
+    })
   const changedMs = Number(textAt(notes, CHANGED))
   const trouble = JSON.stringify(paths) === JSON.stringify(managed) ? null : await note(paths)
   const loopWait = configuration['loop_wait']

@@ -16,6 +16,8 @@ export interface Pod {
   readonly nodeName?: string
   /** Missing: the operator could not read its node. */
   readonly node?: NodeFacts
+  /** As its agent has published it. */
+  readonly site?: string
   /** Why Kubernetes does not run it. */
   readonly trouble: string | null
 }
