@@ -10,6 +10,7 @@ import type { Condition } from './core/health.ts'
 import { memberKeyOf } from './core/member-key.ts'
 import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { type NodeFacts, readNode } from './core/nodes.ts'
+import { heldAs } from './core/objects/budgets.ts'
 import { hasRestTls } from './core/objects/connections.ts'
 import type { Settings } from './core/settings.ts'
 import { podTrouble } from './core/steps/pod-trouble.ts'
@@ -84,7 +85,7 @@ export async function observe(
   const { signal } = budget
   const { nodes, unreadNodes } = await readNodes(api, items, (node) => readNode(node, settings, clock.wallMs()), budget)
   const pods = items
-    .map((item) => readPod(item, manifest.name, revisions, nodes))
+    .map((item) => ({ ...readPod(item, manifest.name, revisions, nodes), heldAs: heldAs(item, settings) }))
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
   // A pod that is not ready may be cut off: it answers late, or with an old view.

@@ -675,3 +675,19 @@ test('the agents learn the zones of the nodes that are their sites, and nothing 
   assert.deepEqual(await patchesWith(['a', 'b'], {}, 'east'), [])
   assert.deepEqual(await patchesWith(['a', 'b'], {}, 'node', TLS), [])
 })
+
+test('a drain that a label holds up is named: that of a copy under way, or of a leader that is gone', async (t) => {
+  const { objects } = members(t)
+  const topology = [{ name: 'shop-1', role: 'replica', state: 'stopped' }]
+  t.mock.method(MatriarchClient.prototype, 'cluster', async () => ({ members: topology }))
+  const saidWith = async (labels: JsonObject, nodes: Readonly<Record<string, JsonObject>> = DRAIN) => {
+    const items = objects.pods.items.map((pod, i) => (i > 0 ? pod : { ...pod, metadata: { ...pod.metadata, labels } }))
+    return (
+      conditionIn(await site(INVALID, { ...objects, pods: { items }, ...nodes }).writesOfLook(), 'NodesHealthy') ?? ''
+    )
+  }
+  assert.match(await saidWith({ 'critical-operation': 'true' }), /^False: a drain of node node0 .*data of shop-0/)
+  assert.match(await saidWith({ 'spilo-role': 'master' }), /^False: a drain of node node0 .*no member leads/)
+  assert.match(await saidWith({ 'spilo-role': 'replica' }), /^True/)
+  assert.match(await saidWith({ 'critical-operation': 'true' }, {}), /^True/)
+})

@@ -26,7 +26,7 @@ export function nodesCondition(facts: NodesFacts): Condition {
     NodeNotReady: pods
       .filter(({ node }) => isNotReady(node))
       .map(({ name, nodeName }) => `node ${nodeName} of ${name} is not ready`),
-    DrainBlocked: [heldLeader(facts), heldStandby(facts)].filter((one) => one !== null),
+    DrainBlocked: [heldLeader(facts), heldStandby(facts), ...heldByLabels(facts)].filter((one) => one !== null),
     TooFewNodes: [
       ...unscheduled.map(({ name }) => `no node takes ${name}`),
       ...sharedNodes(pods).map(([node, names]) => `${namesText(names)} share node ${node}`),
@@ -51,6 +51,20 @@ function heldLeader(facts: NodesFacts): string | null {
   if (!isInWindow) return `${drain}, which moves in the next of spec.maintenanceWindows`
   const step = drainStep(facts)
   return step.kind === 'wait' ? `${drain}: ${step.reason}` : null
+}
+
+/** A budget goes by the label, also where no agent is left to remove it. */
+function heldByLabels(facts: NodesFacts): readonly string[] {
+  const { pods, members, protects } = facts
+  const isLeaderless = !members?.some(({ isLeader }) => isLeader) && !isEvictable(facts)
+  return pods.flatMap(({ name, nodeName, mustMove, isEnding, heldAs }) => {
+    if (protects === 'nothing' || !mustMove || isEnding) return []
+    const drain = `a drain of node ${nodeName} waits`
+    if (heldAs === 'critical') return `${drain} until the data of ${name} are created, copied or upgraded`
+    return heldAs === 'leader' && isLeaderless
+      ? `${drain} for ${name}: it has the leader's label, and no member leads`
+      : []
+  })
 }
 
 function heldStandby({ pods, members, protects }: NodesFacts): string | null {

@@ -1,7 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import type { Manifest } from '../manifest/manifest.ts'
-import { labelsOf, roleLabels } from '../names.ts'
+import { labelsOf, ROLE, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 /** On pods whose data is being made or upgraded: nobody may evict them. */
@@ -33,6 +33,13 @@ export function budgets(manifest: Manifest, settings: Settings, isEvictable = fa
       },
     ),
   ]
+}
+
+/** The budget of `budgets` that selects this pod. */
+export function heldAs(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
+  const labels = mapAt(pod, 'metadata', 'labels')
+  if (selects({ matchLabels: CRITICAL }, labels)) return 'critical'
+  return labels[settings.pod_role_label] === ROLE.primary ? 'leader' : null
 }
 
 export type Protection = 'nothing' | 'leader' | 'leader and standby'

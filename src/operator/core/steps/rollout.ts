@@ -12,6 +12,8 @@ export interface Pod {
   readonly isEnding: boolean
   /** Its node is being drained. */
   readonly mustMove: boolean
+  /** Which of its labels a disruption budget protects. */
+  readonly heldAs?: 'leader' | 'critical' | null
   /** Missing: it is not scheduled. */
   readonly nodeName?: string
   /** Missing: the operator could not read its node. */
