@@ -28,3 +28,13 @@ test('a status is stale if it says Running beside a pod that is not ready, and n
 test('two primaries on one timeline are both shown', () => {
   assert.doesNotMatch(shown(pod('db-0', 'primary', 2), pod('db-1', 'primary', 2)), /former/)
 })
+
+test('a cluster that may not take writes, or whose nodes cannot be read, does not look well', () => {
+  const conditions = ['Writable', 'NodesHealthy'].map((type) => ({ type, status: 'Unknown', message: 'why' }))
+  const status = { PostgresClusterStatus: 'Running', observedGeneration: 1, phase: 'Healthy', conditions }
+  const cluster = { metadata: { name: 'db', generation: 1 }, status }
+  assert.match(
+    statusText({ cluster, pods: [], backups: [], nowMs: 0 }),
+    /^Writable is unknown: why\nNodesHealthy is unknown: why$/m,
+  )
+})

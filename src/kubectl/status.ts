@@ -16,6 +16,8 @@ export interface StatusFacts {
 }
 
 const BACKUPS_SHOWN = 5
+/** The other conditions are unknown in clusters that are well, such as a new one. */
+const WORTH_A_DOUBT = ['Writable', 'NodesHealthy']
 
 /** The screen of `kubectl matriarch status`. */
 export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): string {
@@ -24,6 +26,9 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
   const source = textAt(cluster, 'spec', 'standby', 'standby_host')
   const unmet = listAt(status, 'conditions').filter(
     (one) => textAt(one, 'status') === 'False' && textAt(one, 'message') !== reason,
+  )
+  const unknown = listAt(status, 'conditions').filter(
+    (one) => textAt(one, 'status') === 'Unknown' && WORTH_A_DOUBT.includes(textAt(one, 'type')),
   )
   const stale = whyStale(status, pods)
   const lines = [
@@ -34,6 +39,7 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
     ...(stale === null ? [] : [`This status is stale: ${stale}. Does the operator run?`]),
     ...(source === '' ? [] : [`A standby cluster of ${source}`]),
     ...unmet.map((one) => `Not ${textAt(one, 'type')}: ${textAt(one, 'message')}`),
+    ...unknown.map((one) => `${textAt(one, 'type')} is unknown: ${textAt(one, 'message')}`),
     ...table(
       ['Pod', 'Role', 'State', 'Timeline', 'Lag', 'Ready', 'Restarts', 'Node'],
       pods.map((pod) => podRow(pod, status, pods)),

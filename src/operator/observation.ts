@@ -1,4 +1,4 @@
-import { type ClusterTopology, MatriarchClient, type TopologyMember } from '../client/client.ts'
+import { type ClusterTopology, MatriarchClient, type TopologyMember, UnreachableError } from '../client/client.ts'
 import { type MemberProblem, parseProblems } from '../cluster/reports/member-problem.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
@@ -99,8 +99,10 @@ export async function observe(
       return typeof tls === 'string' ? [] : [[name, agentAt(ip, password, tls)] as const]
     }),
   )
+  const silent = new Set<string>()
   for (const [pod, agent] of [...agents].slice(0, ASKED_MAX)) {
     const topology = await agent.cluster({ signal }).catch((error: unknown) => {
+      if (error instanceof UnreachableError) silent.add(pod)
       if (/certificate/.test(errorText(error)))
         distrust ??= `the REST API of ${pod} is not trusted: ${errorText(error)}`
       return null
@@ -113,7 +115,7 @@ export async function observe(
     const [configuration, status, ofLeader, endpoints] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
       agent.status({ signal }).catch(() => null),
-      stateOf(leaderAgent, signal),
+      silent.has(leader?.name ?? '') ? null : stateOf(leaderAgent, signal),
       api.get({ apiVersion: 'v1', kind: 'Endpoints', namespace: manifest.namespace, name: manifest.name }, budget),
     ])
     const state = ofLeader ?? (agent === leaderAgent ? null : await stateOf(agent, signal))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { MatriarchClient } from '../client/client.ts'
+import { MatriarchClient, UnreachableError } from '../client/client.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import type { Gateway, Request } from '../http/gateway.ts'
 import { type Budget, budgetOf } from '../ports/clock.ts'
@@ -690,4 +690,29 @@ test('a drain that a label holds up is named: that of a copy under way, or of a 
   assert.match(await saidWith({ 'spilo-role': 'master' }), /^False: a drain of node node0 .*no member leads/)
   assert.match(await saidWith({ 'spilo-role': 'replica' }), /^True/)
   assert.match(await saidWith({ 'critical-operation': 'true' }, {}), /^True/)
+})
+
+test('a leader whose node is silent is asked once, and Writable ends before any other work', async (t) => {
+  const { objects } = members(t, { ttl: 30 })
+  const agent = MatriarchClient.prototype
+  const topology = await agent.cluster()
+  t.mock
+    .method(agent, 'cluster', async () => topology)
+    .mock.mockImplementationOnce(async () => {
+      throw new UnreachableError('no answer')
+    })
+  const verdict = { code: 'not-known', sentence: 'shop-0 does not answer.' }
+  const states = t.mock.method(agent, 'state', async () => ({ verdict }))
+  t.mock.method(agent, 'configure', async () => ({}))
+  const object = {
+    apiVersion: API_VERSION,
+    kind: 'postgresql',
+    metadata: { name: 'shop', namespace: 'a' },
+    spec: { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...TLS },
+    status: { conditions: [{ type: 'Writable', status: 'True' }] },
+  }
+  const writes = await site(TLS, { ...objects, 'postgresqls/shop': object }).writesOfLook()
+  assert.match(writes, /"type":"Writable","status":"Unknown".*^poddisruptionbudgets/ms)
+  assert.equal(states.mock.callCount(), 1)
+  assert.match(writes, /"phase":"Degraded"/)
 })

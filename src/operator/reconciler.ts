@@ -18,7 +18,7 @@ import { nodesCondition } from './core/nodes-condition.ts'
 import { access } from './core/objects/access.ts'
 import type { Protection } from './core/objects/budgets.ts'
 import { services } from './core/objects/services.ts'
-import { clusterStatus, deletingStatus, failedStatus, invalidStatus, waitsFor } from './core/status.ts'
+import { clusterStatus, deletingStatus, endOfWrites, failedStatus, invalidStatus, waitsFor } from './core/status.ts'
 import { judgeRestarts, withRestart } from './core/steps/futile-restarts.ts'
 import { otherStore } from './core/steps/other-store.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
@@ -249,6 +249,8 @@ async function make(
     { password: system.agent, previous: applied?.previousAgent || applied?.agent || '' },
     scope.budget.signal,
   )
+  // What follows can wait for a lost leader, and the whole status comes after it.
+  await report.tell((previous, now) => endOfWrites(seen, previous, now))
   if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return SOON_MS
   return advance(scope, report, { ...foundation, seen, failures, directory })
 }

@@ -96,8 +96,10 @@ function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted:
   const leader = members?.find(({ isLeader }) => isLeader)
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const serves = leader?.isHealthy && verdict?.writes !== 'no'
+  // The member key of a lost leader says "running" until the failover.
+  const isWhole = healthy >= wanted && !(verdict?.writes === 'unknown' && leader?.isOutOfReach)
   return {
-    phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : healthy >= wanted ? 'Healthy' : 'Degraded',
+    phase: wanted === 0 ? 'Stopped' : !serves ? 'Unavailable' : isWhole ? 'Healthy' : 'Degraded',
     currentPrimary: leader?.name ?? null,
     targetPrimary: step.kind === 'switchover' ? step.to : (leader?.name ?? null),
     readyInstances: healthy,
@@ -106,9 +108,18 @@ function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted:
 }
 
 /** @param otherwise the message where there is no leader */
-function writable({ verdict }: MemberFacts, otherwise: string): Condition {
+function writable({ verdict }: Pick<MemberFacts, 'verdict'>, otherwise: string): Condition {
   const known = condition('Writable', verdict?.writes === 'yes', verdict?.message ?? otherwise)
   return verdict?.writes === 'unknown' ? { ...known, status: 'Unknown', reason: 'NotKnown' } : known
+}
+
+/** Ends a `Writable` that is no longer true, and changes nothing else. */
+export function endOfWrites(facts: Pick<MemberFacts, 'verdict'>, previous: JsonObject, nowIso: string): JsonObject {
+  const now = writable(facts, 'no member is known to be the leader')
+  const wasTrue = listAt(previous, 'conditions').some(
+    (one) => textAt(one, 'type') === now.type && textAt(one, 'status') === 'True',
+  )
+  return wasTrue && now.status !== 'True' ? { conditions: withConditions(previous, [now], nowIso) } : {}
 }
 
 /** The part of the status that needs no manifest. */
