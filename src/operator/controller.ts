@@ -2,14 +2,15 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type ApiFailure, type KubernetesApi, type Reference, referenceOf, type WatchedKind } from './api.ts'
+import { type ApiFailure, type KubernetesApi, type Reference, referenceOf, troubleOf, type WatchedKind } from './api.ts'
 import { BackupController } from './backups/controller.ts'
 import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
-import { eventObject, leftoversEvent } from './core/events.ts'
+import { type ClusterEvent, eventObject, leftoversEvent, lostPoolerEvent } from './core/events.ts'
 import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { backupEvidence } from './core/health.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { memberKeyOf } from './core/member-key.ts'
+import { POOLER_LABELS } from './core/objects/pooler.ts'
 import { durationMs, type Settings } from './core/settings.ts'
 import { isDrained } from './core/steps/drained-node.ts'
 import { POSTGRES_TEAM } from './core/teams/mappings.ts'
@@ -18,6 +19,7 @@ import { followNamespace } from './namespaces.ts'
 import { UPDATE_REQUIRED } from './observation.ts'
 import { OWNED_KINDS, type OwnedObject, OwnedObjects } from './owned-objects.ts'
 import type { Reconciler } from './reconciler.ts'
+import { type PlacedPod, placedPod, SilentNodes } from './silent-nodes.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
 interface Deps {
@@ -27,6 +29,7 @@ interface Deps {
   readonly settings: Settings
   readonly reconciler: Reconciler
   readonly vitals: Vitals
+  readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
   /** An empty name stands for all. */
   readonly namespaces: readonly string[]
   /** Only objects with this value of the annotation are this operator's; empty: those without it. */
@@ -39,13 +42,15 @@ const NODES = { apiVersion: 'v1', kind: 'Node' } as const
 const CONTROLLER = 'acid.zalan.do/controller'
 const LIST_MS = 30_000
 const PAUSE_MS = 2000
+/** For a pooler on a silent node. Later, that node may be back. */
+const DELETE_MS = 5000
 /** A watch that ends at once would list everything again and again. */
 const ROUND_MS = 1000
 /** For an installation whose RBAC is older than the operator. */
 const ROUND_MAX_MS = 60_000
 
 /**
- * Looks at a cluster when its manifest or one of its pods changes, when a node is drained, and now and then. It keeps nothing that the API
+ * Looks at a cluster when its manifest or one of its pods changes, when a node is drained or silent, and now and then. It keeps nothing that the API
  * server does not have: it can be killed at any moment, and there may be none for days while the agents go on by themselves.
  */
 export class Controller {
@@ -54,8 +59,7 @@ export class Controller {
   readonly #backups: BackupController
   readonly #clusters = new Map<string, Reference>()
   readonly #uids = new Map<string, string>()
-  /** Node and cluster by pod. */
-  readonly #places = new Map<string, { readonly node: string; readonly cluster: string }>()
+  readonly #places: SilentNodes
   readonly #seen = new Map<string, string>()
   readonly #cordoned = new Set<string>()
 
@@ -69,6 +73,13 @@ export class Controller {
       groupOf: ({ namespace }) => namespace,
       restMs: durationMs(settings.resync_period) ?? 1_800_000,
       work: (reference, signal) => this.#reconcile(reference, signal),
+    })
+    this.#places = new SilentNodes({
+      clock,
+      probe: deps.probe,
+      isManaged: (pod) => this.#clusters.has(clusterKey(pod)),
+      memberIsSilent: (pod, isNews) => this.#lookAt(pod, isNews ? 'urgent' : 'progress'),
+      poolerIsLost: (pod) => void this.#deletePooler(pod),
     })
   }
 
@@ -98,7 +109,22 @@ export class Controller {
           signal,
           () => vitals.forgetClusters(namespace),
         ),
-        this.#follow(PODS, namespace, settings.cluster_labels, (object, isGone) => this.#pod(object, isGone), signal),
+        this.#follow(
+          PODS,
+          namespace,
+          settings.cluster_labels,
+          (object, isGone) => this.#pod(object, isGone),
+          signal,
+          () => this.#places.forgetPods(namespace, 'members'),
+        ),
+        this.#follow(
+          PODS,
+          namespace,
+          POOLER_LABELS,
+          (object, isGone) => this.#pooler(object, isGone),
+          signal,
+          () => this.#places.forgetPods(namespace, 'poolers'),
+        ),
         ...(settings.enable_postgres_team_crd
           ? [this.#follow(POSTGRES_TEAM, namespace, {}, (object, isGone) => this.#team(object, isGone), signal)]
           : []),
@@ -126,6 +152,7 @@ export class Controller {
       ]),
       ...namespaces.filter(Boolean).map((namespace) => this.#followNamespace(namespace, signal)),
       this.#backups.run(signal),
+      this.#places.run(signal),
       this.#follow(NODES, '', {}, (object, isGone) => this.#node(object, isGone), signal),
     ])
   }
@@ -206,12 +233,30 @@ export class Controller {
 
   /** In an event too: the owner of a cluster seldom reads the operator's log. */
   async #warnOfLeftovers(reference: Reference, object: JsonObject): Promise<void> {
-    const { api, clock, log, settings } = this.#deps
-    const event = leftoversEvent(reference, settings)
-    log.warning(`${keyOf(reference)} is deleted. ${event.message}`)
-    const about = { ...reference, uid: textAt(object, 'metadata', 'uid') }
+    const event = leftoversEvent(reference, this.#deps.settings)
+    this.#deps.log.warning(`${keyOf(reference)} is deleted. ${event.message}`)
+    await this.#note({ ...reference, uid: textAt(object, 'metadata', 'uid') }, event)
+  }
+
+  async #note(about: JsonObject, event: ClusterEvent): Promise<void> {
+    const { api, clock } = this.#deps
     const nowIso = new Date(clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
     await api.create(eventObject(about, event, nowIso), budgetOf(clock, LIST_MS, new AbortController().signal))
+  }
+
+  /** A Service drops an ending pod at once. If the pod runs after all, it serves its clients for the grace period, as in a drain. */
+  async #deletePooler(pod: PlacedPod): Promise<void> {
+    const { api, clock, log } = this.#deps
+    const { namespace, name, cluster, node, pooler } = pod
+    const key = clusterKey(pod)
+    const reference = { ...PODS, namespace, name }
+    const budget = budgetOf(clock, DELETE_MS, new AbortController().signal)
+    const outcome = await api.delete(reference, budget, { uid: pooler?.uid ?? '' })
+    if ('reason' in outcome) log.warning(`${key}: node ${node} does not answer. ${troubleOf(reference, outcome)}`)
+    if (outcome.kind !== 'done') return
+    const event = lostPoolerEvent(name, node)
+    log.warning(`${key}: ${event.message}`)
+    await this.#note({ ...CLUSTERS, namespace, name: cluster, uid: this.#uids.get(key) ?? '' }, event)
   }
 
   /** Mappings are transitive, so any cluster may be concerned. */
@@ -258,13 +303,19 @@ export class Controller {
     ])
     const lane = this.#seen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
     if (this.#isNew(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
-    this.#places.set(`pod ${namespace}/${name}`, { node: textAt(object, 'spec', 'nodeName'), cluster: key })
-    if (isGone) for (const kept of [this.#seen, this.#places]) kept.delete(`pod ${namespace}/${name}`)
+    this.#places.notice(placedPod(object, textAt(labels, this.#deps.settings.cluster_name_label), null), isGone)
+    if (isGone) this.#seen.delete(`pod ${namespace}/${name}`)
+  }
+
+  #pooler(object: JsonObject, isGone: boolean): void {
+    const pooler = textAt(object, 'metadata', 'labels', 'connection-pooler')
+    this.#places.notice(placedPod(object, pooler.replace(/-pooler(-repl)?$/, ''), pooler), isGone)
   }
 
   #node(object: JsonObject, isGone: boolean): void {
     const isCordoned = !isGone && isDrained(object, this.#deps.settings)
     const { name } = namesOf(object)
+    if (isGone) this.#places.forgetNode(name)
     if (isCordoned === this.#cordoned.has(name)) return
     if (isCordoned) this.#cordoned.add(name)
     else this.#cordoned.delete(name)
@@ -272,10 +323,12 @@ export class Controller {
   }
 
   #lookAtNodes(names: ReadonlySet<string>): void {
-    for (const { node, cluster: key } of this.#places.values()) {
-      const cluster = this.#clusters.get(key)
-      if (cluster && names.has(node)) this.#queue.add(key, cluster, 'urgent')
-    }
+    for (const pod of this.#places.pods) if (!pod.pooler && names.has(pod.node)) this.#lookAt(pod, 'urgent')
+  }
+
+  #lookAt(pod: PlacedPod, lane: Lane): void {
+    const cluster = this.#clusters.get(clusterKey(pod))
+    if (cluster) this.#queue.add(keyOf(cluster), cluster, lane)
   }
 
   #isNew(key: string, value: string): boolean {
@@ -300,4 +353,8 @@ function namesOf(object: JsonObject): Pick<Reference, 'namespace' | 'name'> {
 
 function keyOf({ namespace, name }: Reference): string {
   return `${namespace}/${name}`
+}
+
+function clusterKey({ namespace, cluster }: PlacedPod): string {
+  return `${namespace}/${cluster}`
 }

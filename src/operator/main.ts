@@ -26,6 +26,7 @@ import { imageVersions } from './image-versions.ts'
 import { Lease } from './lease.ts'
 import { yamlValue } from './parts/yaml-value.ts'
 import { Reconciler } from './reconciler.ts'
+import { probeHost } from './silent-nodes.ts'
 
 const USAGE = `usage: matriarch operator
        matriarch operator definition | settings
@@ -104,7 +105,13 @@ async function perform(args: readonly string[]): Promise<number> {
     { namespace: own, name: `postgres-operator-${share}` },
   )
   const work = (held: AbortSignal): Promise<void> =>
-    new Controller({ ...common, namespaces, controllerId, reconciler: new Reconciler(common, namespaces) }).run(held)
+    new Controller({
+      ...common,
+      namespaces,
+      controllerId,
+      probe: probeHost,
+      reconciler: new Reconciler(common, namespaces),
+    }).run(held)
   await lease.whileHeld((held) => vitals.whileWorking(() => work(held)), end.signal)
   await logging.flush()
   return 0

@@ -67,6 +67,11 @@ export function newPasswordEvent(user: string, secret: string): ClusterEvent {
   }
 }
 
+export function lostPoolerEvent(pod: string, node: string): ClusterEvent {
+  const message = `node ${node} does not answer, so its pooler pod ${pod} is deleted and new clients go to the other poolers`
+  return { type: 'Warning', reason: 'PoolerLost', message }
+}
+
 /** Pods first: an agent that still runs would create its ConfigMaps again. */
 const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
 

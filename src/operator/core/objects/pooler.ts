@@ -26,6 +26,8 @@ const COMMAND = ['/usr/lib/matriarch/node/node', '/usr/lib/matriarch-image/poole
 /** As a container's first process, Node.js misses a SIGTERM that comes while it starts: the pod would last its whole grace period. */
 const INIT = ['/usr/bin/tini', '--']
 
+export const POOLER_LABELS = { application: 'db-connection-pooler' } as const
+
 type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
 
 /** What a pooler consists of. */
@@ -58,7 +60,7 @@ export function poolerObjects(
   const name = poolerName(manifest.name, role)
   const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
   // Not the labels of the cluster: agents take every pod with these for a member.
-  const own = { application: 'db-connection-pooler', 'connection-pooler': name }
+  const own = { ...POOLER_LABELS, 'connection-pooler': name }
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
   // The pooler carries the clients through a restart.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations

@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { ManualClock } from '../../test/support/manual-clock.ts'
+import { aborted } from '../ports/clock.ts'
+import { probeHost, SilentNodes } from './silent-nodes.ts'
+
+/** @param layout such as `m1@a p1@b`: the member `m1` on node `a`, and the pooler pod `p1` on `b`. A pod's address is its name. */
+async function watching(t: TestContext, layout: string, silent = new Set<string>()) {
+  const clock = new ManualClock()
+  const seen = { probes: 0, members: [] as string[], poolers: [] as string[] }
+  const nodes = new SilentNodes({
+    clock,
+    probe: async (ip, signal) => {
+      seen.probes += 1
+      return !silent.has(ip) || (await aborted(signal)) !== null
+    },
+    isManaged: () => true,
+    memberIsSilent: ({ name }) => seen.members.push(name),
+    poolerIsLost: ({ name }) => seen.poolers.push(name),
+  })
+  for (const [name = '', node = ''] of layout.split(' ').map((one) => one.split('@'))) {
+    const pooler = name.startsWith('m') ? null : { name: name.charAt(0), uid: name }
+    nodes.notice({ namespace: 'a', name, cluster: 'shop', node, ip: name, pooler }, false)
+  }
+  const end = new AbortController()
+  t.after(() => end.abort())
+  void nodes.run(end.signal)
+  await clock.advance(1)
+  const lose = async (names: string, forMs: number): Promise<typeof seen> => {
+    silent.clear()
+    for (const name of names.split(' ')) silent.add(name)
+    await clock.advance(forMs)
+    return seen
+  }
+  return { nodes, seen, lose }
+}
+
+test('a node that answers costs one probe in a round, however many pods it has', async (t) => {
+  assert.equal((await watching(t, 'm1@a m2@a m3@a p1@a m4@b')).seen.probes, 2)
+})
+
+test('the members of a lost node are reported within 5 s, and not for ever', async (t) => {
+  const { lose } = await watching(t, 'm1@a m2@a m3@b')
+  assert.deepEqual((await lose('m1 m2', 5000)).members.toSorted(), ['m1', 'm2'])
+  const reports = (await lose('m1 m2', 120_000)).members.length
+  assert.equal((await lose('m1 m2', 30_000)).members.length, reports)
+})
+
+test('a pooler on a lost node is given up within 8 s, and once', async (t) => {
+  const { lose } = await watching(t, 'm1@a p1@a p2@b m2@c')
+  assert.deepEqual((await lose('m1 p1', 8000)).poolers, ['p1'])
+  assert.deepEqual((await lose('m1 p1', 60_000)).poolers, ['p1'])
+})
+
+for (const [why, layout, silent] of [
+  ['another pod on its node answers', 'm1@a p1@a p2@b', 'p1'],
+  ['it is the last pod of its pooler', 'p1@a q1@b m1@c', 'p1'],
+  ['the other pods of its pooler are lost with it', 'p1@a p2@a m1@b m2@c', 'p1 p2'],
+  ['a policy closes all poolers to the operator', 'p1@a p2@b m1@b m2@c', 'p1 p2'],
+  ['the operator reaches only its own node', 'p1@a p2@b m1@c', 'p2 m1'],
+  ['the operator reaches no node', 'p1@a p2@b', 'p1 p2'],
+] as const)
+  test(`a silent pooler stays if ${why}`, async (t) => {
+    assert.deepEqual((await (await watching(t, layout)).lose(silent, 30_000)).poolers, [])
+  })
+
+test('a pooler stays through a short silence, and on a node that has never answered', async (t) => {
+  const { lose } = await watching(t, 'p1@a p2@b')
+  await lose('p1', 5000)
+  assert.deepEqual((await lose('', 30_000)).poolers, [])
+  const never = await watching(t, 'p1@a p2@b', new Set(['p1']))
+  assert.deepEqual((await never.lose('p1', 30_000)).poolers, [])
+})
+
+test('pods that a new list lacks are forgotten', async (t) => {
+  const { nodes } = await watching(t, 'm1@a p1@a')
+  nodes.forgetPods('other', 'members')
+  nodes.forgetPods('', 'poolers')
+  assert.deepEqual(
+    [...nodes.pods].map(({ name }) => name),
+    ['m1'],
+  )
+})
+
+test('a host answers whether it accepts or refuses, and not after the time is over', async (t) => {
+  const server = createServer((socket) => socket.destroy())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  assert.equal(await probeHost('127.0.0.1', t.signal, port), true)
+  const end = new AbortController()
+  const late = probeHost('127.0.0.1', end.signal, port)
+  end.abort()
+  assert.equal(await late, false)
+  await once(server.close(), 'close')
+  assert.equal(await probeHost('127.0.0.1', t.signal, port), true)
+})

@@ -1,0 +1,155 @@
+/**
+ * Kubernetes needs most of a minute to notice a node that has lost power, and until then no watched object changes. So the operator
+ * probes the nodes of its pods: one TCP connection for each node and round, however many clusters run there.
+ *
+ * A silence may be the operator's own. So a node counts only if it has answered before, and a pooler is given up only while at least
+ * half of the nodes answer, and another pod of the same pooler does.
+ */
+import { connect } from 'node:net'
+import type { JsonObject } from '../cluster/text/json.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
+import { listAt, textAt } from './core/fields.ts'
+
+export interface PlacedPod {
+  readonly namespace: string
+  readonly name: string
+  readonly cluster: string
+  readonly node: string
+  /** Empty: no Service would count it as ready. */
+  readonly ip: string
+  /** `null`: it is a member. */
+  readonly pooler: { readonly name: string; readonly uid: string } | null
+}
+
+interface Deps {
+  readonly clock: Clock
+  /** Whether the host of this address answers before the signal aborts. */
+  readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
+  readonly isManaged: (pod: PlacedPod) => boolean
+  /** Called in each round while a member's silence is recent. */
+  readonly memberIsSilent: (pod: PlacedPod, isNews: boolean) => void
+  /** Called once for each silence of its node. */
+  readonly poolerIsLost: (pod: PlacedPod) => void
+}
+
+const ROUND_MS = 2000
+/** Linux repeats a lost request for a connection after 1 s. */
+const PROBE_MS = 1500
+const POOLER_LOST_ROUNDS = 2
+/** By then Kubernetes has marked the pods of a lost node, so the silence has another cause. */
+const RECENT_ROUNDS = 30
+/** The agent's. No pooler listens there, so its kernel answers, however busy PgBouncer is. */
+const PORT = 8008
+
+export class SilentNodes {
+  readonly #deps: Deps
+  readonly #pods = new Map<string, PlacedPod>()
+  /** For how many rounds each node has been silent. One that has never answered has no entry. */
+  readonly #rounds = new Map<string, number>()
+
+  constructor(deps: Deps) {
+    this.#deps = deps
+  }
+
+  get pods(): Iterable<PlacedPod> {
+    return this.#pods.values()
+  }
+
+  notice(pod: PlacedPod, isGone: boolean): void {
+    const key = `${pod.namespace}/${pod.name}`
+    if (isGone) this.#pods.delete(key)
+    else this.#pods.set(key, pod)
+  }
+
+  /** Before a new list: a pod may have been deleted between two watches. @param namespace empty: all */
+  forgetPods(namespace: string, kind: 'members' | 'poolers'): void {
+    for (const [key, pod] of this.#pods) {
+      if ((namespace === '' || pod.namespace === namespace) && (pod.pooler ? 'poolers' : 'members') === kind)
+        this.#pods.delete(key)
+    }
+  }
+
+  forgetNode(name: string): void {
+    this.#rounds.delete(name)
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) await Promise.all([this.#round(signal), this.#deps.clock.sleep(ROUND_MS, signal)])
+  }
+
+  async #round(signal: AbortSignal): Promise<void> {
+    const { isManaged, memberIsSilent } = this.#deps
+    const ready = [...this.pods].filter((pod) => pod.ip !== '' && pod.node !== '' && isManaged(pod))
+    const byNode = new Map<string, PlacedPod[]>()
+    for (const pod of ready) {
+      const here = byNode.get(pod.node) ?? []
+      byNode.set(pod.node, here)
+      // Members first: a NetworkPolicy has to let the operator reach them.
+      if (pod.pooler) here.push(pod)
+      else here.unshift(pod)
+    }
+    const silent = new Set<string>()
+    await Promise.all(
+      [...byNode].map(async ([node, pods]) => {
+        const rounds = this.#rounds.get(node)
+        if ((await this.#answers(pods.slice(0, 1), signal)) || (await this.#answers(pods, signal)))
+          this.#rounds.set(node, 0)
+        else if (rounds !== undefined && !signal.aborted) {
+          this.#rounds.set(node, rounds + 1)
+          silent.add(node)
+          for (const pod of pods) if (!pod.pooler && rounds < RECENT_ROUNDS) memberIsSilent(pod, rounds === 0)
+        }
+      }),
+    )
+    const answering = [...byNode.keys()].filter((node) => this.#rounds.get(node) === 0)
+    if (signal.aborted || silent.size > answering.length) return
+    const lost = ready.filter(({ pooler, node }) => pooler && this.#rounds.get(node) === POOLER_LOST_ROUNDS)
+    await Promise.all(lost.map((pod) => this.#giveUp(pod, ready, signal)))
+  }
+
+  async #giveUp(pod: PlacedPod, ready: readonly PlacedPod[], signal: AbortSignal): Promise<void> {
+    const others = ready.filter(
+      ({ namespace, pooler, node }) =>
+        namespace === pod.namespace && pooler?.name === pod.pooler?.name && this.#rounds.get(node) === 0,
+    )
+    if (await this.#answers(others, signal)) this.#deps.poolerIsLost(pod)
+  }
+
+  /** Whether any of them does. Each probe has its own signal, since a node can have hundreds of pods. */
+  async #answers(pods: readonly PlacedPod[], signal: AbortSignal): Promise<boolean> {
+    const { clock, probe } = this.#deps
+    if (signal.aborted) return false
+    const probes = pods.map(({ ip }) =>
+      withBudget(clock, PROBE_MS, new AbortController().signal, (budget) => probe(ip, budget.signal)),
+    )
+    return (await Promise.all(probes)).includes(true)
+  }
+}
+
+/** @param pooler the name of its Deployment; `null`: it is a member */
+export function placedPod(pod: JsonObject, cluster: string, pooler: string | null): PlacedPod {
+  const field = (key: string): string => textAt(pod, 'metadata', key)
+  const isReady = listAt(pod, 'status', 'conditions').some(
+    (one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True',
+  )
+  return {
+    namespace: field('namespace'),
+    name: field('name'),
+    cluster,
+    node: textAt(pod, 'spec', 'nodeName'),
+    ip: isReady && field('deletionTimestamp') === '' ? textAt(pod, 'status', 'podIP') : '',
+    pooler: pooler === null ? null : { name: pooler, uid: field('uid') },
+  }
+}
+
+/** A refusal is an answer too. */
+export function probeHost(host: string, signal: AbortSignal, port = PORT): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, signal })
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'ECONNREFUSED'))
+    socket.on('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+  })
+}

@@ -1,0 +1,1 @@
+export { ManualClock } from '../../src/api/testing/clocks.ts'
