@@ -100,6 +100,30 @@ story('a new cluster has no plain REST API, and its replica verifies the primary
   assert.equal(said?.match(/Reload request received/g)?.length, 2, said ?? 'matriarchctl has failed')
 })
 
+story(
+  "clients write on while Kubernetes calls the primary's pod not ready, as after the death of its kubelet",
+  async () => {
+    const leader = await orders.settled()
+    const node = (await orders.pods()).find(({ metadata }) => metadata.name === leader)?.spec.nodeName ?? ''
+    const startKubelet = place.lab.nodes.stopKubelet(node)
+    const conditions = '-o=jsonpath={.items[*].endpoints[*].conditions}'
+    const endpoint = async (): Promise<{ ready: boolean; serving: boolean }> =>
+      JSON.parse(
+        await kubectl(place.lab.api, ['get', 'endpointslices', '-l=kubernetes.io/service-name=orders', conditions]),
+      )
+    // The node controller would write this only after its grace period.
+    const status = { conditions: [{ type: 'Ready', status: 'False' }] }
+    await until('the Service knows that the pod is not ready', SETTLE_MS, async () => {
+      await place.lab.api.call('PATCH', `${NAMESPACE}/pods/${leader}/status`, { status })
+      return !(await endpoint()).serving
+    })
+    assert.equal((await endpoint()).ready, true)
+    await clients('orders').ask('CREATE TABLE written (); DROP TABLE written')
+    startKubelet()
+    await until('the pod is ready again', SETTLE_MS, async () => (await endpoint()).serving)
+  },
+)
+
 story('one pooler leads to the primary, the other to the replica', async () => {
   await orders.change({ connectionPooler: {}, enableReplicaConnectionPooler: true })
   await orders.settled()
