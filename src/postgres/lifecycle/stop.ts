@@ -41,13 +41,13 @@ export async function stopServer(
     ...(offer ? { onShutdownCheckpoint: (positions) => (offered = offer(positions)) } : {}),
   }
   const end = await shutDown(parts, hooked, signal, isCalledOff)
+  // The hook may be releasing the lock: the caller must not decide about it meanwhile.
+  await Promise.allSettled([offered])
+  parts.problems.report('shutdown_waits', null)
   if (end === 'called off') {
     server.settle('stopped')
     return 'failed'
   }
-  // The hook may be releasing the lock: the caller must not decide about it meanwhile.
-  await Promise.allSettled([offered])
-  parts.problems.report('shutdown_waits', null)
   if (end === 'failed' || !(request.untilFenced || (await server.killed.waitForEnd(signal)))) {
     log.warning('PostgreSQL could not be stopped, and some of its processes may still run')
     if (!request.forRestart) server.enters('stop failed')

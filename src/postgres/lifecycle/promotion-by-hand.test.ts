@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { recordedLog } from '../../../test/support/server.ts'
+import { MemberProblems } from '../../cluster/reports/member-problem.ts'
+import { systemClock } from '../../system/clock.ts'
+import { Lifecycle } from './lifecycle.ts'
+import type { LifecycleParts } from './start.ts'
+
+const never = new AbortController().signal
+const RESTART = { upstream: null, role: 'replica', timeoutMs: null, reload: false } as const
+
+/** A standby without a process. A signal or a start rejects, so each test ends before its first effect on a server. */
+function standby(t: TestContext, paused: boolean) {
+  const path = mkdtempSync(join(tmpdir(), 'by-hand-'))
+  t.after(() => rmSync(path, { recursive: true }))
+  const signalFile = join(path, 'standby.signal')
+  writeFileSync(signalFile, '')
+  const host = { paused, isAlive: true, duringCheckpoint: () => {}, whileFilesAreWritten: () => {} }
+  const postmaster = {
+    get pid(): never {
+      throw new Error('signalled')
+    },
+  }
+  const problems = new MemberProblems()
+  const parts = {
+    clock: systemClock,
+    log: recordedLog(),
+    problems,
+    config: () => ({ postgresql: {} }),
+    settings: () => host,
+    callbacks: {},
+    server: {
+      role: 'replica',
+      isAlive: () => host.isAlive,
+      current: () => (host.isAlive ? postmaster : null),
+      enters() {},
+      settle() {},
+    },
+    sql: { forgetObservation() {}, checkpoint: async () => host.duringCheckpoint() },
+    dataDirectory: { path, hasRecoverySignal: async () => existsSync(signalFile) },
+    files: {
+      async putRecoverySettings() {
+        if (!(host.paused && host.isAlive)) writeFileSync(signalFile, '')
+        host.whileFilesAreWritten()
+      },
+    },
+  } as unknown as LifecycleParts
+  const nothing = async (): Promise<void> => {}
+  const beforeStart = () => Promise.reject(new Error(`started as a ${existsSync(signalFile) ? 'standby' : 'primary'}`))
+  const lifecycle = new Lifecycle(parts, { beforeFollowing: nothing, beforeStart, beforePromotion: nothing })
+  return { host, problems, lifecycle, promote: () => rmSync(signalFile, { force: true }) }
+}
+
+test('a stop that is called off no longer reports that it waits for its restartpoint', async (t) => {
+  const { host, problems, lifecycle, promote } = standby(t, true)
+  host.duringCheckpoint = () => {
+    problems.report('shutdown_waits', 'the shutdown of PostgreSQL waits for a CHECKPOINT')
+    promote()
+  }
+  assert.equal(await lifecycle.follow(RESTART, never), 'failed')
+  assert.deepEqual(problems.list, [])
+})
