@@ -105,11 +105,15 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
-    const { server, settings, sql } = this.#parts
+    const { settings, sql } = this.#parts
     sql.forgetObservation()
-    const mayBePromoted = request.unlessPromoted === true && settings().paused && server.isAlive()
-    const isCalledOff = mayBePromoted ? () => this.#isLeftToDba() : undefined
-    const outcome = await stopServer(this.#parts, request, signal, isCalledOff)
+    // The pause may begin during the restartpoint. A missing signal file shows a promotion only if the last check still found it.
+    let mayBePromoted = false
+    const isCalledOff = (): Promise<boolean> => {
+      mayBePromoted = settings().paused
+      return this.#isLeftToDba()
+    }
+    const outcome = await stopServer(this.#parts, request, signal, request.unlessPromoted ? isCalledOff : undefined)
     // A failover from a disk that hangs does not wait for that disk.
     if (!request.untilFenced) await this.#awaitCopying(signal)
     return mayBePromoted && outcome === 'stopped' && (await this.#reopensPrimary(request, signal)) ? 'failed' : outcome

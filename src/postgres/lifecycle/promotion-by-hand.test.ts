@@ -63,3 +63,12 @@ test('a stop that is called off no longer reports that it waits for its restartp
   assert.equal(await lifecycle.follow(RESTART, never), 'failed')
   assert.deepEqual(problems.list, [])
 })
+
+test('a restart is called off if the DBA pauses and promotes during its restartpoint', async (t) => {
+  const { host, lifecycle, promote } = standby(t, false)
+  host.duringCheckpoint = () => {
+    host.paused = true
+    promote()
+  }
+  assert.equal(await lifecycle.follow(RESTART, never), 'failed')
+})
