@@ -244,9 +244,9 @@ export class Lifecycle implements ServerLifecycle {
     const turn = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
     if (turn.means === 'reload') return this.#turnByReload(turn, request, signal)
     const start = { role: request.role, timeoutMs: request.timeoutMs, following: request }
-    return turn.means === 'start'
-      ? this.#start(start, turn.callback, signal)
-      : this.#restart(start, turn.callback, signal)
+    if (turn.means === 'restart') return this.#restart(start, turn.callback, signal)
+    // In a pause a running server gets no standby.signal, and it may have ended since.
+    return (await this.#staysStandby(start, signal)) ? this.#start(start, turn.callback, signal) : 'failed'
   }
 
   async #turnByReload({ callback }: Turn, { role, upstream }: FollowRequest, signal: AbortSignal): Promise<'running'> {

@@ -72,3 +72,12 @@ test('a restart is called off if the DBA pauses and promotes during its restartp
   }
   assert.equal(await lifecycle.follow(RESTART, never), 'failed')
 })
+
+test('a server that ends while its files are written in a pause does not start without standby.signal', async (t) => {
+  const { host, lifecycle, promote } = standby(t, true)
+  host.whileFilesAreWritten = () => {
+    if (host.isAlive) promote()
+    host.isAlive = false
+  }
+  await assert.rejects(lifecycle.follow(RESTART, never), /started as a standby/)
+})
