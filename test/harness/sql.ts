@@ -10,6 +10,8 @@ export interface ServerAddress {
   readonly database?: string
   /** The connection uses TLS, and trusts this certificate. */
   readonly ca?: string
+  /** The connection uses TLS and trusts any certificate, as with `sslmode=require`. */
+  readonly requiresTls?: boolean
   /** Settings of the session, as in `-c name=value`. */
   readonly settings?: Readonly<Record<string, string>>
 }
@@ -43,6 +45,7 @@ export class Session {
       database: address.database ?? 'postgres',
       options: settings.join(' '),
       connectionTimeoutMillis: limitMs,
+      ...(address.requiresTls ? { ssl: { rejectUnauthorized: false } } : {}),
       ...(address.ca === undefined ? {} : { ssl: { ca: address.ca } }),
     })
     const session = new Session(client)

@@ -59,9 +59,9 @@ async function ensureBase(folder: string): Promise<void> {
 }
 
 /** What the Containerfile copies, but for the package. @returns the directory */
-export function buildContext(folder: string): string {
+export function buildContext(folder: string, checkout = '.'): string {
   for (const part of ['packaging/image', 'extension', 'dist/image'])
-    cpSync(part, join(folder, part), { recursive: true })
+    cpSync(join(checkout, part), join(folder, part), { recursive: true })
   mkdirSync(join(folder, 'dist/packages'))
   return folder
 }
@@ -79,16 +79,21 @@ export interface BuiltImage {
   readonly close: () => Promise<unknown>
 }
 
-/** @param folder an empty one */
-export async function buildImage(folder: string): Promise<BuiltImage> {
+/** Builds the image of a built checkout into buildah's store. @param folder an empty one */
+export async function buildTagged(folder: string, tag: string, checkout = '.'): Promise<void> {
   await ensureBase(folder)
-  const context = buildContext(join(folder, 'context'))
+  const context = buildContext(join(folder, 'context'), checkout)
   const packaging = '"$1" packaging/build.mjs --only deb --fast --arch "$2" --out "$3/dist/packages"'
-  await sh('.', packaging, process.execPath, process.arch, context)
+  await sh(checkout, packaging, process.execPath, process.arch, context)
   const values = Object.entries(ARGUMENTS).map(([name, value]) => `--build-arg=${name}=${value}`)
-  const options = ['--isolation=chroot', '--pull-never', '--layers', `--from=${BASE}`, `--tag=${IMAGE}`]
+  const options = ['--isolation=chroot', '--pull-never', '--layers', `--from=${BASE}`, `--tag=${tag}`]
   await buildah('build', ...options, ...values, `--file=${context}/packaging/image/Containerfile`, context)
   await buildah('rmi', '--prune')
+}
+
+/** @param folder an empty one */
+export async function buildImage(folder: string): Promise<BuiltImage> {
+  await buildTagged(folder, IMAGE)
   const { OCIv1 } = JSON.parse(await buildah('inspect', '--type=image', IMAGE)) as { OCIv1: { config: Configuration } }
   const container = await buildah('from', '--pull-never', IMAGE)
   const env = Object.fromEntries(OCIv1.config.Env.map((one) => [one.split('=', 1)[0], one.slice(one.indexOf('=') + 1)]))
