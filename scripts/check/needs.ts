@@ -14,6 +14,7 @@ import { attempt, type Found, output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
 import { seaweedFs } from '../provision/conda.ts'
 import { nssWrapper, postgresExporter, rclone, tini } from '../provision/containers.ts'
+import { containerRuntime, hasCgroupV1, pauseImage, whyNoNodes } from '../provision/node-runtime.ts'
 import { postgresBin } from '../provision/postgres.ts'
 import { pythonEnvironment } from '../python.mjs'
 import { findZooKeeper } from '../zookeeper.mjs'
@@ -85,6 +86,14 @@ const FINDS = {
   },
   tini() {
     tini()
+  },
+  kubelets(options) {
+    // No installation can remedy that, so the test skips.
+    if (!hasCgroupV1()) return
+    bootstrap('command -v iptables || install_packages iptables', options)
+    const obstacle = whyNoNodes()
+    if (obstacle !== null) throw new Error(obstacle)
+    for (const fetch of [containerRuntime, pauseImage]) fetch()
   },
   sidecars() {
     for (const fetch of [nssWrapper, rclone, postgresExporter, seaweedFs]) fetch()

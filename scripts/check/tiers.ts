@@ -89,6 +89,7 @@ export const TABLE: readonly Row[] = [
       'test/harness/**',
       'test/support/**',
       'test/chaos/**',
+      'test/nodes/*',
       'test/security/**',
     ],
     except: ['**.pg', '**.etcd', '**.consul', '**.kubernetes', '**.zookeeper'],
@@ -147,6 +148,12 @@ export const TABLE: readonly Row[] = [
   { suite: 'kubernetes', tier: 'servers', files: ['test/kubernetes/**'], needs: PODS },
   { suite: 'operator', tier: 'servers', files: ['test/operator/chart'], needs: ['Kubernetes'] },
   { suite: 'operator', tier: 'long', files: ['test/operator/**'], needs: [...PODS, 'sidecars'] },
+  {
+    suite: 'nodes',
+    tier: 'long',
+    files: ['test/nodes/long/*'],
+    needs: ['root', 'etcd', 'tools', 'Kubernetes', 'tini', 'package contents', 'kubelets'],
+  },
   { suite: 'patroni', tier: 'servers', files: ['test/patroni/migration'], needs: [...STACK, 'Patroni'], dcs: 'chosen' },
   {
     // The older Patronis predate PostgreSQL 18, so these stay on the machine's versions.

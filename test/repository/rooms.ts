@@ -149,6 +149,8 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'test/harness/demo': { rooms: ['test/harness', 'system'], packages: ['node:'] },
   'test/chaos': { rooms: ['test/harness', 'test/simulation', 'system', 'fence'], packages: ['node:', 'yaml'] },
   'test/security': { rooms: ['test/harness', 'test/simulation', 'fence'], packages: ['node:'] },
+  'test/nodes': { rooms: ['test/harness', 'scripts/provision', 'system', 'fence'], packages: ['node:', 'yaml'] },
+  'bench/nodes': { rooms: ['bench', 'test/harness', 'test/nodes', 'test/simulation', 'system'], packages: ['node:'] },
   packaging: { rooms: ['cluster', 'ctl', 'agent'], packages: ['node:'] },
   'bench/gray': { rooms: ['test/harness', 'test/chaos', 'system'], packages: ['node:'] },
   'bench/losses': {

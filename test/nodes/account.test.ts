@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { byDeposedPrimary, longestFalseClaimMs, type Written } from './account.ts'
+
+const row = (sentAt: number, at: number, timeline = 1): Written => ({ node: 'c', seq: at, sentAt, at, timeline })
+const claims = (...pairs: [number, boolean][]) => pairs.map(([at, isWritable]) => ({ at, isWritable }))
+
+test('a primary is deposed for the rows that were sent after its successor had answered, and for no earlier one', () => {
+  const [slow, deposed] = [row(5, 30), row(21, 22)]
+  assert.deepEqual(byDeposedPrimary([row(0, 1), row(10, 20, 2), deposed, slow, row(40, 41, 2)]), [deposed])
+})
+
+test('a false claim lasts from the last write, or from its beginning, until the next write or its end', () => {
+  const rows = [row(0, 10), row(0, 100), row(0, 105)]
+  assert.equal(longestFalseClaimMs(rows, claims([0, true], [50, true]), 0), 90)
+  assert.equal(longestFalseClaimMs(rows, claims([0, true], [30, false], [90, true]), 0), 20)
+  assert.equal(longestFalseClaimMs(rows, claims([0, true], [15, false], [60, true]), 0), 40)
+  assert.equal(longestFalseClaimMs(rows, claims([0, true]), 101), 5)
+})
+
+test('a claim is false while writes have not resumed, and a late answer does not end it', () => {
+  const rows = [row(0, 10), { ...row(11, 50), isLate: true }]
+  assert.equal(longestFalseClaimMs(rows, claims([0, true], [200, true]), 0), 190)
+})

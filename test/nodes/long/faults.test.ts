@@ -1,0 +1,177 @@
+// What happens to the nodes of a strict synchronous cluster, with real kubelets, the image and the chart.
+import assert from 'node:assert/strict'
+import { after, before, type TestContext, test } from 'node:test'
+import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
+import { sleep } from '../../harness/wait.ts'
+import { kubectl } from '../control-plane.ts'
+import { enclose } from '../enclosure.ts'
+import { FAULTS, replaced, type Target, targetIn, withoutPower } from '../faults.ts'
+import { installChart, startLab } from '../lab.ts'
+import { conditionOf, holds } from '../objects.ts'
+import { CLUSTER } from '../observer.ts'
+import { POOLER, Scene } from '../scene.ts'
+
+const DEADLINE_MS = 3000
+/** The operator leaves a node that has been NotReady for a minute. Only waiting shows what it does not do then. */
+const PAST_THE_MINUTE_MS = 75_000
+
+const skip = !hasCgroupV1() && 'this machine has no cgroup v1'
+const folder = skip ? null : await enclose()
+let scene: Scene
+
+before(async () => {
+  if (folder === null) return
+  const lab = await startLab(folder)
+  await installChart()
+  scene = new Scene(lab, 'strict')
+  await scene.start(DEADLINE_MS)
+})
+
+after(() => folder === null || scene.clients.stop())
+
+/** @param promotions how many the fault must cause; `null`: any number */
+function fault(title: string, promotions: number | null, act: (target: Target, t: TestContext) => Promise<void>): void {
+  test(title, { skip }, async (t) => {
+    const target = await targetIn(scene)
+    const since = performance.now()
+    await act(target, t)
+    await scene.settle()
+    await scene.writes()
+    const outcome = await scene.outcome(since)
+    t.diagnostic(JSON.stringify(outcome))
+    assert.equal(outcome.lost, 0, 'acknowledged rows are lost')
+    assert.equal(outcome.byDeposedPrimary, 0, 'a deposed primary has acknowledged rows')
+    if (promotions !== null) assert.equal(outcome.promotions, promotions, 'promotions')
+  })
+}
+
+const reports = (reason: string): Promise<unknown> =>
+  scene.until(
+    `NodesHealthy has the reason ${reason}`,
+    () => conditionOf(scene.view.cluster, 'NodesHealthy')?.reason === reason,
+  )
+const behindService = (): string[] => scene.behind(CLUSTER).map(({ metadata }) => metadata.name)
+
+fault("power-loss: another member takes over when the primary's node loses power", 1, (target) =>
+  FAULTS['power-loss'](scene, target),
+)
+
+fault("partition: another member takes over when the primary's node is cut off from all others", 1, (target) =>
+  FAULTS.partition(scene, target),
+)
+
+fault("drain: the leader moves before the primary's node is drained", 1, (target) => FAULTS.drain(scene, target))
+
+fault(
+  'dead-kubelet: the Service keeps a primary whose pod is not ready, and then the leader moves',
+  1,
+  async (target) => {
+    const { name } = target.primary.metadata
+    const keepsWriting = async (): Promise<void> => {
+      await scene.until(`${name} is marked not ready`, () => !holds(scene.pod(name), 'Ready'))
+      await reports('NodeNotReady')
+      await scene.writes()
+      assert.deepEqual(behindService(), [name])
+    }
+    await Promise.all([FAULTS['dead-kubelet'](scene, target), keepsWriting()])
+  },
+)
+
+fault('api-cut: a primary whose node cannot reach the API server keeps leading, and keeps its clients', 0, (target) =>
+  FAULTS['api-cut'](scene, {
+    ...target,
+    async meanwhile() {
+      await sleep(PAST_THE_MINUTE_MS)
+      await scene.writes()
+      assert.deepEqual(behindService(), [target.primary.metadata.name])
+    },
+  }),
+)
+
+fault('pool-drain: the budget keeps the last standby while the nodes are drained in turn', 1, (target) =>
+  FAULTS['pool-drain'](scene, {
+    ...target,
+    async meanwhile() {
+      const { name, uid } = target.replicas[1].metadata
+      await reports('DrainBlocked')
+      const eviction = JSON.stringify({ apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } })
+      await assert.rejects(
+        kubectl(`create --raw /api/v1/namespaces/default/pods/${name}/eviction -f -`, eviction),
+        /disruption budget/,
+      )
+      await scene.writes()
+      assert.deepEqual([scene.pod(name)?.metadata.uid, scene.pod(name)?.metadata.deletionTimestamp], [uid, undefined])
+    },
+  }),
+)
+
+fault('operator-loss: the agents fail over without the operator, and another one reports the lost node', 1, (target) =>
+  FAULTS['operator-loss'](scene, {
+    ...target,
+    async meanwhile() {
+      await reports('NodeNotReady')
+      assert.equal(scene.view.cluster?.status?.phase, 'Degraded')
+    },
+  }),
+)
+
+fault('api-outage: no switchover follows when all nodes are NotReady', 0, (target) =>
+  FAULTS['api-outage'](scene, {
+    ...target,
+    async meanwhile() {
+      await reports('NodeNotReady')
+      await sleep(PAST_THE_MINUTE_MS)
+      await scene.writes()
+    },
+  }),
+)
+
+fault('pooler-loss: new connections get past a pooler whose node has lost power', null, async (_, t) => {
+  const enable = (isOn: boolean): Promise<string> =>
+    kubectl(`patch postgresql ${CLUSTER} --type=merge -p {"spec":{"enableConnectionPooler":${isOn}}}`)
+  await enable(true)
+  const pooler = await scene.until('two poolers serve', () => scene.behind(POOLER)[1])
+  await scene.settle()
+  const application = { table: 'pooled', kept: 0, fresh: 4, deadlineMs: DEADLINE_MS }
+  const clients = await scene.until('the pooler takes clients', () => scene.connect(POOLER, application))
+  const since = performance.now()
+  try {
+    const machine = scene.machineOf(pooler)
+    await withoutPower(machine, async () => {
+      const isLeft = (): boolean => scene.behind(POOLER).every(({ spec }) => spec.nodeName !== machine.name)
+      await scene.until('the Service has dropped that pooler', isLeft)
+      const dropped = performance.now()
+      t.diagnostic(`the Service led to the lost pooler for ${Math.round((dropped - since) / 1000)} s`)
+      const lastError = (): number => Math.max(dropped, clients.errors.at(-1)?.at ?? 0)
+      await scene.until('30 new connections in a row write', () => clients.freshRows(lastError()) >= 30)
+    })
+  } finally {
+    await clients.stop()
+  }
+  await scene.settle()
+  const outcome = await scene.outcome(since, clients)
+  t.diagnostic(`through the pooler: ${outcome.acknowledged} rows and ${outcome.errors} errors`)
+  assert.deepEqual([outcome.lost, outcome.byDeposedPrimary], [0, 0])
+  await enable(false)
+})
+
+// It is the last case, because it leaves two nodes.
+fault(
+  "gone-for-good: the manual's repair brings back the member of a node that never returns",
+  1,
+  async ({ primary }) => {
+    const { name, uid } = primary.metadata
+    const machine = scene.machineOf(primary)
+    await machine.powerOff()
+    await replaced(scene, primary)
+    await reports('NodeNotReady')
+    assert.match(conditionOf(scene.view.cluster, 'NodesHealthy')?.message ?? '', new RegExp(`\\b${machine.name}\\b`))
+    await kubectl(`delete node ${machine.name}`)
+    await scene.until('the pod is created again', () => ![uid, undefined].includes(scene.pod(name)?.metadata.uid))
+    assert.equal(scene.pod(name)?.status?.phase, 'Pending')
+    await kubectl(`delete pvc pgdata-${name} --wait=false`)
+    await kubectl(`delete pod ${name}`)
+    await scene.until('the member runs on another node', () => holds(scene.pod(name), 'Ready'))
+    await reports('TooFewNodes')
+  },
+)
