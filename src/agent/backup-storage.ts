@@ -1,5 +1,5 @@
 import { StorageKeeper } from '../backup/storage/keeper.ts'
-import { isSystemIdentifier, lockOwner } from '../cluster/keys/view.ts'
+import { isSystemIdentifier, leaderMember, lockOwner } from '../cluster/keys/view.ts'
 import { parseBackupPlan } from '../cluster/settings/backup-plan.ts'
 import { hostOf, isLoopback } from '../cluster/text/host-port.ts'
 import { sectionOf } from '../cluster/text/json.ts'
@@ -47,6 +47,7 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
         plan: parseBackupPlan(config().dynamic['backup']),
         source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
+        timeline: (view && leader === name ? leaderMember(view)?.data.timeline : null) || undefined,
         peers: (view?.members ?? [])
           .flatMap((one) => (one.name !== name && one.data.apiUrl ? [{ name: one.name, apiUrl: one.data.apiUrl }] : []))
           .sort((one, other) => Number(other.name === leader) - Number(one.name === leader)),

@@ -131,6 +131,18 @@ test('a later member that does not see the stanza does not begin a second reposi
   assert.ok(!existsSync(file))
 })
 
+test('a repository with a later timeline is refused, unless the cluster uses it now', async (t) => {
+  const listing = '{"000000040000000000000007.gz":{"type":"file","size":9,"time":1}}'
+  const script = standIn(`case "$*" in *repo-ls*) echo '${listing}';; *) echo '${WITH_STANZA}';; esac`)
+  const { facts, step, configured } = member(t, script)
+  Object.assign(facts, { timeline: 3 })
+  assert.equal(await configured(), undefined)
+  assert.deepEqual(await step('check'), { salt: 'salt' })
+  // As after demote-cluster --rejoin.
+  Object.assign(facts, { plan: null })
+  assert.match(JSON.stringify(await step('check')), /has abandoned WAL.*it has timeline 4/)
+})
+
 test('secrets are neither taken nor given without authentication and TLS', async (t) => {
   const { keeper, facts, step, configured } = member(t, standIn(`echo '${WITH_STANZA}'`))
   await configured()

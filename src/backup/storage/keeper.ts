@@ -3,6 +3,7 @@ import { type BackupPlan, isStanza } from '../../cluster/settings/backup-plan.ts
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { inOneLine, textForm, textItems } from '../../cluster/text/values.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { BackupStorageApi } from '../../ports/backup-storage.ts'
 import { type Clock, withBudget } from '../../ports/clock.ts'
 import type { Insight } from '../../ports/insight.ts'
@@ -33,6 +34,8 @@ export interface StorageFacts {
   readonly plan: BackupPlan | null
   readonly source: BackupSource
   readonly systemIdentifier: string | null
+  /** Missing unless this member is the leader. */
+  readonly timeline?: Timeline | undefined
   /** The other members, the leader first. */
   readonly peers: readonly { readonly name: string; readonly apiUrl: string }[]
   /** The REST API has TLS, or is reached only on this host. */
@@ -149,7 +152,7 @@ export class StorageKeeper implements BackupStorageApi {
   }
 
   async step(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string> {
-    const { scope, plan, source, systemIdentifier } = this.#parts.facts()
+    const { scope, plan, source, systemIdentifier, timeline } = this.#parts.facts()
     const storage = parseStorage(request['storage'])
     if (typeof storage === 'string') return storage
     if (this.#isExposed(storage, isGuarded)) return EXPOSED
@@ -157,7 +160,10 @@ export class StorageKeeper implements BackupStorageApi {
     if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
     if (!isStanza(stanza))
       return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
-    const trial = { storage, file: configFileIn(folder, stanza), stanza, source, systemIdentifier }
+    // A refusal of the repository in use would protect nothing, and would prevent a change of its keys.
+    const isInUse = managedFile(plan) !== null && this.#installed && locationOf(this.#installed) === locationOf(storage)
+    const file = configFileIn(folder, stanza)
+    const trial = { storage, file, stanza, source, systemIdentifier, timeline: isInUse ? undefined : timeline }
     const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch(errorText)
     // The caller has shown that it knows every secret. With the same salt a repeated run keeps the ID, and cancels no backup.
     const salt = this.#installed?.salt ?? ''

@@ -2,14 +2,19 @@ import { createHash } from 'node:crypto'
 import { readFile, realpath, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isVersionBelow } from '../../cluster/keys/member.ts'
+import { type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import { putFile } from '../../files/put-file.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { RepositoryClaim, readClaimant } from '../claim.ts'
+import { abandonedIn } from '../core/abandoned.ts'
 import type { Repository } from '../core/repository.ts'
 import { commandWith, locationOf, type Storage, secretsOf } from '../core/storage.ts'
 import { supportOf } from '../core/tool-versions.ts'
+import { ArchiveListing, segmentBytesOf } from '../core/wal-archive.ts'
 import { pgBackRest } from '../tools/pgbackrest.ts'
-import { type BackupSource, QUESTION_LIMIT_MS } from '../tools/port.ts'
+import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS } from '../tools/port.ts'
 import { fileObstacle, storageId, withTrialFile } from './file.ts'
 
 /** A storage as one member would use it. Each function here returns why it cannot; `null`: it can. */
@@ -20,6 +25,8 @@ export interface Trial {
   readonly source: BackupSource
   /** Of the cluster; `null`: unknown. */
   readonly systemIdentifier: string | null
+  /** Of this member, if it is the primary and the storage is new to the cluster. The archive is compared with its history. */
+  readonly timeline?: Timeline | undefined
 }
 
 /** Results of restore tests are kept in annotations. */
@@ -43,6 +50,8 @@ export async function tryRepository(
     if (refusal !== null) return refusal
     if (stanzaIs === 'required')
       return read.repository.database ? null : `${locationOf(storage)} ${NOT_SHARED}: it has no stanza ${stanza} here`
+    const abandoned = await whyAbandoned(tool, read.repository, trial, signal)
+    if (abandoned !== null) return abandoned
     const claimant = await readClaimant(source.dataDir, {})
     const attempt = new RepositoryClaim(() => performance.now())
     const given = { repository: read.repository, takeOverMs: null, nowMs: Date.now() }
@@ -74,6 +83,30 @@ function whyUnusable({ problem, database }: Repository, { storage, stanza, syste
   return database && systemIdentifier !== null && database.systemIdentifier !== systemIdentifier
     ? `${locationOf(storage)} has the backups of another cluster named ${stanza}: their system identifier is ${database.systemIdentifier}, not ${systemIdentifier}. Choose another path`
     : null
+}
+
+async function whyAbandoned(
+  tool: BackupTool,
+  repository: Repository,
+  { storage, source, timeline }: Trial,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (timeline === undefined || !repository.database) return null
+  const folder = walFolder(source.dataDir)
+  // With too small a size, segments seem to begin earlier, so that no repository is refused wrongly.
+  const segmentBytes = segmentBytesOf(repository.backups) ?? LEAST_SEGMENT_BYTES
+  const listing = new ArchiveListing(segmentBytes)
+  const listed = await tool.archive.list(repository, (file) => listing.add(file), signal)
+  if (listed.kind === 'failed') return unreadable(storage, listed.reason)
+  const histories = listing.historyFiles.length === 0 ? new Map() : await tool.histories(repository, timeline, signal)
+  if (typeof histories === 'string') return unreadable(storage, histories)
+  // The first timeline has no history file.
+  const history = await readFile(join(folder, `${timelineHex(timeline)}.history`), 'utf8').catch(() => '')
+  const found = abandonedIn({ segmentBytes, runs: listing.runs, histories }, { timeline, history })
+  return (
+    found &&
+    `${locationOf(storage)} has abandoned WAL, which can crash a member that restores it: ${found}. Choose a new, empty location`
+  )
 }
 
 function unreadable(storage: Storage, reason: string): string {

@@ -1,0 +1,42 @@
+/*
+ * Whether a repository that a cluster is about to use holds WAL that its members could replay in place of their own. Pure.
+ *
+ * Invariant: a repository is refused only on proof. One that has followed the cluster through its failovers and PITRs also has
+ * abandoned WAL, but that is harmless: its timelines have unique, lower numbers, and PostgreSQL prefers the segments that replace it.
+ */
+import { readPitr } from '../../cluster/wal/pitr-reason.ts'
+import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
+import type { WalArchive } from './wal-archive.ts'
+
+/** The primary's timeline, and the text of its history file. */
+export interface Living {
+  readonly timeline: Timeline
+  readonly history: string
+}
+
+/** How each timeline of a history began. Lines are read singly, because only the positions as written identify a timeline. */
+function beginnings(last: Timeline, history: string): ReadonlyMap<Timeline, TimelineSwitch> {
+  const lines = history.split('\n').flatMap((line) => parseTimelineHistory(line))
+  return new Map(lines.map((line, i) => [lines[i + 1]?.timeline ?? last, line]))
+}
+
+/** @returns what the archive has that the cluster has abandoned; `null`: nothing that is proved to be harmful */
+export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, living: Living): string | null {
+  const archived = [...runs.keys(), ...histories.keys()]
+  const later = archived.find((one) => one > living.timeline)
+  if (later !== undefined) return `it has timeline ${later}, and the cluster is on timeline ${living.timeline}`
+  const own = beginnings(living.timeline, living.history)
+  for (const [last, history] of histories)
+    for (const [begun, theirs] of beginnings(last, history)) {
+      const ours = own.get(begun)
+      if (ours && (ours.timeline !== theirs.timeline || ours.switchpoint !== theirs.switchpoint))
+        return `its timeline ${begun} is not the cluster's timeline ${begun}`
+    }
+  for (const [begun, { timeline, switchpoint, reason }] of own) {
+    // After a recovery from this repository the cluster may not have archived yet.
+    if (archived.includes(begun) || readPitr(reason)) continue
+    if (runs.get(timeline)?.some(({ last }) => last * segmentBytes >= switchpoint))
+      return `its timeline ${timeline} goes on after the cluster left it for timeline ${begun}`
+  }
+  return null
+}
