@@ -38,6 +38,39 @@ test('a returning member releases its old lock and stays closed, also while the 
   assert.deepEqual(s.problems.list, [])
 })
 
+const identifierOf = (day: string): string => String(BigInt(Date.parse(day) / 1000) << 32n)
+
+/** The site had a failover on 1 March, and this member's last checkpoint was on that day of the year. */
+function lostAfterFailover(checkpointDay: string, partner: { systemIdentifier?: string; history?: string }): Scene {
+  const s = returned()
+  s.keys.set('history', JSON.stringify([[1, 0x200, 'promoted', '2030-03-01T00:00:00+00:00']]))
+  const { controlData } = s.ha.dataDirectory
+  const items = { 'Time of latest checkpoint': `${checkpointDay} 12:00:00 2030` }
+  Object.assign(s.ha.dataDirectory, {
+    controlData: async (signal: AbortSignal) => ({ ...(await controlData(signal)), items }),
+  })
+  Object.assign(s.server.rewindSource, partner, { history: parseTimelineHistory(partner.history ?? '') })
+  return s
+}
+
+test("a partner's PITR to before the last failover closes the site only if it came in the site's absence", async () => {
+  const restored = (day: string) => ({ history: `1\t0/100\tbefore LSN 0/100; in service since ${day}T00:00:00+00:00` })
+  assert.ok(await isClosed(lostAfterFailover('Wed May  1', restored('2030-05-03'))))
+  assert.equal(await isClosed(lostAfterFailover('Wed May  1', restored('2030-04-01'))), false)
+  assert.equal(await isClosed(lostAfterFailover('Tue Jan  1', restored('2030-02-01'))), false)
+  assert.equal(await isClosed(lostAfterFailover('Wed May  1', { history: '1\t0/100\tpromoted' })), false)
+})
+
+test("a partner with another system identifier closes the site only if it got that in the site's absence", async () => {
+  const created = (day: string) => ({ systemIdentifier: identifierOf(day) })
+  const s = lostAfterFailover('Wed May  1', created('2030-05-03'))
+  assert.ok(await isClosed(s))
+  assert.match(s.problems.list[0]?.text ?? '', /upgraded or created.*has to be created again/)
+  assert.equal(await isClosed(s.config({})), false)
+  assert.equal(await isClosed(lostAfterFailover('Wed May  1', created('2030-04-01'))), false)
+  assert.equal(await isClosed(lostAfterFailover('Tue Jan  1', created('2030-02-01'))), false)
+})
+
 test('a silent partner closes nothing, unless another member has the proof', async () => {
   const [alone, told] = [returned(), returned().member('b', { problems: [{ code: 'site_replaced', text: 'closed' }] })]
   for (const s of [alone, told]) s.server.rewindSource = SILENT

@@ -1,3 +1,4 @@
+import { movedOn } from '../cluster/partner-moved-on.ts'
 import { type PartnerSite, parsePartnerSite, serversOf, takeoverBy } from '../cluster/partner-site.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { askMembersUntil } from '../ha/leadership/ask-members.ts'
@@ -74,13 +75,17 @@ async function findProof(c: SiteScope, partner: PartnerSite, signal: AbortSignal
     recorded: view.history,
     local: control && { timeline: last, switches },
   }
+  // pg_controldata prints local time, which is how Date reads a time without a zone.
+  const checkpointMs = Date.parse(control?.items['Time of latest checkpoint'] ?? '')
   const questions = serversOf(partner).map(async (server) => {
     const answer = await recovery.rewindSource(serverAt('partner_site', server), signal)
     const address = `${server.host}:${server.port}`
     if (answer.kind === 'unreachable') c.log.info(`The partner site does not answer at ${address}: ${answer.reason}`)
-    const fork = answer.kind === 'primary' ? takeoverBy(answer, own) : null
-    if (!fork) throw new Error('no proof')
-    return `its partner ${address} was promoted from timeline ${fork.timeline}`
+    if (answer.kind !== 'primary') throw new Error('no proof')
+    const fork = takeoverBy(answer, own)
+    const proof = fork ? `was promoted from timeline ${fork.timeline}` : movedOn(answer, own, checkpointMs)
+    if (proof === null) throw new Error('no proof')
+    return `its partner ${address} ${proof}`
   })
   return Promise.any(questions)
 }

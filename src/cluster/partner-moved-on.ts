@@ -1,0 +1,34 @@
+/*
+ * A PITR or a major upgrade of a promoted partner can erase from its history that it has left this site's timeline. Both leave their
+ * time, though, and that is proof enough if it falls into this site's absence.
+ *
+ * Invariant: only what a writable partner did after this site's last known activity counts. So neither a lost site that has opened
+ * again, nor an unrelated cluster that ran beside this one, closes the living site.
+ */
+import type { OwnHistory, PartnerPrimary } from './partner-site.ts'
+import { epochMs, parseTimestamp } from './text/timestamp.ts'
+import { isPitrAfter } from './wal/pitr-reason.ts'
+
+/** initdb puts its time into the upper half of a system identifier, and a major upgrade begins with an initdb. */
+function createdMs(systemIdentifier: string | null | undefined): number {
+  return /^\d+$/.test(systemIdentifier ?? '') ? Number(BigInt(systemIdentifier ?? '') >> 32n) * 1000 : Number.NaN
+}
+
+/**
+ * @param checkpointMs of this member's data; `NaN`: unknown, which proves nothing
+ * @returns what the partner did in this site's absence; `null`: nothing is proved
+ */
+export function movedOn(partner: PartnerPrimary, own: OwnHistory, checkpointMs: number): string | null {
+  const promotions = (own.recorded?.records ?? [])
+    .flatMap(({ at }) => parseTimestamp(at ?? '') ?? [])
+    .map((at) => epochMs(at) ?? 0)
+  // This member's data may be older than the site's.
+  const activeMs = Math.max(checkpointMs, createdMs(own.systemIdentifier), ...promotions)
+  if (partner.systemIdentifier === own.systemIdentifier)
+    return partner.history.some(({ reason }) => isPitrAfter(reason, activeMs))
+      ? 'is a primary, and has had a PITR since this site last ran'
+      : null
+  return createdMs(partner.systemIdentifier) > activeMs
+    ? 'is a primary whose data were upgraded or created since this site last ran, so this site cannot rejoin and has to be created again'
+    : null
+}
