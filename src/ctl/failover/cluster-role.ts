@@ -1,5 +1,6 @@
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
-import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { readSnapshot } from '../dcs/reading.ts'
@@ -7,6 +8,7 @@ import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import { restoreCommandKeys } from '../rejoin/plan.ts'
+import { ask } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { confirm } from '../term/prompts.ts'
@@ -35,6 +37,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   if (leader === null) throw new CtlError(`Cluster has no leader, ${noun} is not possible`)
   const target = action === 'demote' ? 'standby_leader' : 'primary'
   if (leaderMember(group.view)?.data.role === target) throw new CtlError('Cluster is already in the required state')
+  await refuseOtherData(session, group, change)
   terminal.write(`Current cluster topology\n${await memberTable(before)}`)
   const swap = group.settings.clusterSwap
   if (swap)
@@ -52,6 +55,18 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
     throw new CtlError(`Aborted cluster ${noun}`)
   await patch(session, group, leader, change)
   await follow(session, { ...change, target, leader })
+}
+
+/** Only proof refuses: this host may be unable to reach the source, or to log in there. */
+async function refuseOtherData(session: Session, { view }: Group, change: RoleChange): Promise<void> {
+  const source = parsePartnerSite(change.standbyCluster)
+  if (!source || !isSystemIdentifier(view.initialize)) return
+  const answers = await Promise.all(serversOf(source).map((server) => ask(session, server)))
+  const other = answers.find(({ systemIdentifier }) => systemIdentifier)
+  if (!other || answers.some(({ systemIdentifier }) => systemIdentifier === view.initialize)) return
+  throw new CtlError(
+    `Nothing was changed: ${other.host}:${other.port} has other data, which ${change.cluster} cannot follow. Its system identifier is ${other.systemIdentifier}, and this cluster's is ${view.initialize}`,
+  )
 }
 
 /** Without a group these commands work on the coordinator. */

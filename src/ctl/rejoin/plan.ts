@@ -22,7 +22,7 @@ export type PartnerAnswer = ServerAddress &
         /** Tells one server from another, whatever addresses they have. */
         readonly startedAt: string
       }
-    | { readonly kind: 'unfit'; readonly reason: string }
+    | { readonly kind: 'unfit'; readonly reason: string; readonly systemIdentifier?: string }
   )
 
 const RESTORE_COMMANDS = ['postgresql.recovery_conf.restore_command', 'postgresql.parameters.restore_command']

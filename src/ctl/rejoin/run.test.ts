@@ -69,3 +69,20 @@ test('without --rejoin, a cluster that restores from its own archive is warned o
     assert.equal(/abandoned WAL.*--rejoin/.test(err), 'restore_command' in recovery_conf, err)
   }
 })
+
+test('without --rejoin, a source with other data is refused, but not one that cannot be asked', async () => {
+  const own = '7000000000000000001'
+  const demote = async (answer: readonly string[] | null) => {
+    const world = east({ role: 'primary' })
+    world.clusters.set('orders', { ...world.clusters.get('orders'), initialize: own })
+    const run = async () => ({ kind: 'rows', columns: [], rows: [answer ?? []] }) as const
+    world.connect = () =>
+      answer
+        ? { kind: 'connected', session: { run, close: () => {} } }
+        : { kind: 'failed', sqlState: '28P01', message: 'password authentication failed' }
+    const { err } = await world.run('demote-cluster', '--host=west1', '--force')
+    return [/west1:5432 has other data.*identifier is 8/.test(err), world.sent.length]
+  }
+  for (const inRecovery of ['f', 't']) assert.deepEqual(await demote([inRecovery, '8']), [true, 0])
+  for (const answer of [['f', own], ['t', own], null]) assert.deepEqual(await demote(answer), [false, 1])
+})

@@ -106,7 +106,10 @@ async function askLeader(session: Session, { view }: Group): Promise<PartnerAnsw
   return address?.host ? ask(session, { host: address.host, port: String(address.port) }) : null
 }
 
-async function ask({ sql, config: { member }, clock, signal }: Session, server: ServerAddress): Promise<PartnerAnswer> {
+export async function ask(
+  { sql, config: { member }, clock, signal }: Session,
+  server: ServerAddress,
+): Promise<PartnerAnswer> {
   const unfit = (reason: string): PartnerAnswer => ({ ...server, kind: 'unfit', reason })
   const connected = await sql.connect({
     ...member?.security,
@@ -123,7 +126,7 @@ async function ask({ sql, config: { member }, clock, signal }: Session, server: 
   connected.session.close()
   if (answer?.kind !== 'rows') return unfit(answer?.kind === 'failed' ? answer.message : 'it answers no query')
   const [inRecovery, systemIdentifier, slots, startedAt] = answer.rows[0] ?? []
-  if (inRecovery !== 'f') return unfit('it is a standby')
+  if (inRecovery !== 'f') return { ...unfit('it is a standby'), systemIdentifier: systemIdentifier ?? '' }
   return {
     ...server,
     kind: 'primary',
