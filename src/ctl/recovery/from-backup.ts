@@ -44,6 +44,7 @@ import { suspensionText } from './ending.ts'
 import { clusterPrefix, lookForLife, ownRaft } from './look.ts'
 import { leadingKeys, recoveredConfig, withPrefix } from './new-group.ts'
 import { setPasswords, withPrivatePlace } from './passwords.ts'
+import { refuseBesidePartner } from './promoted-partner.ts'
 
 interface Request {
   readonly cluster: string
@@ -71,6 +72,8 @@ export async function recoverFromBackup(
     ...(storage === null ? { repositoryHint: NO_SETTINGS } : {}),
     binDir: null,
   })
+  // The backup's own configuration is known only after the restore, which may take hours.
+  await refuseBesidePartner(session, view.config?.document ?? {}, origin.repository.database?.systemIdentifier)
   const lastWriteMs = await lastArchivedMs(session, origin)
   const copyDir = recoveredBeside(member.dataDir)
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
@@ -85,6 +88,7 @@ ${suspensionText(settingsOf(found.document))}`)
     // The restore may have taken hours.
     await deadCluster(session, cluster)
     await quietArchive(session, origin, lastWriteMs)
+    await refuseBesidePartner(session, found.document, systemIdentifier)
   } catch (error) {
     await removeUnfinished(place)
     throw error

@@ -1,0 +1,25 @@
+import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { CtlError } from '../errors.ts'
+import { ask } from '../rejoin/run.ts'
+import type { Session } from '../session.ts'
+
+/**
+ * Recovered data begin a timeline that the partner does not know, so their agent finds no proof of a takeover, and opens.
+ * A partner that cannot be asked must not hold up a disaster recovery.
+ * @param document the dynamic configuration
+ * @throws {CtlError} if the partner site has a primary of that database
+ */
+export async function refuseBesidePartner(
+  session: Session,
+  document: JsonObject,
+  systemIdentifier: string | undefined,
+): Promise<void> {
+  const partner = document['standby_cluster'] ? null : parsePartnerSite(document['partner_site'])
+  const answers = await Promise.all((partner ? serversOf(partner) : []).map((server) => ask(session, server)))
+  const primary = answers.find((one) => one.kind === 'primary' && one.systemIdentifier === systemIdentifier)
+  if (!primary) return
+  throw new CtlError(
+    `Nothing was changed: the partner site has a primary at ${primary.host}:${primary.port}, so a recovery here would cause split-brain. Create this site again as its standby cluster. To give up the partner's data instead, stop that site first`,
+  )
+}
