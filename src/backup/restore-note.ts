@@ -7,6 +7,8 @@ export interface RestoreNote {
   /** The options that say what is restored. */
   readonly target: string
   readonly hasPaused: boolean
+  /** The restore has ended its pause, so a pause that the next run finds is the DBA's. */
+  readonly hasResumed?: boolean
 }
 
 export function noteFile(dataDir: string): string {
@@ -16,9 +18,9 @@ export function noteFile(dataDir: string): string {
 export async function readNote(dataDir: string): Promise<RestoreNote | null> {
   const note = parseJson(await readFile(noteFile(dataDir), 'utf8').catch(() => ''))
   if (!isObject(note)) return null
-  const { pid, target, hasPaused } = note
+  const { pid, target, hasPaused, hasResumed } = note
   return typeof pid === 'number' && pid > 0 && typeof target === 'string'
-    ? { pid, target, hasPaused: hasPaused === true }
+    ? { pid, target, hasPaused: hasPaused === true, hasResumed: hasResumed === true }
     : null
 }
 

@@ -95,6 +95,8 @@ async function takeUp(session: Session, cluster: string, own: LocalMember, asked
     throw new CtlError(
       `Another restore runs as process ${note.pid}. If that is no restore, delete ${noteFile(dataDir)}`,
     )
+  if (note.hasResumed && (await readGroup(session, cluster)).settings.paused)
+    throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
   if (note.target !== asked && note.hasPaused && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('An interrupted restore has paused the cluster. Run it again with the same target')
   const isSwapped = await completeSwap(dataDir)
@@ -198,6 +200,8 @@ async function finish(session: Session, cluster: string, { own, target }: Leader
   await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
   await resume(session, cluster)
+  const note = await readNote(own.dataDir)
+  if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })
   const areBack = await awaitReplicas(session, await readGroup(session, cluster))
   await awaitCommits(session, cluster, target.group.number)
   if (areBack) await removeNote(own.dataDir)

@@ -69,3 +69,14 @@ test('a run that only finishes an earlier one says that it has restored nothing,
   assert.deepEqual([code, existsSync(noteFile(dataDir))], [0, false])
   assert.match(out, /commits since then stay. To restore again, .*data\.before-restore/)
 })
+
+test('a repeated run does not end a pause that began after the restore had resumed the cluster', async (t) => {
+  const { world, dataDir } = afterSwap(t, {})
+  const { answer } = world
+  world.answer = (sent) => (sent.url.includes('writable') ? answered(503, '') : answer(sent))
+  assert.deepEqual([(await world.run(...RESTORE)).code, existsSync(noteFile(dataDir))], [1, true])
+  world.clusters.set('orders', { ...ORDERS, config: { pause: true } })
+  const { code, err } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
+  assert.match(err, /paused, and not by the earlier restore/)
+})
