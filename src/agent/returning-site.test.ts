@@ -44,7 +44,7 @@ const identifierOf = (day: string): string => String(BigInt(Date.parse(day) / 10
 function lostAfterFailover(checkpointDay: string, partner: { systemIdentifier?: string; history?: string }): Scene {
   const s = returned()
   s.keys.set('history', JSON.stringify([[1, 0x200, 'promoted', '2030-03-01T00:00:00+00:00']]))
-  const { controlData } = s.ha.dataDirectory
+  const controlData = s.ha.dataDirectory.controlData.bind(s.ha.dataDirectory)
   const items = { 'Time of latest checkpoint': `${checkpointDay} 12:00:00 2030` }
   Object.assign(s.ha.dataDirectory, {
     controlData: async (signal: AbortSignal) => ({ ...(await controlData(signal)), items }),
@@ -75,6 +75,18 @@ test('a silent partner closes nothing, unless another member has the proof', asy
   const [alone, told] = [returned(), returned().member('b', { problems: [{ code: 'site_replaced', text: 'closed' }] })]
   for (const s of [alone, told]) s.server.rewindSource = SILENT
   assert.deepEqual([await isClosed(alone), await isClosed(told)], [false, true])
+})
+
+test('a partner that refuses the login, has another CA, or is a primary without proof opens the site with a warning', async () => {
+  const opened = async (answer: object): Promise<readonly boolean[]> => {
+    const s = returned()
+    Object.assign(s.server.rewindSource, answer)
+    return [await isClosed(s), s.said('check the partner site for split-brain: west')]
+  }
+  assert.deepEqual(await opened({ ...SILENT, reason: 'password authentication failed', refused: true }), [false, true])
+  assert.deepEqual(await opened({ ...SILENT, reason: 'unable to verify the first certificate' }), [false, true])
+  assert.deepEqual(await opened({ systemIdentifier: '8' }), [false, true])
+  for (const answer of [SILENT, { kind: 'in-recovery' }]) assert.deepEqual(await opened(answer), [false, false])
 })
 
 test('a site in which a server runs, or has run under this agent, is not returning', async () => {

@@ -49,13 +49,22 @@ export class ReturningSite {
       name !== c.name && apiUrl ? [{ name, apiUrl }] : [],
     )
     return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, async ({ signal }) => {
-      const proof = known ?? findProof(c, partner, signal).catch(() => null)
+      const doubts: string[] = []
+      const proof = known ?? findProof(c, partner, doubts, signal).catch(() => null)
       const answers = await askMembersUntil(c, others, (said) => said.some(showsOpenSite))
       const found = answers.some(showsOpenSite) ? null : await proof
+      if (found === null && !answers.some(showsOpenSite)) this.#warn(c, doubts)
       if (!settings.paused) return found ?? this.#open()
       // The DBA may have started the server meanwhile. Otherwise the question is repeated when the cluster is resumed.
       return postgres.isAlive() ? this.#open() : found
     })
+  }
+
+  /** An answer without a login could come from any server, so it closes nothing. */
+  #warn(c: SiteScope, [doubt]: readonly string[]): void {
+    if (doubt === undefined) return
+    const text = `this site was not kept closed, so check the partner site for split-brain: ${doubt}`
+    c.log.warning(`The agent has no proof of a promotion, and ${text}`)
   }
 
   #open(): null {
@@ -64,8 +73,11 @@ export class ReturningSite {
   }
 }
 
-/** Asks all servers at once, so that a dead host does not use up the time. It rejects if none has proof. */
-async function findProof(c: SiteScope, partner: PartnerSite, signal: AbortSignal): Promise<string> {
+/**
+ * Asks all servers at once, so that a dead host does not use up the time. It rejects if none has proof.
+ * @param doubts gets the answers of servers that are a primary, or that run and may be one
+ */
+async function findProof(c: SiteScope, partner: PartnerSite, doubts: string[], signal: AbortSignal): Promise<string> {
   const { view, dataDirectory, recovery } = c
   const control = await dataDirectory.controlData(signal)
   const last = timeline(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
@@ -81,11 +93,14 @@ async function findProof(c: SiteScope, partner: PartnerSite, signal: AbortSignal
     const answer = await recovery.rewindSource(serverAt('partner_site', server), signal)
     const address = `${server.host}:${server.port}`
     if (answer.kind === 'unreachable') c.log.info(`The partner site does not answer at ${address}: ${answer.reason}`)
+    if (answer.kind === 'unreachable' && (answer.refused || /certificate/i.test(answer.reason)))
+      doubts.push(`${address} runs, but cannot be asked whether it is a primary: ${answer.reason}`)
     if (answer.kind !== 'primary') throw new Error('no proof')
     const fork = takeoverBy(answer, own)
     const proof = fork ? `was promoted from timeline ${fork.timeline}` : movedOn(answer, own, checkpointMs)
-    if (proof === null) throw new Error('no proof')
-    return `its partner ${address} ${proof}`
+    if (proof !== null) return `its partner ${address} ${proof}`
+    doubts.unshift(`${address} is a primary`)
+    throw new Error('no proof')
   })
   return Promise.any(questions)
 }
