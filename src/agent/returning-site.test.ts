@@ -89,6 +89,18 @@ test('a partner that refuses the login, has another CA, or is a primary without 
   for (const answer of [SILENT, { kind: 'in-recovery' }]) assert.deepEqual(await opened(answer), [false, false])
 })
 
+test('a refused login is a problem of the member until the site is a standby cluster', async () => {
+  const s = returned()
+  s.server.rewindSource = { ...SILENT, refused: true }
+  const isReported = async (): Promise<boolean> => {
+    await s.cycle()
+    return s.problems.list.some(({ code }) => code === 'partner_in_doubt')
+  }
+  assert.deepEqual([await isReported(), await isReported()], [true, true])
+  s.config({ ...PARTNER, standby_cluster: { host: 'west1' } })
+  assert.equal(await isReported(), false)
+})
+
 test('a site in which a server runs, or has run under this agent, is not returning', async () => {
   assert.equal(await isClosed(returned().peer('b')), false)
   const s = returned()

@@ -1,5 +1,6 @@
 import { movedOn } from '../cluster/partner-moved-on.ts'
 import { type PartnerSite, parsePartnerSite, serversOf, takeoverBy } from '../cluster/partner-site.ts'
+import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { askMembersUntil } from '../ha/leadership/ask-members.ts'
 import { SOURCE_ANSWER_MS } from '../ha/recovery/examine.ts'
@@ -7,6 +8,9 @@ import { serverAt } from '../ha/upstream.ts'
 import type { SiteScope } from '../ha/world.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { PeerStatus } from '../ports/peers.ts'
+
+/** An open site does not ask again, so it cannot see that the cause has gone. */
+const DOUBT_SHOWN_MS = 3_600_000
 
 /**
  * Keeps PostgreSQL down in a site whose partner was promoted in its absence.
@@ -20,9 +24,12 @@ export class ReturningSite {
   #proof: string | null = null
   /** A pause can last for days, and a silent partner would hold up each of its cycles. */
   #hasAsked = false
+  #doubtUntil: Instant = LONG_AGO
 
   /** @returns why this member must not start; `null`: it may */
   async closure(c: SiteScope): Promise<string | null> {
+    if (c.settings.standbyCluster || this.#proof !== null || c.clock.now() > this.#doubtUntil)
+      c.problems.report('partner_in_doubt', null)
     if (this.#isOpen) return null
     this.#proof = await this.#judge(c)
     const text = this.#proof && `this site stays closed to prevent split-brain: ${this.#proof}`
@@ -64,6 +71,8 @@ export class ReturningSite {
   #warn(c: SiteScope, [doubt]: readonly string[]): void {
     if (doubt === undefined) return
     const text = `this site was not kept closed, so check the partner site for split-brain: ${doubt}`
+    this.#doubtUntil = later(c.clock.now(), DOUBT_SHOWN_MS)
+    c.problems.report('partner_in_doubt', text)
     c.log.warning(`The agent has no proof of a promotion, and ${text}`)
   }
 

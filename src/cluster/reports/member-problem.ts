@@ -109,6 +109,12 @@ export const PROBLEMS = {
     remedy:
       '[Bring the site back](topologies.md#bring-a-lost-site-back) as a standby cluster. If the promotion was only a drill, remove `partner_site` with `matriarchctl edit-config`.',
   },
+  partner_in_doubt: {
+    meaning:
+      'In the last hour this site started while its partner site was a primary, or refused the login. The agent had no proof of a promotion, and did not keep the site closed.',
+    remedy:
+      'Run `matriarchctl list` in the partner site. If both sites have a primary, keep clients away from the lost one, and [bring it back](topologies.md#bring-a-lost-site-back). Otherwise correct the passwords, the CA or `pg_hba`.',
+  },
   site_rejoin_waits: {
     meaning: 'After `demote-cluster --rejoin`, this member cannot set its old data aside yet. It starts no PostgreSQL.',
     remedy:
