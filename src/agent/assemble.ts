@@ -90,7 +90,11 @@ export async function assemble(
     problems,
     agent: () => agent?.serverHooks,
   })
-  const watchdog = watchdogFor(() => settings.config, log.log('watchdog'))
+  const watchdog = watchdogFor(
+    () => settings.config,
+    log.log('watchdog'),
+    () => guard.isArmed(),
+  )
   if (config.watchdog.mode === 'required' && !watchdog.isSupported)
     return { kind: 'problems', problems: [problem('watchdog.mode', WATCHDOG_UNSUPPORTED)] }
   const guard = guardFor(config, {

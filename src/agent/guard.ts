@@ -2,9 +2,10 @@ import { access } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Config } from '../config/types.ts'
 import { type Ioctl, systemIoctl } from '../fence/ioctl.ts'
+import { LeaseFile } from '../fence/lease-file.ts'
 import { LeaseGuard, type LeaseGuardDeps } from '../fence/lease-guard.ts'
 import { LeasePlace } from '../fence/lease-place.ts'
-import { linuxWatchdog } from '../fence/linux-watchdog.ts'
+import { isCountingDown, linuxWatchdog } from '../fence/linux-watchdog.ts'
 import { noFence } from '../fence/none.ts'
 import { PeerLeaseGuard } from '../fence/peer-guard.ts'
 import { removeIdleLease, type Strike, takeStrike } from '../fence/strike.ts'
@@ -28,6 +29,8 @@ export interface GuardParts {
   readonly timeGuard: () => Promise<number | string>
   /** Once for each server of this member that the guard has killed; `null`: nothing new. */
   readonly newStrike: () => Promise<Strike | null>
+  /** Whether the lease file has a deadline, as it does after the agent of a primary was killed. */
+  readonly isArmed: () => Promise<boolean>
   /** At the end of the agent: its file in memory goes where it is not needed any more. */
   readonly leave: () => Promise<void>
 }
@@ -45,7 +48,17 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
     timeGuard: () => timeGuard(guardProgram(), file),
     // Where there is no place for the file, its start tells.
     newStrike: async () => (hasGuard(config) ? file().then(takeStrike, () => null) : null),
+    isArmed: async () => hasGuard(config) && hasDeadline(new LeaseFile(file)).catch(() => false),
     leave: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),
+  }
+}
+
+async function hasDeadline(file: LeaseFile): Promise<boolean> {
+  try {
+    const record = await file.read()
+    return record !== null && record.deadlineMs !== 0
+  } finally {
+    await file.close()
   }
 }
 
@@ -64,7 +77,7 @@ function guardProgram(): string {
 }
 
 /** The watchdog as configured from now on. */
-export function watchdogFor(config: () => Config, log: Log): Watchdog {
+export function watchdogFor(config: () => Config, log: Log, isGuardArmed: GuardParts['isArmed']): Watchdog {
   return new Watchdog({
     settings: () => {
       const { watchdog, timing } = config()
@@ -76,6 +89,8 @@ export function watchdogFor(config: () => Config, log: Log): Watchdog {
     },
     log,
     now: () => systemClock.now(),
+    // The device may also count down for another member on this host, whose agent is dead and whose server needs it.
+    isLeftArmed: async (path) => (await isCountingDown(path)) && isGuardArmed(),
   })
 }
 

@@ -75,6 +75,15 @@ async function openWithWrites(path: string): ReturnType<OpenWatchdog> {
   }
 }
 
+/** Asks sysfs, because opening the device would arm it. False where the kernel does not show the state. */
+export async function isCountingDown(path: string): Promise<boolean> {
+  try {
+    return (await readFile(join(await sysfsFolder(path), 'state'), 'latin1')).trim() === 'active'
+  } catch {
+    return false
+  }
+}
+
 async function sysfsFolder(path: string): Promise<string> {
   const { rdev } = await stat(path)
   // As glibc takes a device number apart.

@@ -295,6 +295,39 @@ test('the system call reaches the kernel: it fills what it is given, and errors 
   assert.throws(() => ioctl(both, 0xc0045706, Buffer.alloc(4)), /ENOTTY/)
 })
 
+/** An agent that has just started, on a host whose device may still count down. */
+function restarted(changes: Partial<WatchdogSettings>, isLeftArmed: () => Promise<boolean>, device = fakeDevice()) {
+  const log = recorded()
+  const settings = () => ({ ...SETTINGS, ...changes })
+  return { watchdog: new Watchdog({ now, settings, driver: () => device.open, log, isLeftArmed }), log, ...device }
+}
+
+test('a watchdog that a killed agent left armed is disarmed once, by a successor that does not lead', async () => {
+  const { watchdog, told } = restarted({}, async () => true)
+  await watchdog.disable()
+  await watchdog.disable()
+  assert.deepEqual(told, ['open /dev/watchdog', 'close'])
+  assert.equal(watchdog.isRunning, false)
+})
+
+test('a device is not opened to disarm it if no earlier agent left it armed, or the mode is off', async () => {
+  for (const { watchdog, told } of [restarted({}, async () => false), restarted({ mode: 'off' }, async () => true)]) {
+    await watchdog.disable()
+    assert.deepEqual(told, [])
+  }
+  const { watchdog, told } = restarted({}, async () => true)
+  await watchdog.activate()
+  await watchdog.disable()
+  await watchdog.disable()
+  assert.deepEqual(told, ['open /dev/watchdog', 'timeout 25', 'close'])
+})
+
+test('a device that another program holds stays armed, and the log says why', async () => {
+  const { watchdog, log } = restarted({}, async () => true, fakeDevice({ busy: true }))
+  await watchdog.disable()
+  assert.match(log.lines.join(), /^WARNING .*is armed, and this agent cannot disarm it: EBUSY/)
+})
+
 function fakeGuard(): { readonly guard: Fence; readonly told: string[] } {
   const told: string[] = []
   let running = false

@@ -22,6 +22,8 @@ export interface WatchdogDeps {
   readonly now: () => Instant
   /** Whether a device may be written to; given in tests. */
   readonly isWritable?: (path: string) => boolean
+  /** Whether the device counts down, and an earlier agent of this member ended without disarming its fence. */
+  readonly isLeftArmed?: (path: string) => Promise<boolean>
 }
 
 /** In seconds: how long the device waits, and how much of that is left when a cycle takes all of `loop_wait`. */
@@ -66,6 +68,8 @@ export class Watchdog implements Fence {
   #timeout = 0
   /** The reason for which it could not be used, told once. */
   #told: string | null = null
+  /** Until this agent has opened the device or looked at it, the countdown of a killed agent may be running. */
+  #mayInherit = true
 
   constructor(deps: WatchdogDeps) {
     this.#deps = deps
@@ -130,7 +134,24 @@ export class Watchdog implements Fence {
   }
 
   disable(): Promise<void> {
-    return this.#inOrder(() => this.#close())
+    return this.#inOrder(async () => {
+      if (this.#mayInherit) await this.#inherit()
+      await this.#close()
+    })
+  }
+
+  /** The kernel keeps counting when an agent is killed. Only a process that opens the device again can stop that. */
+  async #inherit(): Promise<void> {
+    this.#mayInherit = false
+    const { mode, driver, device: path } = this.#deps.settings()
+    const openDevice = this.#deps.driver(driver)
+    if (mode === 'off' || !openDevice || !(await this.#deps.isLeftArmed?.(path))) return
+    try {
+      this.#open = { device: await openDevice(path), path, driver, wanted: 0 }
+      this.#deps.log.info(`Disarming the watchdog ${path}, which an earlier agent left armed`)
+    } catch (error) {
+      this.#deps.log.warning(`The watchdog ${path} is armed, and this agent cannot disarm it: ${errorText(error)}`)
+    }
   }
 
   /** The configuration has changed. Off takes effect now, everything else at the next sign of life. */
@@ -149,6 +170,7 @@ export class Watchdog implements Fence {
     try {
       device = await openDevice(settings.device)
       this.#fedAt = this.#deps.now()
+      this.#mayInherit = false
     } catch (error) {
       return errorText(error)
     }
