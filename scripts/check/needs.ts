@@ -14,6 +14,7 @@ import { attempt, type Found, output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
 import { seaweedFs } from '../provision/conda.ts'
 import { nssWrapper, postgresExporter, rclone, tini } from '../provision/containers.ts'
+import { bootableDebian } from '../provision/emulated-host.ts'
 import { containerRuntime, hasCgroupV1, pauseImage, whyNoNodes } from '../provision/node-runtime.ts'
 import { postgresBin } from '../provision/postgres.ts'
 import { pythonEnvironment } from '../python.mjs'
@@ -105,6 +106,13 @@ const FINDS = {
   'Debian hosts': () => debianHosts('bookworm'),
   'Debian 13 hosts': () => debianHosts('trixie'),
   'bare Debian hosts': () => ({ variables: { MATRIARCH_BARE_DEBIAN: bareDebian() } }),
+  'emulated host'(options) {
+    bootstrap(
+      'command -v qemu-system-x86_64 && command -v mkfs.ext4 || install_packages qemu-system-x86 e2fsprogs',
+      options,
+    )
+    return { variables: { MATRIARCH_BOOTABLE_DEBIAN: bootableDebian() } }
+  },
   Ansible: () => ({ variables: { MATRIARCH_ANSIBLE: ansible() } }),
   'Debian updates': () => ({ variables: { MATRIARCH_LATER_DEBS: laterDebs() } }),
 } satisfies Record<string, Find | ((options: Options) => void)>

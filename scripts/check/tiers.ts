@@ -211,6 +211,7 @@ export const TABLE: readonly Row[] = [
     files: ['test/installation/long/tls-examples'],
     needs: [...HOSTS, 'Debian updates', 'promtool'],
   },
+  { suite: 'installation', tier: 'long', files: ['test/installation/long/kernel'], needs: [...HOSTS, 'emulated host'] },
   { suite: 'installation', tier: 'long', files: ['test/installation/long/observe'], needs: [...HOSTS, 'Patroni'] },
   {
     suite: 'installation',
