@@ -155,3 +155,17 @@ test('the crash of a backend is a Warning event, also beside a problem that has 
       ['Warning BackendCrashed'],
     )
 })
+
+test('a pooler that the manifest no longer has is not missed, although its router has not signed off', () => {
+  const missing = (router: string, pooler: object | null): string => {
+    const problems = [{ code: 'router_fails', text: `start matriarch router on ${router}` }] as const
+    return states(
+      { pods: [{ name: 'shop-0', isCurrent: true, isEnding: false, problems }], manifest: { spec: { pooler } } },
+      {},
+    )
+  }
+  assert.deepEqual(
+    [missing('shop-pooler-x', null), missing('shop-pooler-x', {}), missing('app1', null)],
+    ['True', 'False', 'False'],
+  )
+})

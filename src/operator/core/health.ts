@@ -22,6 +22,7 @@ interface ReportingPod {
 export interface HealthFacts {
   readonly pods?: readonly ReportingPod[]
   readonly leader?: ReportingPod | null
+  readonly manifest?: { readonly spec: { readonly pooler: object | null } }
   /** The dynamic configuration; `null`: no agent has told it. */
   readonly configuration?: JsonObject | null
 }
@@ -51,7 +52,12 @@ const REPORT_LAG_MS = 300_000
 export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
   const { leader = null, configuration = null } = facts
   const summary = mapAt(previous, 'backup')
-  const pods = (facts.pods ?? []).filter(({ isEnding }) => !isEnding)
+  // The router of an older image does not sign off, nor does one on a lost node.
+  const missesPooler = ({ code, text }: MemberProblem): boolean =>
+    facts.manifest?.spec.pooler === null && code === 'router_fails' && text.includes('-pooler-')
+  const pods = (facts.pods ?? [])
+    .filter(({ isEnding }) => !isEnding)
+    .map((pod) => ({ ...pod, problems: pod.problems.filter((one) => !missesPooler(one)) }))
   const makesBackups = configuration
     ? isObject(configuration['backup']) && Object.keys(mapAt(configuration, 'standby_cluster')).length === 0
     : listAt(previous, 'conditions').some((one) => textAt(one, 'type') === BACKUP)
