@@ -148,11 +148,11 @@ test('a new cluster shows its steps and why a pod waits; without access to pods 
   assert.deepEqual([warning, clusters[0]?.status, clusters[0]?.tone], ['pods is forbidden', 'Pending', 'unsure'])
 })
 
-test('a cluster from the form has fast failover, unless it has no replica', async () => {
+test('a cluster from the form has fast failover and prefer_remote, unless it has no replica', async () => {
   const { created, send } = page()
   for (const instances of ['3', '1']) await send('POST', { name: 'orders', instances })
   assert.deepEqual(
     created.map((one) => valueAt(one, 'spec', 'patroni')),
-    [{ dynamicConfig: { fast_failover: true } }, undefined],
+    [{ dynamicConfig: { fast_failover: true, synchronous_cross_site: 'prefer_remote' } }, undefined],
   )
 })

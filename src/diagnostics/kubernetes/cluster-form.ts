@@ -189,7 +189,8 @@ export function manifestOf(form: ClusterForm, namespace: string | null): JsonObj
   const { name, version, instances, volume, storageClass, cpu, memory, database, owner } = form
   const dynamicConfig = {
     ...(isFastFailoverPossible(Number(instances)) ? { fast_failover: true } : {}),
-    ...(form.synchronous === 'on' ? { synchronous_cross_site: 'prefer_remote' } : {}),
+    // Also without synchronous_mode: adding it later would replace the pods.
+    ...(Number(instances) >= 2 ? { synchronous_cross_site: 'prefer_remote' } : {}),
   }
   const patroni = {
     ...(form.synchronous === 'on' ? { synchronous_mode: true } : {}),
