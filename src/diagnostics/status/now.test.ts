@@ -1074,3 +1074,12 @@ test('the crash of a backend is a note, also where all members report it, and hi
     ['note n1: it crashed', 'note n2: it crashed', 'note n3: not ready: starting', 'note n3: it crashed'],
   )
 })
+
+test('a crash loop gets no second item for its last crash', () => {
+  const n1 = leader({ problems: [{ code: 'backend_crashed', text: 'it crashed' }], ...stalled('crash_loop') })
+  const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
+  assert.deepEqual(
+    problems.map(({ code }) => code).filter((code) => code.includes('crash')),
+    ['crash_loop'],
+  )
+})

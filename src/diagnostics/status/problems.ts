@@ -40,7 +40,8 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
 
 /** PostgreSQL has recovered by itself, so it does not change the exit code. */
 function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
-  const crashes = report?.problems.filter(({ code }) => code === 'backend_crashed') ?? []
+  if (!report || hasStall(report, 'crash_loop')) return []
+  const crashes = report.problems.filter(({ code }) => code === 'backend_crashed')
   return crashes.map((one) => ({ ...one, severity: 'note', todo: '', command: logCommand(facts, name) }))
 }
 
