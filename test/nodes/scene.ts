@@ -51,11 +51,11 @@ export class Scene {
   /** @param more fields of the manifest's `spec` @param checkout whose example it is */
   async start(deadlineMs: number, more: object = {}, checkout = '.'): Promise<void> {
     const example = readFileSync(join(checkout, 'examples/operator/minimal-cluster.yaml'), 'utf8')
-    const manifest = parse(example) as { spec: object }
+    const manifest = parse(example) as { spec: { patroni?: { dynamicConfig?: object } } }
     const patroni = {
       synchronous_mode: this.#mode !== 'asynchronous',
       synchronous_mode_strict: this.#mode === 'strict',
-      dynamicConfig: { fast_failover: true },
+      dynamicConfig: { ...manifest.spec.patroni?.dynamicConfig, fast_failover: true },
     }
     const spec = { ...manifest.spec, postgresql: { version: '15' }, patroni, ...more }
     await kubectl('apply -f -', JSON.stringify({ ...manifest, spec }))
