@@ -8,6 +8,7 @@ import { Controller } from './controller.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { DEFAULT_SETTINGS as settings } from './core/settings.ts'
 import { Vitals } from './health/vitals.ts'
+import { Predecessors } from './origin/predecessors.ts'
 import type { Reconciler } from './reconciler.ts'
 
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
@@ -48,6 +49,7 @@ async function afterPowerLoss(t: TestContext) {
     },
   }
   const reconciler: Partial<Reconciler> = {
+    predecessors: new Predecessors(),
     reconcile: async ({ name }) => {
       done.reconciled.add(name)
       return null
