@@ -43,6 +43,7 @@ import { LostMembers } from './lost-members.ts'
 import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
 import { Observer } from './observer.ts'
 import type { AgentParts } from './parts.ts'
+import { accepts } from './peer-ports.ts'
 import { RejoiningSite } from './rejoining-site.ts'
 import { ReturningSite } from './returning-site.ts'
 import { networkTools } from './routing/network-tools.ts'
@@ -118,7 +119,7 @@ export class Agent {
       log: log.log('citus'),
       ha: () => this.#ha,
     })
-    const [returning, rejoining] = [new ReturningSite(), new RejoiningSite()]
+    const [returning, rejoining] = [new ReturningSite(accepts), new RejoiningSite()]
     const world = {
       name: config.name,
       clock,

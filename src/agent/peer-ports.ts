@@ -73,7 +73,7 @@ export class PeerPorts {
 }
 
 /** It sends nothing, because a login that is refused or broken off would fill the other server's log. */
-function accepts(host: string, port: number, signal: AbortSignal): Promise<boolean> {
+export function accepts(host: string, port: number, signal: AbortSignal): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, signal }, () => {
       resolve(true)

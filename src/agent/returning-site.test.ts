@@ -10,7 +10,7 @@ const PARTNER = { partner_site: { host: 'west1,west2' } }
 const SILENT = { kind: 'unreachable', reason: 'timeout' } as const
 
 /** The old primary's agent has just started, and the partner was promoted. */
-function returned(): Scene {
+function returned(acceptsConnections = false): Scene {
   const s = new Scene().config(PARTNER).leader('a').stopped('in production')
   const history = parseTimelineHistory('1\t0/100\tpromoted')
   s.server.rewindSource = {
@@ -20,7 +20,7 @@ function returned(): Scene {
     lsn: lsn(900),
     history,
   }
-  const site = new ReturningSite()
+  const site = new ReturningSite(async () => acceptsConnections)
   Object.assign(s.ha, { siteHold: (c: SiteScope) => site.closure(c) })
   return s
 }
@@ -75,6 +75,39 @@ test('a silent partner closes nothing, unless another member has the proof', asy
   const [alone, told] = [returned(), returned().member('b', { problems: [{ code: 'site_replaced', text: 'closed' }] })]
   for (const s of [alone, told]) s.server.rewindSource = SILENT
   assert.deepEqual([await isClosed(alone), await isClosed(told)], [false, true])
+})
+
+test('a partner that accepts connections but answers too slowly is asked again before PostgreSQL starts', async () => {
+  const s = returned(true)
+  const promoted = s.server.rewindSource
+  s.server.rewindSource = SILENT
+  assert.deepEqual([await isClosed(s), await isClosed(s)], [true, true])
+  assert.equal(s.problems.list.length, 0, 'the other members would take a problem for proof')
+  s.server.rewindSource = promoted
+  assert.ok(await isClosed(s))
+  assert.equal(s.problems.list[0]?.code, 'site_replaced')
+})
+
+test('the wait for a slow partner ends with its answer, or after a minute with a warning', async () => {
+  const [answered, hung] = [returned(true), returned(true)]
+  for (const s of [answered, hung]) {
+    s.server.rewindSource = SILENT
+    assert.ok(await isClosed(s))
+  }
+  answered.server.rewindSource = { kind: 'in-recovery' }
+  hung.nowMs += 60_001
+  assert.deepEqual([await isClosed(answered), await isClosed(hung)], [false, false])
+  assert.deepEqual(
+    [answered, hung].map((s) => s.problems.list.map(({ code }) => code)),
+    [[], ['partner_in_doubt']],
+  )
+})
+
+test('a slow partner holds up neither a paused member, nor one whose site runs, and a refused login is an answer', async () => {
+  const [paused, running, refused] = [returned(true), returned(true), returned(true)]
+  for (const s of [paused.config({ ...PARTNER, pause: true }), running.peer('b')]) s.server.rewindSource = SILENT
+  refused.server.rewindSource = { ...SILENT, refused: true }
+  for (const s of [paused, running, refused]) assert.equal(await isClosed(s), false)
 })
 
 test('a partner that refuses the login, has another CA, or is a primary without proof opens the site with a warning', async () => {

@@ -1,6 +1,6 @@
 import { movedOn } from '../cluster/partner-moved-on.ts'
 import { type PartnerSite, parsePartnerSite, serversOf, takeoverBy } from '../cluster/partner-site.ts'
-import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
+import { elapsedMs, type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { askMembersUntil } from '../ha/leadership/ask-members.ts'
 import { SOURCE_ANSWER_MS } from '../ha/recovery/examine.ts'
@@ -11,6 +11,19 @@ import type { PeerStatus } from '../ports/peers.ts'
 
 /** An open site does not ask again, so it cannot see that the cause has gone. */
 const DOUBT_SHOWN_MS = 3_600_000
+/** Logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
+const SLOW_PARTNER_MS = 60_000
+
+type Probe = (host: string, port: number, signal: AbortSignal) => Promise<boolean>
+
+/** What one round of questions has shown without proof. Servers are named `HOST:PORT`. */
+interface Hints {
+  /** The answers of servers that are a primary, or that run and may be one. */
+  readonly doubts: string[]
+  /** The servers that accept TCP connections. */
+  readonly reached: Set<string>
+  readonly answered: Set<string>
+}
 
 /**
  * Keeps PostgreSQL down in a site whose partner was promoted in its absence.
@@ -19,23 +32,32 @@ const DOUBT_SHOWN_MS = 3_600_000
  * within a running site never waits for the partner, and a drill in the partner site stops nothing here.
  */
 export class ReturningSite {
+  readonly #accepts: Probe
   #isOpen = false
   /** Proof does not expire: the partner is also silent during its own failovers. */
   #proof: string | null = null
   /** A pause can last for days, and a silent partner would hold up each of its cycles. */
   #hasAsked = false
   #doubtUntil: Instant = LONG_AGO
+  #patientUntil: Instant | null = null
+  /** Why this cycle waits for the partner's answer. It is no proof, so other members must not take it for one. */
+  #waiting: string | null = null
+
+  constructor(accepts: Probe) {
+    this.#accepts = accepts
+  }
 
   /** @returns why this member must not start; `null`: it may */
   async closure(c: SiteScope): Promise<string | null> {
     if (c.settings.standbyCluster || this.#proof !== null || c.clock.now() > this.#doubtUntil)
       c.problems.report('partner_in_doubt', null)
     if (this.#isOpen) return null
+    this.#waiting = null
     this.#proof = await this.#judge(c)
     const text = this.#proof && `this site stays closed to prevent split-brain: ${this.#proof}`
     if (c.problems.report('site_replaced', text))
       c.log.error(`PostgreSQL is not started, and ${text}. Run matriarchctl status`)
-    return this.#proof
+    return this.#proof ?? this.#waiting
   }
 
   async #judge(c: SiteScope): Promise<string | null> {
@@ -56,19 +78,36 @@ export class ReturningSite {
       name !== c.name && apiUrl ? [{ name, apiUrl }] : [],
     )
     return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, async ({ signal }) => {
-      const doubts: string[] = []
-      const proof = known ?? findProof(c, partner, doubts, signal).catch(() => null)
+      const hints: Hints = { doubts: [], reached: new Set(), answered: new Set() }
+      for (const { host, port } of known ? [] : serversOf(partner))
+        this.#accepts(host, Number(port), signal).then(
+          (does) => does && hints.reached.add(`${host}:${port}`),
+          () => false,
+        )
+      const proof = known ?? findProof(c, partner, hints, signal).catch(() => null)
       const answers = await askMembersUntil(c, others, (said) => said.some(showsOpenSite))
       const found = answers.some(showsOpenSite) ? null : await proof
-      if (found === null && !answers.some(showsOpenSite)) this.#warn(c, doubts)
+      if (found === null && !answers.some(showsOpenSite)) this.#weigh(c, hints)
+      if (this.#waiting !== null) return null
       if (!settings.paused) return found ?? this.#open()
       // The DBA may have started the server meanwhile. Otherwise the question is repeated when the cluster is resumed.
       return postgres.isAlive() ? this.#open() : found
     })
   }
 
-  /** An answer without a login could come from any server, so it closes nothing. */
-  #warn(c: SiteScope, [doubt]: readonly string[]): void {
+  /** A slow partner is asked again in the next cycle. An answer without a login could come from any server, so it closes nothing. */
+  #weigh(c: SiteScope, { doubts, reached, answered }: Hints): void {
+    const slow = c.settings.paused ? undefined : [...reached].find((address) => !answered.has(address))
+    const silence = slow && `${slow} accepts connections, but has not said whether it is a primary`
+    if (silence) {
+      this.#patientUntil ??= later(c.clock.now(), SLOW_PARTNER_MS)
+      const leftMs = elapsedMs(c.clock.now(), this.#patientUntil)
+      if (leftMs > 0) {
+        this.#waiting = `its partner ${silence}; the agent asks again for ${Math.ceil(leftMs / 1000)} s`
+        return
+      }
+    }
+    const doubt = doubts[0] ?? silence
     if (doubt === undefined) return
     const text = `this site was not kept closed, so check the partner site for split-brain: ${doubt}`
     this.#doubtUntil = later(c.clock.now(), DOUBT_SHOWN_MS)
@@ -82,11 +121,9 @@ export class ReturningSite {
   }
 }
 
-/**
- * Asks all servers at once, so that a dead host does not use up the time. It rejects if none has proof.
- * @param doubts gets the answers of servers that are a primary, or that run and may be one
- */
-async function findProof(c: SiteScope, partner: PartnerSite, doubts: string[], signal: AbortSignal): Promise<string> {
+/** Asks all servers at once, so that a dead host does not use up the time. It rejects if none has proof. */
+async function findProof(c: SiteScope, partner: PartnerSite, hints: Hints, signal: AbortSignal): Promise<string> {
+  const { doubts, answered } = hints
   const { view, dataDirectory, recovery } = c
   const control = await dataDirectory.controlData(signal)
   const last = timeline(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
@@ -102,8 +139,9 @@ async function findProof(c: SiteScope, partner: PartnerSite, doubts: string[], s
     const answer = await recovery.rewindSource(serverAt('partner_site', server), signal)
     const address = `${server.host}:${server.port}`
     if (answer.kind === 'unreachable') c.log.info(`The partner site does not answer at ${address}: ${answer.reason}`)
-    if (answer.kind === 'unreachable' && (answer.refused || /certificate/i.test(answer.reason)))
-      doubts.push(`${address} runs, but cannot be asked whether it is a primary: ${answer.reason}`)
+    const isRefused = answer.kind === 'unreachable' && (answer.refused || /certificate/i.test(answer.reason))
+    if (isRefused) doubts.push(`${address} runs, but cannot be asked whether it is a primary: ${answer.reason}`)
+    if (isRefused || answer.kind !== 'unreachable') answered.add(address)
     if (answer.kind !== 'primary') throw new Error('no proof')
     const fork = takeoverBy(answer, own)
     const proof = fork ? `was promoted from timeline ${fork.timeline}` : movedOn(answer, own, checkpointMs)

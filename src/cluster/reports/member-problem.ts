@@ -111,7 +111,7 @@ export const PROBLEMS = {
   },
   partner_in_doubt: {
     meaning:
-      'In the last hour this site started while its partner site was a primary, or refused the login. The agent had no proof of a promotion, and did not keep the site closed.',
+      'In the last hour this site started while its partner site was a primary, refused the login, or accepted connections without answering. The agent had no proof of a promotion, and did not keep the site closed.',
     remedy:
       'Run `matriarchctl list` in the partner site. If both sites have a primary, keep clients away from the lost one, and [bring it back](topologies.md#bring-a-lost-site-back). Otherwise correct the passwords, the CA or `pg_hba`.',
   },
