@@ -231,8 +231,8 @@ export class Member {
     return ((await this.rest('GET', '/patroni'))?.json as MemberReport | null) ?? null
   }
 
-  sql(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
-    return query(this.server, text, values)
+  sql(text: string, values: readonly unknown[] = [], limitMs?: number): Promise<readonly Row[]> {
+    return query(this.server, text, values, limitMs)
   }
 
   /** What the agent has written since `from` (a value of `logSize`). */

@@ -3,6 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
+import { signalAll } from '../../harness/processes.ts'
 import { REMOTE_SLOT } from '../../harness/two-sites.ts'
 import { until } from '../../harness/wait.ts'
 import { assertSucceeded, onTwoSites } from '../../support/swaps.ts'
@@ -80,6 +81,29 @@ told('a site that returns after the promotion of its partner neither starts nor 
   assert.match(await statusOf(east), /partner site was promoted.*matriarchctl demote-cluster east --rejoin/)
   for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
   assert.deepEqual(readdirSync(archiveOf(east)), archived)
+})
+
+told('a returning site waits for a partner that accepts connections but answers late', async ({ east, west }) => {
+  await lose(east)
+  // The keys of the closed members would be proof enough.
+  await until('the member keys have expired', LIMIT_MS, async () => {
+    const { code, stdout } = await ctl(east, ['list', '--format', 'json'])
+    return code === 0 && JSON.parse(stdout).length === 0
+  })
+  const logged = east.members.map((member) => member.logSize())
+  const haveLogged = (text: string): boolean =>
+    east.members.every((member, i) => member.logSince(logged[i]).includes(text))
+  const postmaster = (await west.writable(LIMIT_MS)).postmasterPid()
+  assert.ok(postmaster)
+  signalAll([postmaster], 'SIGSTOP')
+  try {
+    await start(east)
+    await until('both agents wait for the answer', LIMIT_MS, () => haveLogged('has not said whether it is a primary'))
+  } finally {
+    signalAll([postmaster], 'SIGCONT')
+  }
+  await until('both agents are closed', LIMIT_MS, () => haveLogged('stays closed to prevent split-brain'))
+  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
 })
 
 told('a site that returns in a pause is closed too, and stays so when it is resumed', async ({ east }) => {
@@ -170,7 +194,11 @@ told('a drill stops no failover, and a site that ran on beside its partner rejoi
   await former.start()
   const primary = await east.healthy(LIMIT_MS)
   await set(east, 'maximum_lag_on_failover=1048576')
-  await primary.sql('INSERT INTO t VALUES (7); CREATE TABLE ballast AS SELECT generate_series(1, 1000000)')
+  await primary.sql(
+    'INSERT INTO t VALUES (7); CREATE TABLE ballast AS SELECT generate_series(1, 1000000)',
+    [],
+    LIMIT_MS,
+  )
   await haveRows(east, '1,2,3,4,5,7')
   const late = east.members.find((member) => member !== primary)
   await late?.stop(LIMIT_MS)
@@ -190,7 +218,11 @@ told(
   async ({ east, west }) => {
     await lose(east)
     const primary = await west.healthy(LIMIT_MS)
-    await primary.sql('INSERT INTO t VALUES (8); CREATE TABLE ballast AS SELECT generate_series(1, 3000000)')
+    await primary.sql(
+      'INSERT INTO t VALUES (8); CREATE TABLE ballast AS SELECT generate_series(1, 3000000)',
+      [],
+      LIMIT_MS,
+    )
     for (const member of [...west.members.filter((one) => one !== primary), primary]) await member.stop(LIMIT_MS)
     await start(east)
     await until(
