@@ -7,10 +7,11 @@ import type { SiteScope } from '../ha/world.ts'
 import { ReturningSite } from './returning-site.ts'
 
 const PARTNER = { partner_site: { host: 'west1,west2' } }
+const LISTENS = () => true
 const SILENT = { kind: 'unreachable', reason: 'timeout' } as const
 
 /** The old primary's agent has just started, and the partner was promoted. */
-function returned(acceptsConnections = false): Scene {
+function returned(acceptsConnections = () => false): Scene {
   const s = new Scene().config(PARTNER).leader('a').stopped('in production')
   const history = parseTimelineHistory('1\t0/100\tpromoted')
   s.server.rewindSource = {
@@ -20,7 +21,7 @@ function returned(acceptsConnections = false): Scene {
     lsn: lsn(900),
     history,
   }
-  const site = new ReturningSite(async () => acceptsConnections)
+  const site = new ReturningSite(async () => acceptsConnections())
   Object.assign(s.ha, { siteHold: (c: SiteScope) => site.closure(c) })
   return s
 }
@@ -78,7 +79,7 @@ test('a silent partner closes nothing, unless another member has the proof', asy
 })
 
 test('a partner that accepts connections but answers too slowly is asked again before PostgreSQL starts', async () => {
-  const s = returned(true)
+  const s = returned(LISTENS)
   const promoted = s.server.rewindSource
   s.server.rewindSource = SILENT
   assert.deepEqual([await isClosed(s), await isClosed(s)], [true, true])
@@ -88,8 +89,17 @@ test('a partner that accepts connections but answers too slowly is asked again b
   assert.equal(s.problems.list[0]?.code, 'site_replaced')
 })
 
+test('one failed connection does not end the wait for a slow partner', async () => {
+  let accepts = true
+  const s = returned(() => accepts)
+  s.server.rewindSource = SILENT
+  assert.ok(await isClosed(s))
+  accepts = false
+  assert.ok(await isClosed(s))
+})
+
 test('the wait for a slow partner ends with its answer, or after a minute with a warning', async () => {
-  const [answered, hung] = [returned(true), returned(true)]
+  const [answered, hung] = [returned(LISTENS), returned(LISTENS)]
   for (const s of [answered, hung]) {
     s.server.rewindSource = SILENT
     assert.ok(await isClosed(s))
@@ -104,7 +114,7 @@ test('the wait for a slow partner ends with its answer, or after a minute with a
 })
 
 test('a slow partner holds up neither a paused member, nor one whose site runs, and a refused login is an answer', async () => {
-  const [paused, running, refused] = [returned(true), returned(true), returned(true)]
+  const [paused, running, refused] = [returned(LISTENS), returned(LISTENS), returned(LISTENS)]
   for (const s of [paused.config({ ...PARTNER, pause: true }), running.peer('b')]) s.server.rewindSource = SILENT
   refused.server.rewindSource = { ...SILENT, refused: true }
   for (const s of [paused, running, refused]) assert.equal(await isClosed(s), false)

@@ -16,7 +16,7 @@ const SLOW_PARTNER_MS = 60_000
 
 type Probe = (host: string, port: number, signal: AbortSignal) => Promise<boolean>
 
-/** What one round of questions has shown without proof. Servers are named `HOST:PORT`. */
+/** What the questions have shown without proof. Servers are named `HOST:PORT`. */
 interface Hints {
   /** The answers of servers that are a primary, or that run and may be one. */
   readonly doubts: string[]
@@ -40,6 +40,8 @@ export class ReturningSite {
   #hasAsked = false
   #doubtUntil: Instant = LONG_AGO
   #patientUntil: Instant | null = null
+  /** These outlive a round, so that one failed connection does not end the wait for a slow partner. */
+  readonly #contacts = { reached: new Set<string>(), answered: new Set<string>() }
   /** Why this cycle waits for the partner's answer. It is no proof, so other members must not take it for one. */
   #waiting: string | null = null
 
@@ -78,7 +80,7 @@ export class ReturningSite {
       name !== c.name && apiUrl ? [{ name, apiUrl }] : [],
     )
     return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, async ({ signal }) => {
-      const hints: Hints = { doubts: [], reached: new Set(), answered: new Set() }
+      const hints: Hints = { doubts: [], ...this.#contacts }
       for (const { host, port } of known ? [] : serversOf(partner))
         this.#accepts(host, Number(port), signal).then(
           (does) => does && hints.reached.add(`${host}:${port}`),
