@@ -48,7 +48,11 @@ told('after a switchover why says that it was asked for, to whom, and how long i
   await cluster.healthy(HEAL_MS)
   const [story] = await lastStories()
   assert.deepEqual([story?.kind, story?.leader_before, story?.leader_after], ['switchover', from.name, to?.name])
-  assert.equal(story?.why, `A switchover from ${from.name} to ${to?.name} was asked for.`)
+  // On a busy machine the shutdown does wait, and then both the log and `why` say so.
+  const waits = [...from.logSince().matchAll(/the shutdown of PostgreSQL waits for (.+)/g)].map(([, what]) => what)
+  const endings = ['', ...waits.map((what) => ` The shutdown of ${from.name} had to wait for ${what}.`)]
+  const expected = endings.map((ending) => `A switchover from ${from.name} to ${to?.name} was asked for.${ending}`)
+  assert.ok(expected.includes(story?.why ?? ''), `"${story?.why}" is none of ${JSON.stringify(expected)}`)
   assert.equal(story?.rule?.rule, 'promote-by-acquiring')
 })
 
