@@ -462,7 +462,12 @@ test('the agent learns of an ended writer from this container only', async (t) =
 
 test('CRONTAB is kept for its runner, and a bad one is told but keeps no database from starting', () => {
   const CRONTAB = '["0 3 * * * vacuumdb --all"]'
-  const read = (env: Environment): unknown => [made(env).files.get('/run/crontab.yml'), ...made(env).notes]
+  const given = (env: Environment): unknown => [made(env).files.get('/run/crontab.yml'), ...made(env).notes]
+  const read = (env: Environment): unknown => given({ ENABLE_CRONTAB: 'true', ...env })
+  assert.match(
+    String(given({ CRONTAB })),
+    /^,these variables have no effect in this image: CRONTAB;.*ENABLE_CRONTAB=true$/,
+  )
   assert.deepEqual(read({ CRONTAB }), [CRONTAB])
   for (const env of [{}, { CRONTAB: '[]' }]) assert.deepEqual(read(env), [''])
   assert.match(String(read({ CRONTAB: '0 3 * * * task' })), /^,CRONTAB: expected a list in YAML.*got 0 3 \* \* \*/)

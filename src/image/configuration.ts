@@ -97,8 +97,9 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
   variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
-  // A bad entry is only told: earlier images ignored the variable, and a job is not worth a member that does not start.
-  const crontab = variables.text('CRONTAB') ?? ''
+  // Earlier images ignored the variable, so a manifest may have jobs in it that run elsewhere by now, or must not run.
+  const crontab = variables.flag('ENABLE_CRONTAB') ? (variables.text('CRONTAB') ?? '') : ''
+  // A bad entry is only told: a job is not worth a member that does not start.
   const cron = parseCrontab(crontab)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
   const files: readonly WrittenFile[] = [

@@ -3,14 +3,15 @@ import type { Variables } from './variables.ts'
 
 /** Names that Spilo, its backup tools and this image use; a container has many others that are nobody's business here. */
 const OURS =
-  /^(PG(USER|PASSWORD)_|PGBOUNCER_|SPILO_|WAL[EG]?_|BACKUP_|USE_(WALE|WALG|ADMIN|OLD)|CLONE_|STANDBY_|SSL_|LOG_|AWS_|AZURE_|GOOGLE_|SWIFT_|PAM_OAUTH2($|_)|ENABLE_(PG_MON|WAL_PATH_COMPAT)$|BGMON_|EIP_ALLOCATION$|DEVELOP$|KUBERNETES_(?!SERVICE_|PORT))/
+  /^(PG(USER|PASSWORD)_|PGBOUNCER_|SPILO_|WAL[EG]?_|BACKUP_|USE_(WALE|WALG|ADMIN|OLD)|CLONE_|STANDBY_|SSL_|LOG_|AWS_|AZURE_|GOOGLE_|SWIFT_|PAM_OAUTH2($|_)|CRONTAB$|ENABLE_(PG_MON|WAL_PATH_COMPAT)$|BGMON_|EIP_ALLOCATION$|DEVELOP$|KUBERNETES_(?!SERVICE_|PORT))/
 
 /** @returns one line that names all variables of this kind that nobody has read; `null`: there are none */
 export function withoutEffect(variables: Variables): string | null {
   const names = variables.unread(OURS)
-  const advice = names.includes('PAM_OAUTH2')
-    ? `; for logins with an OAuth token, set PAM_MODULE=${OWN_PAM_MODULE}`
-    : ''
+  const advice = [
+    names.includes('PAM_OAUTH2') ? `; for logins with an OAuth token, set PAM_MODULE=${OWN_PAM_MODULE}` : '',
+    names.includes('CRONTAB') ? '; to run the jobs in CRONTAB, set ENABLE_CRONTAB=true' : '',
+  ].join('')
   return names.length === 0 ? null : `these variables have no effect in this image: ${names.join(', ')}${advice}`
 }
 
