@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { copyFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Timeline, timelineHex } from '../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline } from '../cluster/wal/timeline.ts'
 
 /**
  * Gives restored data the history file of their backup's timeline, from the server that they will replace.
@@ -10,7 +10,7 @@ import { type Timeline, timelineHex } from '../cluster/wal/timeline.ts'
  * PostgreSQL prefers the archive's file where there is one.
  */
 export async function carryHistory(timeline: Timeline, fromDataDir: string, toDataDir: string): Promise<void> {
-  const fileIn = (dataDir: string): string => join(dataDir, 'pg_wal', `${timelineHex(timeline)}.history`)
+  const fileIn = (dataDir: string): string => join(dataDir, 'pg_wal', historyFileName(timeline))
   const [from, to] = [fileIn(fromDataDir), fileIn(toDataDir)]
   if (existsSync(from) && !existsSync(to)) await copyFile(from, to)
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { readFile, realpath, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isVersionBelow } from '../../cluster/keys/member.ts'
-import { type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
 import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import { putFile } from '../../files/put-file.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
@@ -101,7 +101,7 @@ async function whyAbandoned(
   const histories = listing.historyFiles.length === 0 ? new Map() : await tool.histories(repository, timeline, signal)
   if (typeof histories === 'string') return unreadable(storage, histories)
   // The first timeline has no history file.
-  const history = await readFile(join(folder, `${timelineHex(timeline)}.history`), 'utf8').catch(() => '')
+  const history = await readFile(join(folder, historyFileName(timeline)), 'utf8').catch(() => '')
   const found = abandonedIn({ segmentBytes, runs: listing.runs, histories }, { timeline, history })
   return (
     found &&
