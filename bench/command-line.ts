@@ -28,3 +28,11 @@ export function positive(option: string, text: string): number {
 export function versionOf(program: string): string {
   return /\d+(\.\d+)+/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout)?.[0] ?? 'unknown'
 }
+
+export function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}

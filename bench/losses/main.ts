@@ -8,7 +8,7 @@ import { CURRENT_PATRONI, patroniFolder } from '../../test/harness/patroni.ts'
 import { postgresBin } from '../../test/harness/programs.ts'
 import { cancellable } from '../../test/harness/wait.ts'
 import { checkoutVersion } from '../bench.ts'
-import { oneOf, positive, versionOf } from '../command-line.ts'
+import { messageOf, oneOf, positive, say, versionOf } from '../command-line.ts'
 import { watchLogs } from '../logs.ts'
 import { page } from './page.ts'
 import { planLoss } from './plan.ts'
@@ -170,14 +170,6 @@ function writePage(folder: string): string {
 function exitWith(code: number, text: string): number {
   say(text)
   return code
-}
-
-function say(text: string): void {
-  process.stdout.write(`${text}\n`)
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 main().then(exitAfterOutput, (error: unknown) => {

@@ -10,7 +10,7 @@ import { FAULTS, type FaultName, targetIn } from '../../test/nodes/faults.ts'
 import { installChart, type Lab, startLab } from '../../test/nodes/lab.ts'
 import { MODES, type Mode, type Outcome, Scene } from '../../test/nodes/scene.ts'
 import { checkoutVersion } from '../bench.ts'
-import { oneOf, positive } from '../command-line.ts'
+import { messageOf, oneOf, positive, say } from '../command-line.ts'
 import { FAULT_NAMES, type PlannedFault, planMix, planRounds } from './plan.ts'
 import { takeOver } from './takeover.ts'
 
@@ -189,14 +189,6 @@ function summary(events: readonly (Outcome & { readonly fault: FaultName })[], p
     `${total('acknowledged')} rows acknowledged, ${total('lost')} lost, ${total('byDeposedPrimary')} by a deposed primary.`,
     `Writable was true without writes for at most ${seconds(falselyWritable)} s while the operator ran.`,
   ].join('\n')
-}
-
-function say(text: string): void {
-  process.stdout.write(`${text}\n`)
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 main().then(exitAfterOutput, (error: unknown) => {
