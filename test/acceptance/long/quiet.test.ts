@@ -98,7 +98,9 @@ const OF_PLANNED_STOPS: readonly RegExp[] = [
   // So PostgreSQL calls it when it stops while somebody is about to log in.
   /FATAL: {2}canceling authentication due to timeout$/,
   // The members are the store: without two of them there is none.
-  ...(testStore() === 'raft' ? [/ERROR: Error communicating with DCS$/, /WARNING: Updating member state failed/] : []),
+  ...(testStore() === 'raft'
+    ? [/ERROR: Error communicating with DCS$/, /WARNING: This standby may still be synchronous/]
+    : []),
 ]
 
 /** A line of `loudLines` with what its member logged around it. */
