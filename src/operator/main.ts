@@ -110,7 +110,7 @@ async function perform(args: readonly string[]): Promise<number> {
       namespaces,
       controllerId,
       probe: probeHost,
-      reconciler: new Reconciler(common, namespaces),
+      reconciler: new Reconciler({ ...common, workingSince: systemClock.now() }, namespaces),
     }).run(held)
   await lease.whileHeld((held) => vitals.whileWorking(() => work(held)), end.signal)
   await logging.flush()

@@ -2,7 +2,8 @@ import { type ClusterTopology, MatriarchClient, type TopologyMember, Unreachable
 import { type MemberProblem, parseProblems } from '../cluster/reports/member-problem.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
-import type { Budget, Clock } from '../ports/clock.ts'
+import { elapsedMs } from '../cluster/time.ts'
+import type { Budget } from '../ports/clock.ts'
 import { type KubernetesApi, troubleOf } from './api.ts'
 import { failoverCondition, fitnessOf } from './core/failover-ready.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
@@ -12,13 +13,12 @@ import { AGENT_USER, authoritySecret, certificateSecret, ordinalOf, podsService,
 import { type NodeFacts, readNode } from './core/nodes.ts'
 import { heldAs } from './core/objects/budgets.ts'
 import { hasRestTls } from './core/objects/connections.ts'
-import type { Settings } from './core/settings.ts'
 import { podTrouble } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import type { Member, Pod } from './core/steps/rollout.ts'
 import { type WriteVerdict, writeVerdict } from './core/writable.ts'
 import { readData, type Scope } from './origin/variables.ts'
-import type { ScopeByName } from './parts/reconcile-scope.ts'
+import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 
 export interface ReachablePod extends Pod {
   readonly ip: string
@@ -78,12 +78,16 @@ interface Known {
   readonly password: string
 }
 
+type ObserverScope = ScopeByName & Pick<ReconcileScope, 'settings' | 'clock' | 'workingSince'>
+
 export async function observe(
-  { api, clock, manifest, settings, budget }: ScopeByName & { readonly settings: Settings; readonly clock: Clock },
+  { api, clock, manifest, settings, workingSince, budget }: ObserverScope,
   { pods: items, revisions, password }: Known,
 ): Promise<Observation> {
   const { signal } = budget
-  const { nodes, unreadNodes } = await readNodes(api, items, (node) => readNode(node, settings, clock.wallMs()), budget)
+  const workedMs = workingSince === undefined ? Number.POSITIVE_INFINITY : elapsedMs(workingSince, clock.now())
+  const read = (node: JsonObject): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
+  const { nodes, unreadNodes } = await readNodes(api, items, read, budget)
   const pods = items
     .map((item) => ({ ...readPod(item, manifest.name, revisions, nodes), heldAs: heldAs(item, settings) }))
     .filter(({ ordinal }) => ordinal >= 0)

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MatriarchClient, UnreachableError } from '../client/client.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
+import { later } from '../cluster/time.ts'
 import type { Gateway, Request } from '../http/gateway.ts'
 import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock as clock } from '../system/clock.ts'
@@ -461,6 +462,36 @@ for (const [what, ofLeader, ofReplica, code, count] of [
     await site(INVALID, { ...objects, ...nodes }).writesOfLook()
     assert.equal(switchovers().length, count)
   })
+
+const SHOP = { apiVersion: API_VERSION, kind: 'postgresql', namespace: 'a', name: 'shop' }
+
+/** A namespace in which Kubernetes has observed the StatefulSet, and the operator runs no SQL. */
+function settledSite(t: TestContext, nodes: Readonly<Record<string, JsonObject>>, spec: JsonObject = TLS) {
+  const { objects, switchovers } = members(t, dynamicConfiguration(site(TLS).manifest(), settings))
+  reports(t, { verdict: { code: 'writable', sentence: 'shop-0 leads.' } })
+  const { deps, call } = site(spec, { ...objects, ...nodes })
+  const set = JSON.stringify({ metadata: { generation: 1 }, status: { observedGeneration: 1 } })
+  const observing = async (request: Request) =>
+    request.method === 'PATCH' && request.path.endsWith('statefulsets/shop')
+      ? { kind: 'answered', status: 200, body: set }
+      : call(request)
+  const api = new KubernetesApi({ call: observing } as unknown as Gateway)
+  return { deps: { ...deps, api, settings: { ...settings, enable_database_access: false } }, switchovers }
+}
+
+test("after an outage of the API server, the leader's kubelet gets a minute to report", async (t) => {
+  // The outage began when only the leader's node had been marked.
+  const nodes = { ...nodeObject(0, 'Unknown', 600), ...nodeObject(1, 'True', HOUR_S) }
+  for (const spec of [TLS, INVALID]) {
+    const switchoversAfter = async (workedMs: number): Promise<number> => {
+      const { deps, switchovers } = settledSite(t, nodes, spec)
+      await new Reconciler({ ...deps, workingSince: later(clock.now(), -workedMs) }).reconcile(SHOP, signal)
+      return switchovers().length
+    }
+    assert.equal(await switchoversAfter(0), 0)
+    assert.equal(await switchoversAfter(61_000), 1)
+  }
+})
 
 const STRICT = { ...TLS, numberOfInstances: 3, patroni: { synchronous_mode: true, synchronous_mode_strict: true } }
 

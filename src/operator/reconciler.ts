@@ -59,7 +59,7 @@ import { TEAMS_VALID_MS, TeamDirectory } from './teams/directory.ts'
 import { keepTeamRoles } from './teams/team-roles.ts'
 import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
 
-type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings'>
+type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'workingSince'>
 
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 

@@ -18,12 +18,22 @@ export interface NodeFacts {
   readonly zone: string
 }
 
-export function readNode(node: JsonObject, settings: Pick<Settings, 'drain_taints'>, nowMs: number): NodeFacts {
+/**
+ * @param workedMs for how long the operator has held its Lease, which it loses in an outage of the API server. No kubelet can report
+ * during an outage, so that time does not make a node steady.
+ */
+export function readNode(
+  node: JsonObject,
+  settings: Pick<Settings, 'drain_taints'>,
+  nowMs: number,
+  workedMs: number,
+): NodeFacts {
   const ready = listAt(node, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
   const hasLasted = nowMs - Date.parse(textAt(ready, 'lastTransitionTime')) >= SETTLED_MS
   const isReady = ready === undefined || textAt(ready, 'status') === 'True'
+  const isSteady = hasLasted && workedMs >= SETTLED_MS
   return {
-    state: isReady ? (hasLasted ? 'steady' : 'returning') : hasLasted ? 'lost' : 'not-ready',
+    state: isReady ? (isSteady ? 'steady' : 'returning') : hasLasted ? 'lost' : 'not-ready',
     isDrained: isDrained(node, settings),
     zone: textAt(node, 'metadata', 'labels', 'topology.kubernetes.io/zone'),
   }

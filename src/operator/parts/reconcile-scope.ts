@@ -1,3 +1,4 @@
+import type { Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { KubernetesApi } from '../api.ts'
@@ -11,6 +12,8 @@ export interface ReconcileScope {
   readonly clock: Clock
   readonly log: Log
   readonly settings: Settings
+  /** When this operator took its Lease. Missing: long ago. */
+  readonly workingSince?: Instant | undefined
   readonly recent: RecentWork
   readonly manifest: Manifest
   readonly budget: Budget

@@ -32,7 +32,7 @@ const BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
  * @returns whether nothing is left to do
  */
 export async function serveRunningMembers(
-  { api, clock, log, settings, recent, budget }: Omit<ReconcileScope, 'manifest'>,
+  { api, clock, log, settings, workingSince, recent, budget }: Omit<ReconcileScope, 'manifest'>,
   object: JsonObject,
   report: Report,
 ): Promise<boolean> {
@@ -49,7 +49,7 @@ export async function serveRunningMembers(
   if (pods.items.length === 0) return true
   const { agent = '', password = agent } = secretData(source.object)
   const seen = await observe(
-    { api, clock, manifest, settings, budget },
+    { api, clock, manifest, settings, workingSince, budget },
     { pods: pods.items, revisions: null, password },
   )
   if (await answerSwitchover(api, manifest, seen, budget)) return false
