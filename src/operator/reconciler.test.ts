@@ -493,6 +493,15 @@ test("after an outage of the API server, the leader's kubelet gets a minute to r
   }
 })
 
+test('a cluster is polled while the node of a ready pod is not ready', async (t) => {
+  const againWith = (status: string): Promise<number | null> => {
+    const { deps } = settledSite(t, { ...nodeObject(0, status, 5), ...nodeObject(1, 'True', HOUR_S) })
+    return new Reconciler(deps).reconcile(SHOP, signal)
+  }
+  assert.equal(await againWith('True'), null)
+  assert.notEqual(await againWith('False'), null)
+})
+
 const STRICT = { ...TLS, numberOfInstances: 3, patroni: { synchronous_mode: true, synchronous_mode_strict: true } }
 
 test('evictions leave one replica where commits need it, and no other cluster has that budget', async () => {

@@ -14,6 +14,7 @@ import { withinPolicy } from './core/manifest/policy.ts'
 import { refusedFields } from './core/manifest/refused-fields.ts'
 import { isInWindow } from './core/manifest/windows.ts'
 import { EXPORTER_USER, labelsOf, podCount } from './core/names.ts'
+import { isNotReady } from './core/nodes.ts'
 import { nodesCondition } from './core/nodes-condition.ts'
 import { access } from './core/objects/access.ts'
 import type { Protection } from './core/objects/budgets.ts'
@@ -307,6 +308,8 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   // Only in a cluster that is well, so that a new password works at once.
   const rotated = await rotatePasswords(last, state.secrets.references)
   if (rotated) return typeof rotated === 'string' ? rotated : 0
+  // A kubelet can report a pod as ready on a node that is not, and then no event ends the node's minute or tells of its return.
+  if (seen.pods.some(({ node }) => isNotReady(node))) return SOON_MS
   return writesRecheckMs(seen.verdict) ?? failoverRecheckMs(report.status, last.clock.wallMs()) ?? parts.againMs
 }
 
