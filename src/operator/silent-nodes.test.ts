@@ -7,14 +7,14 @@ import { aborted } from '../ports/clock.ts'
 import { probeHost, SilentNodes } from './silent-nodes.ts'
 
 /** @param layout such as `m1@a p1@b`: the member `m1` on node `a`, and the pooler pod `p1` on `b`. A pod's address is its name. */
-async function watching(t: TestContext, layout: string, silent = new Set<string>()) {
+async function watching(t: TestContext, layout: string, silent = new Set<string>(), failsAtOnce = false) {
   const clock = new ManualClock()
   const seen = { probes: 0, members: [] as string[], poolers: [] as string[] }
   const nodes = new SilentNodes({
     clock,
     probe: async (ip, signal) => {
       seen.probes += 1
-      return !silent.has(ip) || (await aborted(signal)) !== null
+      return !silent.has(ip) || (!failsAtOnce && (await aborted(signal)) !== null)
     },
     isManaged: () => true,
     memberIsSilent: ({ name }) => seen.members.push(name),
@@ -72,6 +72,13 @@ test('a pooler stays through a short silence, and on a node that has never answe
   assert.deepEqual((await lose('', 30_000)).poolers, [])
   const never = await watching(t, 'p1@a p2@b', new Set(['p1']))
   assert.deepEqual((await never.lose('p1', 30_000)).poolers, [])
+})
+
+test('a route that is missing for a moment costs no pooler, although its probes fail at once', async (t) => {
+  const { lose } = await watching(t, 'p1@a p2@b', new Set(), true)
+  await lose('p1', 5000)
+  assert.deepEqual((await lose('', 30_000)).poolers, [])
+  assert.deepEqual((await lose('p1', 9000)).poolers, ['p1'])
 })
 
 test('pods that a new list lacks are forgotten', async (t) => {

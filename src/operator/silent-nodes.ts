@@ -7,7 +7,7 @@
  */
 import { connect } from 'node:net'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { type Clock, withBudget } from '../ports/clock.ts'
+import { aborted, type Clock, withBudget } from '../ports/clock.ts'
 import { listAt, textAt } from './core/fields.ts'
 
 export interface PlacedPod {
@@ -120,7 +120,12 @@ export class SilentNodes {
     const { clock, probe } = this.#deps
     if (signal.aborted) return false
     const probes = pods.map(({ ip }) =>
-      withBudget(clock, PROBE_MS, new AbortController().signal, (budget) => probe(ip, budget.signal)),
+      withBudget(clock, PROBE_MS, new AbortController().signal, async (budget) => {
+        if (await probe(ip, budget.signal)) return true
+        // A missing route fails at once. Silences are counted in rounds, so such a round must not be shorter.
+        await aborted(budget.signal)
+        return false
+      }),
     )
     return (await Promise.all(probes)).includes(true)
   }
