@@ -47,6 +47,16 @@ test('a drain that the leader holds up is named with its cause', () => {
   assert.match(said([DRAINED]), /^True/)
 })
 
+test('a drain that waits for a leader which cannot hand over is named', () => {
+  const member = { isSynchronous: true, isHealthy: true, lagBytes: 0 }
+  const members = [
+    { ...member, name: 'db-0', isLeader: true, isOutOfReach: true },
+    { ...member, name: 'db-1', isLeader: false },
+  ]
+  assert.match(said([DRAINED, {}], { members }), /^False DrainBlocked: .*node0 .*leads without the DCS/)
+  assert.match(said([{}, {}], { members }), /^True/)
+})
+
 test('too few nodes are named', () => {
   assert.equal(said([{}, {}, { nodeName: 'node0' }]), 'False TooFewNodes: db-0 and db-2 share node node0')
 })

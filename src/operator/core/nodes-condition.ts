@@ -44,11 +44,13 @@ export function nodesCondition(facts: NodesFacts): Condition {
 
 function heldLeader(facts: NodesFacts): string | null {
   const { pods, members, protects, isPaused, isInWindow } = facts
-  const pod = pods.find(({ name }) => members?.some((one) => one.isLeader && one.name === name))
+  const leader = members?.find(({ isLeader }) => isLeader)
+  const pod = pods.find(({ name }) => name === leader?.name)
   if (protects === 'nothing' || !pod?.mustMove || pod.isEnding || isEvictable(facts)) return null
   const drain = `a drain of node ${pod.nodeName} waits for the leader ${pod.name}`
   if (isPaused) return `${drain}: the cluster is paused`
   if (!isInWindow) return `${drain}, which moves in the next of spec.maintenanceWindows`
+  if (leader?.isOutOfReach) return `${drain}: it cannot hand over while it does not answer, or leads without the DCS`
   const step = drainStep(facts)
   return step.kind === 'wait' ? `${drain}: ${step.reason}` : null
 }
