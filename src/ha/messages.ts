@@ -29,6 +29,7 @@ const TEXTS = {
   'directory-inaccessible': (reason: string) => `data directory is not accessible: ${reason}`,
   'paused-directory-empty': () => 'running with empty data directory',
   'site-closed': (reason: string) => `not starting PostgreSQL: ${reason}`,
+  'stop-failed': () => 'PostgreSQL must not run on this data directory, and could not be stopped',
   // system identifier
   'system-id-invalid': () =>
     'data dir for the cluster is not empty, but system ID is invalid; consider doing reinitialize',

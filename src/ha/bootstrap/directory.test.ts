@@ -79,3 +79,39 @@ test('a backup of a new copy loses its doubt only when it was promoted by hand a
     assert.equal((await s.ha.recovery.readDoubt()) === null, state === 'shut down')
   }
 })
+
+/** The member's server runs and cannot be stopped, and its data directory is lost after one ordinary cycle. */
+async function unstoppable(s: Scene, directory: Scene['server']['directory']): Promise<Scene> {
+  await s.cycle()
+  s.calls.length = 0
+  s.server.directory = directory
+  Object.assign(s.ha.lifecycle, { stop: async () => 'failed' })
+  return s
+}
+
+for (const directory of [{ kind: 'empty' }, { kind: 'inaccessible', reason: 'EIO' }] as const)
+  test(`a primary with an ${directory.kind} data directory keeps its fence and its lock until it has stopped`, async () => {
+    const s = await unstoppable(new Scene().primary(), directory)
+    const { rule } = await s.cycle()
+    assert.ok(s.ha.fence.isRunning)
+    assert.ok(!s.did('release') && !s.did('renew'), s.calls.join(', '))
+    assert.equal(rule, 'stop-failed')
+    s.server.alive = false
+    await s.cycle()
+    assert.ok(!s.ha.fence.isRunning && s.did('release'))
+  })
+
+test('a pause disarms the fence of a primary without data even if it cannot be stopped', async () => {
+  const s = await unstoppable(new Scene().primary(), { kind: 'empty' })
+  await s.config({ pause: true }).cycle()
+  assert.ok(s.did('fence off') && !s.did('release'), s.calls.join(', '))
+})
+
+test('a standby without data that cannot be stopped is not fenced, and gets a new copy only after its end', async () => {
+  const s = await unstoppable(new Scene().leader('b'), { kind: 'empty' })
+  await s.cycle()
+  assert.ok(!s.ha.fence.isRunning && !s.did('clone'), s.calls.join(', '))
+  s.server.alive = false
+  await s.cycle()
+  assert.ok(s.did('clone'), s.calls.join(', '))
+})

@@ -61,25 +61,25 @@ export async function admitData(
 
 export async function handleUnusableData(c: Cycle, { outcome, server, releasesLock }: Obstacle): Promise<CycleResult> {
   if (server === 'disown') noteJoinAborted(c.memory)
-  if (server === 'stop') await stopWithoutFiles(c)
+  // A server that still runs may take writes. Its lock is not renewed any more, so the fence ends it before another member can lead.
+  if (server === 'stop' && !(await stopWithoutFiles(c))) return result('stop-failed')
   if (server === 'stop' || releasesLock) await c.fence.disable()
   if (releasesLock) await releaseLock(c, c.signal)
   return outcome === 'fill' ? fillEmptyDirectory(c) : outcome
 }
 
+/** @returns false: the server could not be stopped */
 async function stopWithoutFiles({
   postgres,
   lifecycle,
   settings,
   signal,
-}: Pick<Cycle, 'postgres' | 'lifecycle' | 'settings' | 'signal'>): Promise<void> {
+}: Pick<Cycle, 'postgres' | 'lifecycle' | 'settings' | 'signal'>): Promise<boolean> {
   postgres.becomes('uninitialized')
-  if (postgres.isAlive())
-    await lifecycle.stop(
-      { mode: 'immediate', checkpoint: false, limitMs: settings.retryTimeoutMs, untilFenced: true },
-      signal,
-    )
-  else if (postgres.state === 'running') postgres.settle('stopped')
+  const request = { mode: 'immediate', checkpoint: false, limitMs: settings.retryTimeoutMs, untilFenced: true } as const
+  if (postgres.isAlive()) return (await lifecycle.stop(request, signal)) === 'stopped'
+  if (postgres.state === 'running') postgres.settle('stopped')
+  return true
 }
 
 async function readDisk(c: DiskScope): Promise<Disk> {
