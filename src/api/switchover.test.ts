@@ -251,6 +251,19 @@ describe('13.3 waiting for the result', () => {
       assert.equal(shown(await asked), `503 ${text}`)
     })
 
+  test('a wait that is cut short reports how long it has lasted', async () => {
+    const { agent } = cluster()
+    const clock = new ManualClock()
+    const server = new AbortController()
+    const asked = ask('POST /switchover', WISH, { agent, clock, signal: server.signal })
+    await clock.advance(3_000)
+    server.abort()
+    assert.equal(
+      shown(await asked),
+      '503 Switchover status unknown after 3 seconds; operation may still be in progress',
+    )
+  })
+
   test('who hangs up is not waited for, and the listener goes', async () => {
     const { agent } = cluster()
     const client = new AbortController()

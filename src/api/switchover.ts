@@ -132,7 +132,8 @@ async function outcome(
 ): Promise<ApiResponse> {
   const { clock, control, status } = call
   const limitSeconds = 2 * Math.max(10, Math.round(status.settings.loopWaitMs / 1000))
-  const deadline = later(clock.now(), limitSeconds * 1000)
+  const since = clock.now()
+  const deadline = later(since, limitSeconds * 1000)
   const begunMs = clock.wallMs()
   let waitMs = READ_AGAIN_MS
   let awaited = ''
@@ -155,7 +156,9 @@ async function outcome(
   }
   // Programs match the text of the answer.
   if (awaited !== '') call.log.warning(awaited)
-  return text(503, statusUnknown(request.action, limitSeconds))
+  // An agent that stops ends the wait before its limit.
+  const waitedSeconds = Math.min(limitSeconds, Math.round(elapsedMs(since, clock.now()) / 1000))
+  return text(503, statusUnknown(request.action, waitedSeconds))
 }
 
 /** By the new leader's own answer, else by its member key. @returns `null`: it takes writes, or leads a standby cluster */
