@@ -61,7 +61,7 @@ export async function admitData(
 
 export async function handleUnusableData(c: Cycle, { outcome, server, releasesLock }: Obstacle): Promise<CycleResult> {
   if (server === 'disown') noteJoinAborted(c.memory)
-  // A server that still runs may take writes. Its lock is not renewed any more, so the fence ends it before another member can lead.
+  // A server that still runs may take writes, so the lock and the fence stay. The fence gets no renewal, and ends it.
   if (server === 'stop' && !(await stopWithoutFiles(c))) return result('stop-failed')
   if (server === 'stop' || releasesLock) await c.fence.disable()
   if (releasesLock) await releaseLock(c, c.signal)
