@@ -102,6 +102,7 @@ export async function assemble(
     log: log.log('fence'),
     problems,
     postmaster: () => server.ports.postgres.current(),
+    kill: ({ pid, startTicks }) => server.ports.postgres.kill({ pid, startTicks, singleUser: false }),
     onDeath: () => agent?.guardEnded(),
   })
   const fence = new FenceLayers(watchdog, guard.fence)

@@ -210,6 +210,28 @@ test('a guard of a new agent replaces the one before', { skip }, async (t) => {
   assert.ok(second.isRunning)
 })
 
+test('a new agent kills the guarded server before it disarms, only if it cannot find it', { skip }, async (t) => {
+  const server = await fakeServer(t)
+  for (const isFound of [true, false]) {
+    const { guard, file } = setUp(t, server)
+    await guard.activate(later(systemClock.now(), 60_000))
+    const killed: number[] = []
+    const second = new LeaseGuard(
+      { program: PROGRAM, file: () => Promise.resolve(file), safetyMarginMs: 0 },
+      {
+        clock: systemClock,
+        log: quiet,
+        problems: new MemberProblems(),
+        postmaster: () => (isFound ? postmaster(server.pid) : null),
+        kill: async ({ pid }) => killed.push(pid),
+        onDeath: () => {},
+      },
+    )
+    await second.disable()
+    assert.deepEqual(killed, isFound ? [] : [server.pid])
+  }
+})
+
 test('a guard whose file cannot be found any more is ended, for nobody would renew its lease', { skip }, async (t) => {
   const server = await fakeServer(t)
   for (const next of ['renewed', 'no primary any more'] as const) {

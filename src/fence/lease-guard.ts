@@ -9,7 +9,7 @@ import type { Log } from '../ports/log.ts'
 import { BootClock } from './boot-clock.ts'
 import { earlierGuards } from './earlier-guards.ts'
 import { GuardClock } from './guard-clock.ts'
-import { LeaseFile } from './lease-file.ts'
+import { LeaseFile, type LeaseRecord } from './lease-file.ts'
 
 export interface LeaseGuardOptions {
   /** The guard's program. */
@@ -30,6 +30,8 @@ export interface LeaseGuardDeps {
     readonly startTicks: number
     readonly isLaunchedHere?: true
   } | null
+  /** Kills a server that the lease file names, if it still runs. */
+  readonly kill?: (server: Pick<LeaseRecord, 'pid' | 'startTicks'>) => Promise<unknown>
   /** The guard died although there is something to guard. */
   readonly onDeath: () => void
 }
@@ -168,6 +170,8 @@ export class LeaseGuard implements Fence {
       return null
     })
     if (known && known.deadlineMs !== 0) {
+      // A new agent cannot find a server whose data directory has moved or cannot be read, and takes it for stopped.
+      if (!this.#deps.postmaster()) await this.#deps.kill?.(known)
       await this.#file.write({
         ...known,
         deadlineMs: 0,

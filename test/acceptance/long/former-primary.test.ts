@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
-import { processTitle } from '../../harness/processes.ts'
+import { processTitle, signalAll } from '../../harness/processes.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
 import { until } from '../../harness/wait.ts'
 import { interceptProgram } from '../../support/programs.ts'
@@ -64,5 +64,25 @@ story(
     await old.start()
     await until('it runs as a standby', LIMIT_MS, async () => (await old.report())?.state === 'running')
     assert.deepEqual(await old.sql('SELECT pg_is_in_recovery() AS standby'), [{ standby: true }])
+  },
+)
+
+story(
+  'a primary whose data directory was moved after its agent was killed has ended when another member takes writes',
+  () => cluster,
+  async () => {
+    const old = await cluster.healthy(LIMIT_MS)
+    const pid = old.postmasterPid() ?? assert.fail('no postmaster')
+    old.signalAgent('SIGKILL')
+    await old.agentEnd()
+    renameSync(old.dataDir, `${old.dataDir}.moved`)
+    try {
+      await old.start()
+      await cluster.writable(LIMIT_MS, { otherThan: old })
+      assert.equal(processTitle(pid), '')
+    } finally {
+      if (processTitle(pid) !== '') signalAll([pid], 'SIGQUIT')
+    }
+    await cluster.healthy(LIMIT_MS)
   },
 )
