@@ -80,9 +80,9 @@ async function archive(pod: string, word: string): Promise<void> {
 }
 
 /** @returns its pod, when that takes writes */
-async function clone(name: string, backup: object, more: object = {}): Promise<string> {
+async function clone(name: string, backup: object, more: object = {}, timeout = '20s'): Promise<string> {
   // A takeover waits for a minute more than this timeout.
-  const postgresql = { version: place.major, parameters: { shared_buffers: '16MB', archive_timeout: '20s' } }
+  const postgresql = { version: place.major, parameters: { shared_buffers: '16MB', archive_timeout: timeout } }
   await create(name, { postgresql, backup, clone: { cluster: 'orders', timestamp, ...more } }, { namespace: 'drill' })
   await shows(`pg/${name} -n drill`, conditionOf('Writable'), 'True')
   assert.equal(await ask(`drill/${name}-0`, NOTES), 'a')
@@ -121,8 +121,8 @@ behaviour('a takeOver from before the last write of production gives it nothing'
   assert.equal(await production(), untouched)
 })
 
-const refresh = (backup: object = {}): Promise<string> =>
-  clone('copy', { s3, ...backup }, { s3_wal_path: 's3://backups/prod/orders' })
+const refresh = (backup: object = {}, timeout?: string): Promise<string> =>
+  clone('copy', { s3, ...backup }, { s3_wal_path: 's3://backups/prod/orders' }, timeout)
 
 /** @returns the label of its backup */
 async function hasOwnBackup(pod: string): Promise<string> {
@@ -165,6 +165,12 @@ behaviour('refreshed with takeOver, it keeps the right to archive in a new pod',
   await run('delete pod copy-0 -n drill')
   await becomes('the new pod', () => ask(pod, 'SELECT pg_is_in_recovery()'), 'f')
   await archive(pod, 'restarted')
+  await remove('copy')
+})
+
+behaviour('refreshed into the path of a predecessor that was seen to end, it does not wait 31 minutes', async () => {
+  const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() }, '1800s')
+  assert.ok(!labels.includes(await hasOwnBackup(pod)))
   await remove('copy')
 })
 

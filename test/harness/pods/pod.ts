@@ -116,6 +116,7 @@ export class Pod {
     const { deletionGracePeriodSeconds: graceSeconds = 30 } = this.#latest.metadata
     await this.#end(closing.aborted || this.#isForsaken ? 0 : graceSeconds * 1000)
     if (closing.aborted || this.#isForsaken) return
+    await this.#reportEnd()
     const { uid } = this.#object.metadata
     // Another one of the same name may be there already.
     const confirmation = { gracePeriodSeconds: 0, preconditions: { uid } }
@@ -257,6 +258,15 @@ export class Pod {
     const body = { metadata: { uid: metadata.uid }, status }
     if ((await this.#with.api.ask('PATCH', `${pathOf('pods', metadata)}/status`, body))?.status === 200)
       this.#reported = text
+  }
+
+  /** Since Kubernetes 1.27 a kubelet gives a deleted pod its final phase before it removes the object. */
+  async #reportEnd(): Promise<void> {
+    if (this.isUnreported) return
+    const { metadata, spec } = this.#object
+    const phase = spec.containers.every(({ name }) => this.container(name)?.exit?.code === 0) ? 'Succeeded' : 'Failed'
+    const body = { metadata: { uid: metadata.uid }, status: { phase } }
+    await this.#with.api.ask('PATCH', `${pathOf('pods', metadata)}/status`, body)
   }
 
   /** @returns `null`: it runs, or will run again */

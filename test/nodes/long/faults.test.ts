@@ -155,7 +155,7 @@ fault('pooler-loss: new connections get past a pooler whose node has lost power'
   await enable(false)
 })
 
-// It is the last case, because it leaves two nodes.
+// It is the last fault, because it leaves two nodes.
 fault(
   "gone-for-good: the manual's repair brings back the member of a node that never returns",
   1,
@@ -175,3 +175,13 @@ fault(
     await reports('TooFewNodes')
   },
 )
+
+// The operator shortens the takeover of a repository only for a predecessor whose pods have all reached this phase.
+test('the kubelets report the pods of a deleted cluster as Succeeded', { skip }, async () => {
+  const names = scene.members.map(({ metadata }) => metadata.name)
+  await kubectl(`patch pod ${names.join(' ')} -p {"metadata":{"finalizers":["example.com/keep"]}}`)
+  await kubectl(`delete postgresql ${CLUSTER} --wait=false`)
+  const phases = (): unknown[] => names.map((name) => scene.pod(name)?.status?.phase)
+  await scene.until('all pods have ended', () => !phases().includes('Running'))
+  assert.deepEqual(phases(), ['Succeeded', 'Succeeded', 'Succeeded'])
+})
