@@ -18,6 +18,8 @@ const VARIABLES = {
   RAFT_PASSWORD: 'third secret',
   SPILO_CONFIGURATION: 'bootstrap: {dcs: {postgresql: {parameters: {work_mem: 7MB}}}}',
   WALG_FILE_PREFIX: '/home/postgres/pgdata/backups',
+  ENABLE_CRONTAB: 'true',
+  CRONTAB: "['@reboot id -u > /tmp/cron-user']",
 }
 
 /**
@@ -94,6 +96,7 @@ test('containers that are given a few variables become a cluster, and one that i
     [],
   )
   assert.equal((await execute(primary, 'ps -eo uid= | sort -u')).trim(), '101')
+  assert.equal(await execute(primary, 'cat /tmp/cron-user'), '101\n')
 
   // `docker stop`
   await primary.tryTo('kill -TERM 1')
