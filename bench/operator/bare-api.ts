@@ -7,8 +7,11 @@ import { defineKinds } from '../../test/harness/operator/operator-lab.ts'
 import { removeTree } from '../../test/harness/remove-tree.ts'
 import { nameImage, startOperator } from './operator-process.ts'
 
+/** The operator reads and probes the nodes of its pods, so they count for its memory. */
+export const NODES = 100
+
 /**
- * An API server and the operator, without controllers and nodes: no pod ever runs.
+ * An API server and the operator, without controllers and kubelets: no pod ever runs.
  * @param kept a directory in which the objects outlast the run
  */
 export async function withBareApi(
@@ -29,6 +32,8 @@ export async function withBareApi(
     await api.start()
     await defineKinds(api)
     await nameImage(api)
+    // A kept directory has them already.
+    for (let i = 0; i < NODES; i++) await api.ask('POST', '/api/v1/nodes', { metadata: { name: `node${i}` } })
     const operator = startOperator(await api.kubeconfig())
     await work(api, operator).finally(() => operator.kill('SIGKILL'))
   } finally {

@@ -5,6 +5,7 @@ import { json } from 'node:stream/consumers'
 import type { Kubernetes } from '../../test/harness/kubernetes.ts'
 import { type ClusterObject, isSettled, SETTLE_MS } from '../../test/harness/operator/managed-cluster.ts'
 import { sleep, until } from '../../test/harness/wait.ts'
+import { NODES } from './bare-api.ts'
 import { manifestOf } from './campaign.ts'
 
 /** Each with the change of the manifest that it takes. */
@@ -22,6 +23,7 @@ export class SimulatedCluster {
   readonly #name: string
   readonly #place: string
   readonly #address: string
+  readonly #node: string
   /** What a real member begins with for this manifest. */
   #configuration: object = { failsafe_mode: true, synchronous_mode: false, synchronous_mode_strict: false }
   /** When the operator last asked its agent, by `performance.now`. */
@@ -32,6 +34,7 @@ export class SimulatedCluster {
     this.#api = api
     this.#name = `db${index}`
     this.#place = `namespaces/${namespace}`
+    this.#node = `node${index % NODES}`
     this.#address = `127.77.${Math.floor(index / 250)}.${1 + (index % 250)}`
   }
 
@@ -54,7 +57,7 @@ export class SimulatedCluster {
     const labels = { application: 'spilo', 'cluster-name': name, 'controller-revision-hash': 'first' }
     await this.#send('POST', pods, {
       metadata: { name: `${name}-0`, labels },
-      spec: { containers: [{ name: 'postgres', image: 'none' }] },
+      spec: { nodeName: this.#node, containers: [{ name: 'postgres', image: 'none' }] },
     })
     await this.#send('PATCH', `${pods}/${name}-0/status`, {
       status: { podIP: this.#address, conditions: [{ type: 'Ready', status: 'True' }] },
