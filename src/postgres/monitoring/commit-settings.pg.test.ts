@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { before, test } from 'node:test'
 import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
 import { until } from '../../../test/support/real.ts'
@@ -32,4 +34,18 @@ test('each default of synchronous_commit that skips the standbys is found, also 
   await cluster.sql(`ALTER ROLE postgres SET synchronous_commit = on; ALTER DATABASE template1 SET synchronous_commit = off;
     CREATE ROLE app; ALTER ROLE app IN DATABASE postgres SET synchronous_commit = 'LOCAL'`)
   await finds('ALTER DATABASE template1', 'ALTER ROLE app IN DATABASE postgres', 'ALTER SYSTEM')
+})
+
+test('a server that takes no connections yet is not asked, so its log gets no FATAL', async (t) => {
+  const cluster = await newCluster()
+  await cluster.configure('hot_standby = off\n')
+  writeFileSync(join(cluster.dataDir, 'standby.signal'), '')
+  await cluster.start()
+  const { sql, close } = serverOf(cluster)
+  t.after(() => {
+    close()
+    return cluster.remove()
+  })
+  assert.equal(await sql.commitSettings(never), null)
+  assert.doesNotMatch(readFileSync(join(cluster.root, 'log'), 'utf8'), /FATAL/)
 })
