@@ -24,6 +24,18 @@ test('a forecast that is not good is checked again, but only for a while after a
   )
 })
 
+test('a standby in the zone of the leader is checked again, because the leader may be about to choose another', () => {
+  const at = '2030-01-01T00:00:00Z'
+  const recheck = (reason: string, afterMs: number) => {
+    const conditions = [{ ...conditionOf('continue') }, { type: 'NodesHealthy', reason, lastTransitionTime: at }]
+    return failoverRecheckMs({ conditions }, Date.parse(at) + afterMs)
+  }
+  assert.deepEqual(
+    [recheck('SharedZone', 0), recheck('SharedZone', 600_000), recheck('TooFewNodes', 0)],
+    [10_000, null, null],
+  )
+})
+
 test('a member is fit or unfit only if the forecast is sure', () => {
   const fitness = (takeover: { can: boolean; unknown?: string; onlyBySwitchover?: true }): string =>
     fitnessOf({ members: [{ name: 'shop-1', takeover }] }, 'shop-1')

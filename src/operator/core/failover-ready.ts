@@ -85,13 +85,14 @@ export function fitnessOf(state: Json, name: string): NonNullable<Member['fitnes
 }
 
 /**
- * A standby becomes synchronous a cycle or two after its pod is ready, and no watched object changes then.
- * @returns when to reconcile again for that; `null`: the condition has settled
+ * A standby becomes synchronous a cycle or two after its pod is ready or its zone is known, and no watched object changes then.
+ * @returns when to reconcile again for that; `null`: the conditions have settled
  */
 export function failoverRecheckMs(status: JsonObject, nowMs: number): number | null {
   const conditions = listAt(status, 'conditions')
   const own = conditions.find((one) => textAt(one, 'type') === TYPE)
-  if (!own || textAt(own, 'status') === 'True' || textAt(own, 'reason') === 'NotReported') return null
+  const isSettled = !own || textAt(own, 'status') === 'True' || textAt(own, 'reason') === 'NotReported'
+  if (isSettled && !conditions.some((one) => textAt(one, 'reason') === 'SharedZone')) return null
   const changedAt = Math.max(...conditions.map((one) => Date.parse(textAt(one, 'lastTransitionTime')) || 0))
   return nowMs - changedAt < RECHECK_FOR_MS ? RECHECK_MS : null
 }
