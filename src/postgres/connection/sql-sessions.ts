@@ -355,7 +355,7 @@ export class SqlSessions implements ServerSql {
 
   /** On the connection of the REST server, so that the loop never waits for it. */
   async commitSettings(signal: AbortSignal): Promise<CommitSettings | null> {
-    if (this.isNotThereYet()) return null
+    if (!this.#server.isAlive() || this.isNotThereYet()) return null
     const outcome = await this.#restapi.query(
       `SELECT c.*, d.setting AS apply_delay FROM (${COMMIT_SETTINGS}) c LEFT JOIN pg_catalog.pg_settings d
         ON d.name = 'recovery_min_apply_delay' AND pg_catalog.pg_is_in_recovery()`,
