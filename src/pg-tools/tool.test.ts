@@ -30,6 +30,14 @@ ERROR: [056]: unable to find primary cluster - cannot proceed`
   assert.deepEqual(await runTool(['sh', '-c', 'echo "$SAID" >&2; exit 56'], options), { kind: 'failed', reason })
 })
 
+test('the error of a repository keeps its cause, and loses the introduction', async () => {
+  const cause = "repo1: [FileOpenError] unable to open file '/repository/trial' for write: [13] Permission denied"
+  const SAID = `ERROR: [104]: archive-push command encountered error(s):\n       ${cause}`
+  const options = { limitMs: 60_000, signal: new AbortController().signal, env: { SAID } }
+  const outcome = await runTool(['sh', '-c', 'echo "$SAID" >&2; exit 104'], options)
+  assert.deepEqual(outcome, { kind: 'failed', reason: `ERROR: [104]: ${cause}` })
+})
+
 test('a tool ends with the program that has started it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-tool-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))

@@ -96,5 +96,7 @@ function reasonIn(text: string, otherwise: string, begin = /\b(?:ERROR|FATAL)\b/
   const lines = text.split('\n').filter((line) => line.trim() !== '')
   const at = lines.findIndex((line) => !line.startsWith('WARN:') && begin.test(line))
   const found = at < 0 ? lines.slice(-1) : lines.slice(at, at + 3)
-  return found.length === 0 ? otherwise : inOneLine(found.map((line) => line.trim()).join(' '), REASON_MAX)
+  const said = found.map((line) => line.trim()).join(' ')
+  // These words say nothing, and would push the system's error out of a member's problem, which is short.
+  return said === '' ? otherwise : inOneLine(said.replace(/[\w-]+ command encountered error\(s\): /, ''), REASON_MAX)
 }
