@@ -435,6 +435,11 @@ describe('what is to be done', () => {
       ['warning n3: it is not streaming from the leader'],
     ],
     [
+      'a standby without a stream, because the leader is down',
+      { members: { n1: leader({ state: 'start failed', xlog: null }), n3: replica({ replication_state: '' }) } },
+      ['error n1: PostgreSQL is not running: start failed'],
+    ],
+    [
       'a standby that is far behind',
       { members: { n3: replica({ xlog: { received_location: WAL - 5_000_000, replayed_location: 5 } }) } },
       ['warning n3: it is 5.0 MB behind: more than maximum_lag_on_failover'],

@@ -325,7 +325,7 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
       todo: 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.',
     }
   // Then the fault is the leader's, and is named there.
-  if (leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
+  if (leader.report.state !== 'running' || leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
   return {
     code: 'no_stream',
     severity: 'warning',
