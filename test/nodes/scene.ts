@@ -146,7 +146,9 @@ export class Scene {
 
   /** What these clients have met since then. */
   async outcome(since: number, { ledger, errors } = this.clients): Promise<Outcome> {
-    const { lost } = await ledger.account(await this.address(CLUSTER, 'app', CLUSTER))
+    const server = await this.address(CLUSTER, 'app', CLUSTER)
+    // A new connection can get the port of an abandoned one, which conntrack still sends to the former primary's address.
+    const { lost } = await until('the rows are read', LIMIT_MS, () => ledger.account(server))
     const newlyLost = lost.filter((row) => !this.#lost.has(row))
     for (const row of newlyLost) this.#lost.add(row)
     const all = ledger.acknowledged
