@@ -144,3 +144,14 @@ for (const [rule, { scene, did = [], didNot = [] }] of Object.entries(CASES)) {
     for (const call of didNot) assert.ok(!s.did(call), `${call} is in: ${s.calls.join(', ')}`)
   })
 }
+
+test('the leader has a hung crash recovery repeated, but not in a pause', async () => {
+  for (const pause of [false, true]) {
+    const s = new Scene().leader('a').config({ pause })
+    let asked = 0
+    Object.assign(s.ha.probes, { repeatHungRecovery: () => (asked += 1) })
+    s.server.state = 'starting'
+    await s.cycle()
+    assert.equal(asked, pause ? 0 : 1)
+  }
+})

@@ -12,6 +12,8 @@ export interface ServerProbes {
   testConnection(): void
   /** Begins a complete login as the agent's superuser, unless one is under way. */
   testLogin(): void
+  /** Makes a primary that restarts after a crash begin its recovery again, if that has stood still at each of the recent calls. */
+  repeatHungRecovery?(): void
   /** What `archive_command` printed when it refused `file`; `null`: the server log does not tell, or is not read yet. */
   archiveError?(file: string): string | null
   /** Whether the PostgreSQL of another member answers a new connection. An error is an answer. `null`: the test cannot run. */

@@ -13,10 +13,11 @@ import { configuredValue } from '../configuration/binary-facts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { childrenOfOne, processStat, titleOf } from '../processes/process-table.ts'
+import { childrenOfOne, processStat, signalProcess, titleOf } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { ArchiveError } from './archive-error.ts'
+import { IDLE_MS, type Idleness, isHung, nextIdleness } from './hung-recovery.ts'
 
 /** pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
@@ -32,14 +33,19 @@ const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
 }
 
 export class LocalProbes implements ServerProbes {
-  readonly #context: Pick<Context, 'clock' | 'config' | 'commands'>
+  readonly #context: Pick<Context, 'clock' | 'config' | 'commands' | 'log'>
   readonly #server: WatchedServer
   readonly #sql: SqlSessions
   readonly #disk: Probe
   readonly #connection: Probe
   readonly #archiveError: ArchiveError
+  #idleness: Idleness | null = null
 
-  constructor(context: Pick<Context, 'clock' | 'config' | 'commands'>, server: WatchedServer, sql: SqlSessions) {
+  constructor(
+    context: Pick<Context, 'clock' | 'config' | 'commands' | 'log'>,
+    server: WatchedServer,
+    sql: SqlSessions,
+  ) {
     const { clock, config, commands } = context
     this.#context = context
     this.#server = server
@@ -98,6 +104,24 @@ export class LocalProbes implements ServerProbes {
 
   testLogin(): void {
     void this.#sql.testLogin()
+  }
+
+  repeatHungRecovery(): void {
+    const { clock, log } = this.#context
+    const postmaster = this.#server.current()
+    // The file still says `ready` while a postmaster restarts by itself. A standby's startup process may wait for WAL.
+    if (!postmaster || this.#server.role !== 'primary' || this.#server.file()?.status !== 'ready') return
+    const { startup, checkpointer } = startingProcesses(postmaster.pid)
+    // Some file systems let a process sleep in fsync. The title tells of a checkpoint that is under way.
+    const idle = checkpointer !== null && titleOf(checkpointer).endsWith(': checkpointer') ? checkpointer : null
+    const processes = [startup, idle].map((pid) => (pid === null ? null : processStat(pid)))
+    this.#idleness = nextIdleness(this.#idleness, processes, clock.now())
+    if (idle === null || !isHung(this.#idleness, clock.now())) return
+    this.#idleness = null
+    log.warning(
+      `Crash recovery has done nothing for ${IDLE_MS / 1000} s. The agent ends the checkpointer, so that PostgreSQL begins it again.`,
+    )
+    signalProcess(idle, 'SIGQUIT')
   }
 
   archiveError(file: string): string | null {

@@ -1,0 +1,32 @@
+/*
+ * PostgreSQL 18 can overlook a checkpointer that dies at the very beginning of a restart after a crash, as on a full disk. The startup
+ * process then waits for ever for its end-of-recovery checkpoint, also after the disk has room again.
+ *
+ * Invariant: crash recovery counts as hung only if the startup process and the checkpointer have both slept, without using the CPU,
+ * at every look in `IDLE_MS`. In a working crash recovery one of them always computes or waits for the disk, which is no sleep.
+ */
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import type { ProcessStat } from '../processes/process-table.ts'
+
+export const IDLE_MS = 10_000
+
+export interface Idleness {
+  /** Changes when a process works or is replaced. */
+  readonly mark: string
+  readonly since: Instant
+}
+
+/** @param processes the startup process and the checkpointer; `null` for a missing one @returns `null`: they are not idle */
+export function nextIdleness(
+  before: Idleness | null,
+  processes: readonly (Pick<ProcessStat, 'pid' | 'state' | 'cpuMs'> | null)[],
+  now: Instant,
+): Idleness | null {
+  if (!processes.every((one) => one?.state === 'S')) return null
+  const mark = processes.map((one) => `${one?.pid} ${one?.cpuMs}`).join()
+  return before?.mark === mark ? before : { mark, since: now }
+}
+
+export function isHung(idleness: Idleness | null, now: Instant): boolean {
+  return idleness !== null && elapsedMs(idleness.since, now) >= IDLE_MS
+}
