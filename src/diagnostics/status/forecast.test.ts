@@ -226,6 +226,13 @@ test('a takeover is unknown if the member, or a voter that it needs, does not re
   assert.deepEqual(cells(false, 2), ['yes', 'yes', own])
 })
 
+test('a takeover is unknown if the postmaster is suspended or the disk is full', () => {
+  const cell = (n2: JsonObject): string | undefined => seen({ servers: THREE, says: { n2 } }).members.map(takeoverCell)[1]
+  assert.equal(cell({}), 'yes')
+  assert.equal(cell({ dashboard: { store_heard_ms_ago: 0, suspended: true } }), 'unknown: its postmaster is suspended')
+  assert.equal(cell({ problems: [{ code: 'disk_full', text: 'full' }] }), 'unknown: its disk is full')
+})
+
 const STRICT = { synchronous_mode: true, synchronous_mode_strict: true }
 
 /** n1 leads in a synchronous mode, and only n2 can take over. */

@@ -33,7 +33,8 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
     const reservation = OBSTACLES[obstacle]
     return { can, words: ONLY_BY_SWITCHOVER + reservation, onlyBySwitchover: true, reservation }
   }
-  const unknown = whyUnknown(facts, candidate) ?? (can ? whoLacksDcs(facts, member) : null)
+  const unknown =
+    whyUnknown(facts, candidate) ?? (can ? (whoLacksDcs(facts, member) ?? localFault(facts, member)) : null)
   const reservation = can ? slotWords(facts, member) : null
   const words = candidateWords(facts, candidate)
   return { can, words, ...(reservation && { reservation }), ...(unknown === null ? {} : { unknown }) }
@@ -60,6 +61,13 @@ function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   const cutOff = voters.map(({ name }) => name).filter((name) => !hearsStore(facts, name))
   if (cutOff.length === 0 || voters.length - cutOff.length >= votesNeeded(sync, member)) return null
   return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
+}
+
+/** The election does not ask about these, so such a member can win it and then fail to take writes. */
+function localFault({ members }: ClusterFacts, member: string): string | null {
+  const report = members.find(({ name }) => name === member)?.report
+  if (report?.isSuspended) return 'its postmaster is suspended'
+  return report?.problems.some(({ code }) => code === 'disk_full') ? 'its disk is full' : null
 }
 
 /** A defect counts only if the leader is known not to have it. */
