@@ -24,7 +24,7 @@ export const PROBLEMS = {
   },
   parameter_refused: {
     meaning: 'PostgreSQL rejects the value of a parameter.',
-    remedy: 'Correct the named parameter with `matriarchctl edit-config`, or in the file that sets it.',
+    remedy: 'Correct the named parameter with `matriarchctl edit-config --pg NAME=VALUE`, or in the file that sets it.',
   },
   parameters_reverted: {
     meaning:
@@ -233,7 +233,7 @@ export const PROBLEMS = {
     meaning:
       "The library of a C function, such as an extension's, or the output plugin of a logical slot is not installed on this member. Its users fail there.",
     remedy:
-      'Install the package of the extension on that host, or drop functions that are left over. Then `matriarchctl doctor` checks again.',
+      'Install the package of the extension on that host, or drop functions that are left over. Then run `matriarchctl doctor` to check again.',
   },
   collation_mismatch: {
     meaning:
@@ -339,7 +339,7 @@ export const PROBLEMS = {
   file_unloadable: {
     meaning:
       'PostgreSQL runs, but could not load `postgresql.conf`, `pg_hba.conf`, `pg_ident.conf` or an included file at its next start.',
-    remedy: 'Correct the named line before this member restarts. Then `matriarchctl doctor` checks again.',
+    remedy: 'Correct the named line before this member restarts. Then run `matriarchctl doctor` to check again.',
   },
   checksum_failures: {
     meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',

@@ -19,7 +19,7 @@ const ADVICE: Readonly<Record<StallCause, string>> = {
   crash_loop:
     'Find the crashing query or the OOM kill in the PostgreSQL and kernel logs. Unless the disk is at fault, a failover would move the cause along.',
   connections_full:
-    'End idle sessions, use a pooler, or raise max_connections. A failover would move the clients along.',
+    'End idle sessions, use a pooler, or raise max_connections, which needs a restart. A failover does not help: the clients would fill the new primary too.',
   probe_unavailable: 'PostgreSQL is not affected, but the agent may miss a stall until the probe runs again.',
 }
 
