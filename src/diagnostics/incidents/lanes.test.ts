@@ -55,6 +55,14 @@ test('a replica that crashed is not drawn as down for the minute that its journa
   )
 })
 
+test('a leader that crashed is drawn as the leader until its successor, for the minute that its journal may lack', () => {
+  const started = cycles(170, 200, 'following-leader', { kind: 'did', what: 'start agent' })
+  const laneWith = (journalEnd: number): string =>
+    text(laneOf({ member: 'n1', records: [cycles(0, journalEnd, 'leader-with-lock'), started] }, events))
+  assert.equal(laneWith(90), 'leads 0-130, down 130-170, follows 170-200')
+  assert.equal(laneWith(50), 'leads 0-110, down 110-170, follows 170-200')
+})
+
 test('a lost member gets its lane from what the others saw', () => {
   assert.equal(text(laneUntil(inferredLane('n1', hearsay), 200_000, 100_000)), 'leads 0-100, down 100-200')
   const unchanged = { ...hearsay, events: [], lockOwner: 'n1' }

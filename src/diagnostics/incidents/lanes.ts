@@ -35,12 +35,12 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
       // A crash loses the last cycles of a quiet replica from its journal. That time is unknown, and stays a gap.
       const lostMs = start && last.part === 'follows' ? Math.min(REWRITE_MS, Math.min(start.at, from) - last.until) : 0
       // A frozen leader learns of its successor late: drawn until then, it would look like split-brain.
-      const wasReplaced = last.part === 'leads' && successions.some(({ at }) => at > last.until && at < from)
-      append(lane, {
-        from: last.until + Math.max(0, lostMs),
-        until: from,
-        part: wasDown ? 'down' : wasReplaced ? 'busy' : last.part,
-      })
+      const next = last.part === 'leads' ? successions.find(({ at }) => at > last.until && at < from) : undefined
+      // A crashed leader held the lock in the time that its journal has lost, as the lane that the others infer shows.
+      const until = start && next ? Math.min(next.at, last.until + REWRITE_MS) : last.until
+      append(lane, { ...last, until })
+      const gap = wasDown ? 'down' : next ? 'busy' : last.part
+      append(lane, { from: until + Math.max(0, lostMs), until: from, part: gap })
     }
     append(lane, { from, until: Math.max(from, record.until), part })
   }
