@@ -21,6 +21,44 @@ test('whoever promised a primary without a store not to race follows it for one 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
+test('a promise ends early only when the primary that has it names its outage as over', async () => {
+  const ruleAfter = async (outages: readonly (number | undefined)[], member: string, ended: number) => {
+    const s = new Scene().config({ failsafe_mode: true }).leader('b')
+    await s.cycle()
+    for (const outage of outages) receiveFailsafe(s.ha, { ...PRIMARY, ...(outage && { outage }) })
+    s.leader(null).member(member, { ended_outage: ended })
+    return (await s.cycle()).rule
+  }
+  assert.equal(await ruleAfter([7, 7], 'b', 7), 'promote-by-acquiring')
+  assert.equal(await ruleAfter([8], 'b', 7), 'following-leader')
+  assert.equal(await ruleAfter([7], 'c', 7), 'following-leader')
+  assert.equal(await ruleAfter([undefined], 'b', 7), 'following-leader')
+  assert.equal(await ruleAfter([8, 7], 'b', 7), 'following-leader', 'a delayed request of the earlier outage')
+  assert.equal(await ruleAfter([8, 7, 7], 'b', 7), 'following-leader', 'two of them')
+})
+
+test('a primary names an outage as over when the DCS has renewed its lock, and gives the next one a new number', async () => {
+  const s = new Scene().config({ failsafe_mode: true }).primary()
+  s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni', b: 'http://b:8008/patroni' }))
+  const asked: unknown[] = []
+  const askFailsafe = async (members: readonly { name: string }[], body: { outage?: number }) => {
+    asked.push(body.outage)
+    return members.map(({ name }) => ({ name, accepted: true, lsn: null }))
+  }
+  Object.assign(s.ha.peers, { askFailsafe })
+  const endedAfter = async (renew: 'done' | 'unknown'): Promise<unknown> => {
+    s.answers.renew = renew
+    assert.equal((await s.cycle()).rule, renew === 'done' ? 'leader-with-lock' : 'failsafe-primary')
+    return JSON.parse(s.keys.get('members/a') ?? '').ended_outage
+  }
+  for (const renew of ['done', 'unknown', 'unknown'] as const) assert.equal(await endedAfter(renew), undefined)
+  const first = await endedAfter('done')
+  assert.equal(typeof first, 'number')
+  assert.deepEqual(asked, [first, first])
+  assert.equal(await endedAfter('unknown'), first)
+  assert.notEqual(asked[2], first)
+})
+
 test('the promise is refused by a primary, without the mode, and to nobody in particular', async () => {
   const off = new Scene().leader('b')
   await off.cycle()

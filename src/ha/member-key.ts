@@ -78,6 +78,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (restart) data['scheduled_restart'] = restart
   if (memory.settings.paused) data['pause'] = true
   if (memory.promotion.isOfThisPause) data['promoted_in_pause'] = true
+  if (memory.failsafe.endedOutage !== null) data['ended_outage'] = memory.failsafe.endedOutage
   // An agent that does not know swaps would stop its primary and never publish the shutdown checkpoint.
   if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
   if (isLeader(ha) && memory.checkpoint?.state !== 'announced') data['checkpoint_after_promote'] = false

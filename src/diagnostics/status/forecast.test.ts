@@ -227,7 +227,8 @@ test('a takeover is unknown if the member, or a voter that it needs, does not re
 })
 
 test('a takeover is unknown if the postmaster is suspended or the disk is full', () => {
-  const cell = (n2: JsonObject): string | undefined => seen({ servers: THREE, says: { n2 } }).members.map(takeoverCell)[1]
+  const cell = (n2: JsonObject): string | undefined =>
+    seen({ servers: THREE, says: { n2 } }).members.map(takeoverCell)[1]
   assert.equal(cell({}), 'yes')
   assert.equal(cell({ dashboard: { store_heard_ms_ago: 0, suspended: true } }), 'unknown: its postmaster is suspended')
   assert.equal(cell({ problems: [{ code: 'disk_full', text: 'full' }] }), 'unknown: its disk is full')

@@ -1,5 +1,10 @@
+/*
+ * Invariant: while a primary's lease rests on consent, every other member keeps its promise not to lead. A promise lasts `ttl`. It ends
+ * earlier only when that primary publishes the number of its outage, which it does after the DCS has renewed its lock. It never
+ * uses a number again, so a late request, an old member key and a restored DCS end no promise that is still needed.
+ */
 import { roleClass } from '../../cluster/instance.ts'
-import { type ClusterView, failsafeMembers, isLocked } from '../../cluster/keys/view.ts'
+import { type ClusterView, failsafeMembers, isLocked, memberNamed } from '../../cluster/keys/view.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
@@ -12,7 +17,8 @@ import { type Cycle, did, type Ha, inStore } from '../world.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
 
 export function noConsent(agentStartedAt: Instant): Consent {
-  return { agentStartedAt, at: LONG_AGO, leader: null, slots: null, written: null }
+  const outages = { promisedFor: null, outage: null, endedOutage: null }
+  return { agentStartedAt, at: LONG_AGO, leader: null, slots: null, written: null, ...outages }
 }
 
 function change(memory: Pick<Memory, 'failsafe'>, changes: Partial<Consent>): void {
@@ -73,7 +79,16 @@ export async function allMembersConsent(
     const seen = await observation(c)
     const positions = seen && slotPositions(c, seen)
     const { connUrl, apiUrl } = identity()
-    const body = { name: c.name, conn_url: connUrl, api_url: apiUrl, ...(positions ? { slots: positions } : {}) }
+    const outage =
+      memory.failsafe.outage ?? Math.max(Math.floor(clock.wallMs()), (memory.failsafe.endedOutage ?? 0) + 1)
+    change(memory, { outage })
+    const body = {
+      name: c.name,
+      conn_url: connUrl,
+      api_url: apiUrl,
+      outage,
+      ...(positions ? { slots: positions } : {}),
+    }
     const answers = await withBudget(c.clock, CONSENT_MS, c.signal, (budget) => peers.askFailsafe(others, body, budget))
     const accepted = answers.filter((answer) => answer.accepted).map(({ name }) => name)
     did(c, 'ask failsafe', { asked: others.map(({ name }) => name), accepted })
@@ -95,6 +110,20 @@ export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
   change(ha.memory, { at: LONG_AGO, leader: null, slots: null })
 }
 
+/** The DCS has confirmed this member's lock, so its lease no longer rests on consent. */
+export function endOutage(ha: Pick<Ha, 'memory'>): void {
+  const { outage, endedOutage } = ha.memory.failsafe
+  change(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
+  forgetFailsafe(ha)
+}
+
+/** Otherwise a switchover or a fast failover soon after the outage would leave the cluster without a leader for the rest of `ttl`. */
+export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
+  const { leader, promisedFor } = ha.memory.failsafe
+  if (!leader || promisedFor === null) return
+  if (memberNamed(view, leader.name)?.data.raw['ended_outage'] === promisedFor) forgetFailsafe(ha)
+}
+
 /** POST /failsafe: a primary without a store asks us not to race for one `ttl`. */
 export function receiveFailsafe(
   ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>,
@@ -105,11 +134,14 @@ export function receiveFailsafe(
   // Also one that is about to be: it has the lock, and whoever asks has lost it.
   if (isLeader(ha) || (postgres.state === 'running' && roleClass(postgres.role) === 'primary'))
     return { status: 500, body: 'Running as a leader', lsn: null }
-  const { name, conn_url: connUrl, api_url: apiUrl, slots } = body
+  const { name, conn_url: connUrl, api_url: apiUrl, slots, outage } = body
   if (typeof name !== 'string' || typeof connUrl !== 'string' || typeof apiUrl !== 'string')
     return { status: 400, body: 'name, conn_url and api_url are expected, each a string', lsn: null }
+  const { leader, promisedFor } = memory.failsafe
+  const isOnlyPromise = !isFailsafeActive(ha) || (leader?.name === name && promisedFor === outage)
   change(memory, {
     at: clock.now(),
+    promisedFor: isOnlyPromise && typeof outage === 'number' ? outage : null,
     leader: { name, connUrl, apiUrl },
     slots: parsedSlots(isObject(slots) ? slots : {}),
   })

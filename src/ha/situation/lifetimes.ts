@@ -6,7 +6,7 @@ import { isLocked } from '../../cluster/keys/view.ts'
 import { endCatchUp } from '../admission/catch-up.ts'
 import { endIdleness } from '../demotion/idle-primary.ts'
 import { endVacancy } from '../leadership/take-lock.ts'
-import { forgetFailsafe } from '../lock/failsafe.ts'
+import { endOutage } from '../lock/failsafe.ts'
 import { endAttempt, endPromotionInPause } from '../promotion/attempt.ts'
 import { endCheckpoint } from '../promotion/first-checkpoint.ts'
 import { endComparison, forgetDivergence } from '../recovery/divergence.ts'
@@ -37,7 +37,7 @@ const LIFETIMES: readonly Lifetime[] = [
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
   { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
-  { lastsWhile: (now) => !leads(now), ends: [forgetFailsafe] },
+  { lastsWhile: (now) => !leads(now), ends: [endOutage] },
   // An order to start is open until a cycle has found the server up, or down again.
   {
     lastsWhile: (now) => now.lock === 'unknown' || ['busy', 'opening', 'unkillable'].includes(now.server),
