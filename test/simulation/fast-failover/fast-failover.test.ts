@@ -67,6 +67,41 @@ for (const [name, lose] of Object.entries(LOSSES)) {
   })
 }
 
+test('a primary that is lost soon after it has led in failsafe mode is replaced within 3 s', async () => {
+  await assertClean({
+    config: { failsafe_mode: true },
+    async play(stage) {
+      await stage.run(30_000)
+      const old = stage.leader
+      const isConsented = (): boolean => old.agent?.ha.memory.failsafe.outage !== null
+      const heal = stage.world.network.cutBothWays(old.name, STORE)
+      await stage.until('it leads by consent', isConsented, 30_000)
+      heal()
+      await stage.until('it has the DCS back', () => !isConsented(), 30_000)
+      await stage.run(1000)
+      crashHost(stage.world, old)
+      await replaced(stage, old)
+    },
+  })
+})
+
+test('a primary that loses the DCS again and again in failsafe mode stays the only one', async () => {
+  for (const seed of ['1', '2', '3']) {
+    const rng = new Rng(seed)
+    const play: Incident['play'] = async (stage) => {
+      await stage.run(30_000)
+      const old = stage.leader
+      for (let i = 0; i < 6; i++) {
+        await during(stage, 15_000 + rng.next() * 40_000, stage.world.network.cutBothWays(old.name, STORE))
+        await stage.run(rng.next() * 8000)
+      }
+      await stage.settled()
+      stage.expect(stage.leader === old, 'it still leads')
+    }
+    await assertClean({ config: { failsafe_mode: true }, play }, seed)
+  }
+})
+
 async function during(stage: Stage, ms: number, end: () => void): Promise<void> {
   await stage.run(ms)
   end()
