@@ -2,8 +2,8 @@
  * PostgreSQL 18 can overlook a checkpointer that dies at the very beginning of a restart after a crash, as on a full disk. The startup
  * process then waits for ever for its end-of-recovery checkpoint, also after the disk has room again.
  *
- * Invariant: crash recovery counts as hung only if the startup process and the checkpointer have both slept, without using the CPU,
- * at every look in `IDLE_MS`. In a working crash recovery one of them always computes or waits for the disk, which is no sleep.
+ * Invariant: crash recovery counts as hung only if the startup process and the checkpointer have both waited for an event, without
+ * using the CPU, at every look in `IDLE_MS`. In a working crash recovery one of them always computes or waits for the disk.
  */
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { ProcessStat } from '../processes/process-table.ts'
@@ -16,7 +16,7 @@ export interface Idleness {
   readonly since: Instant
 }
 
-/** @param processes the startup process and the checkpointer; `null` for a missing one @returns `null`: they are not idle */
+/** @param processes the startup process and the checkpointer; `null` for one that is missing or waits for no event @returns `null`: they are not idle */
 export function nextIdleness(
   before: Idleness | null,
   processes: readonly (Pick<ProcessStat, 'pid' | 'state' | 'cpuMs'> | null)[],

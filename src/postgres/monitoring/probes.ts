@@ -13,7 +13,7 @@ import { configuredValue } from '../configuration/binary-facts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { childrenOfOne, processStat, signalProcess, titleOf } from '../processes/process-table.ts'
+import { childrenOfOne, processStat, signalProcess, titleOf, waitsForEvent } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { ArchiveError } from './archive-error.ts'
@@ -108,20 +108,20 @@ export class LocalProbes implements ServerProbes {
 
   repeatHungRecovery(): void {
     const { clock, log } = this.#context
-    const postmaster = this.#server.current()
+    const postmaster = this.#sql.serverVersion >= 180000 ? this.#server.current() : null
     // The file still says `ready` while a postmaster restarts by itself. A standby's startup process may wait for WAL.
     if (!postmaster || this.#server.role !== 'primary' || this.#server.file()?.status !== 'ready') return
     const { startup, checkpointer } = startingProcesses(postmaster.pid)
-    // Some file systems let a process sleep in fsync. The title tells of a checkpoint that is under way.
-    const idle = checkpointer !== null && titleOf(checkpointer).endsWith(': checkpointer') ? checkpointer : null
-    const processes = [startup, idle].map((pid) => (pid === null ? null : processStat(pid)))
+    const processes = [startup, checkpointer].map((pid) =>
+      pid !== null && waitsForEvent(pid) ? processStat(pid) : null,
+    )
     this.#idleness = nextIdleness(this.#idleness, processes, clock.now())
-    if (idle === null || !isHung(this.#idleness, clock.now())) return
+    if (checkpointer === null || !isHung(this.#idleness, clock.now())) return
     this.#idleness = null
     log.warning(
       `Crash recovery has done nothing for ${IDLE_MS / 1000} s. The agent ends the checkpointer, so that PostgreSQL begins it again.`,
     )
-    signalProcess(idle, 'SIGQUIT')
+    signalProcess(checkpointer, 'SIGQUIT')
   }
 
   archiveError(file: string): string | null {

@@ -42,6 +42,11 @@ export function processActivity(pid: number): string {
   return `${/^voluntary_ctxt_switches:.*/m.exec(read(`${pid}/status`) ?? '')?.[0]} ${processCpuMs(pid)}`
 }
 
+/** Whether it sleeps in poll or epoll. On some file systems a process that waits for I/O has the state S too. */
+export function waitsForEvent(pid: number): boolean {
+  return read(`${pid}/wchan`)?.includes('poll') === true
+}
+
 export function processIds(): readonly number[] {
   return (attempt(() => readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name)).map(Number)
 }
