@@ -151,7 +151,7 @@ told(
     const question = patroni.asked.find(({ method }) => method === 'POST')
     assert.equal(question?.path, '/failsafe')
     const body = JSON.parse(question.body) as Record<string, unknown>
-    assert.deepEqual(Object.keys(body), ['name', 'conn_url', 'api_url', 'slots'])
+    assert.deepEqual(Object.keys(body), ['name', 'conn_url', 'api_url', 'outage', 'slots'])
     assert.deepEqual(
       [body['name'], body['conn_url'], body['api_url']],
       [leader.name, `postgres://127.0.0.1:${leader.pgPort}/postgres`, `${leader.apiUrl}/patroni`],

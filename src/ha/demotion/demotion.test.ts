@@ -250,6 +250,17 @@ test('in failsafe mode an ending leader stays for the questions of its successor
   assert.equal(await stayedMs(new Scene().primary()), 0)
 })
 
+test('a leader that ends in failsafe mode releases the replicas from their promise, if its server has stopped', async () => {
+  for (const outcome of ['stopped', 'failed']) {
+    const s = new Scene().primary().config({ failsafe_mode: true })
+    await s.cycle()
+    s.remembers('failsafe', { outage: 7 })
+    Object.assign(s.ha.lifecycle, { stop: async () => outcome })
+    await shutdown(s.ha, new AbortController().signal)
+    assert.equal(JSON.parse(s.keys.get('members/a') ?? '').ended_outage, outcome === 'stopped' ? 7 : undefined)
+  }
+})
+
 test('a server that does not stop keeps its leader key', async () => {
   const s = new Scene().primary()
   await s.cycle()

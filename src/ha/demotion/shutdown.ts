@@ -3,6 +3,7 @@ import { primaryStopLimitMs } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { ShutdownPositions } from '../../ports/postgres-data.ts'
+import { endOutage } from '../lock/failsafe.ts'
 import { isLeader } from '../lock/lease.ts'
 import { deleteLock, renewLock } from '../lock/lock.ts'
 import { publishMember } from '../member-key.ts'
@@ -133,5 +134,6 @@ async function stopServer(ha: Ending, leader: boolean, signal: AbortSignal): Pro
     const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
     await deleteLock(ha, signal, positions?.previous ?? null)
   }
+  endOutage(ha)
   await publishMember(ha, signal)
 }

@@ -1,7 +1,7 @@
 /*
  * Invariant: while a primary's lease rests on consent, every other member keeps its promise not to lead. A promise lasts `ttl`. It ends
- * earlier only when that primary publishes the number of its outage, which it does after the DCS has renewed its lock. It never
- * uses a number again, so a late request, an old member key and a restored DCS end no promise that is still needed.
+ * earlier only when that primary publishes the number of its outage, which it does after the DCS has renewed its lock or its server
+ * has stopped. It never uses a number again, so a late request, an old member key and a restored DCS end no promise that is still needed.
  */
 import { roleClass } from '../../cluster/instance.ts'
 import { type ClusterView, failsafeMembers, isLocked, memberNamed } from '../../cluster/keys/view.ts'
@@ -110,7 +110,7 @@ export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
   change(ha.memory, { at: LONG_AGO, leader: null, slots: null })
 }
 
-/** The DCS has confirmed this member's lock, so its lease no longer rests on consent. */
+/** The DCS has confirmed this member's lock, or its server has stopped for good, so no write rests on consent any more. */
 export function endOutage(ha: Pick<Ha, 'memory'>): void {
   const { outage, endedOutage } = ha.memory.failsafe
   change(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
