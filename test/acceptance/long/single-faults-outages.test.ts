@@ -62,7 +62,12 @@ test('on small disks', ON_DISKS, (t) =>
     async (cluster) => {
       await t.test('other files fill the disk of a replica', async () => {
         const [, replica] = await healed(cluster)
-        await shell(['fallocate', '-l', `${Math.floor(freeMb(replica)) - 8}M`, besideData(replica)])
+        // PostgreSQL or the agent may take a WAL segment's room between the look and the allocation.
+        await until('the disk is filled', FAULT_MS, async () => {
+          rmSync(besideData(replica), { force: true })
+          await shell(['fallocate', '-l', `${Math.floor(freeMb(replica)) - 8}M`, besideData(replica)])
+          return true
+        })
         try {
           await namesFirst(cluster, new RegExp(`^${replica.name}: the disk of its data directory is .*full: make room`))
         } finally {
