@@ -126,7 +126,9 @@ test("a member on this host gives today's passwords, hosts and settings, but no 
     'hostssl all all 198.51.100.0/24 scram-sha-256',
     'host all all all reject',
   ])
-  assert.doesNotMatch(read('today/west1/patroni.yml'), /archive|pgbackrest|storage_id|pause|cdc/)
+  // A random password can contain "cdc".
+  const withoutRandom = read('today/west1/patroni.yml').replaceAll(/\b[0-9a-f]{32}\b/g, '')
+  assert.doesNotMatch(withoutRandom, /archive|pgbackrest|storage_id|pause|cdc/)
   assert.match(stdout, /Not copied from that file: postgresql.parameters.archive_command, tags\n/)
 })
 
