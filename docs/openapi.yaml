@@ -4463,6 +4463,7 @@ components:
         name: {type: string}
         conn_url: {type: string}
         api_url: {type: string}
+        outage: {type: integer, description: The same in all requests of one DCS outage}
         slots:
           type: [object, 'null']
           additionalProperties: {type: integer}

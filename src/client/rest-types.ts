@@ -715,6 +715,8 @@ export interface FailsafePing {
   readonly name: string
   readonly conn_url: string
   readonly api_url: string
+  /** The same in all requests of one DCS outage */
+  readonly outage?: number
   readonly slots?: Readonly<Record<string, number>> | null
 }
 
