@@ -30,7 +30,9 @@ export async function setDoubt(c: DoubtScope, doubt: WalDoubt | null): Promise<v
 function remember({ memory, problems, log }: DoubtScope, doubt: WalDoubt | null): void {
   memory.wal = { isRead: true, doubt }
   const text = doubt && doubtText(doubt)
-  if (problems.report('wal_incomplete', text)) log.warning(`This member may lack WAL: ${text}`)
+  // Every `reinit` in a synchronous mode makes a new copy, so that is no reason for a warning.
+  const level = doubt?.kind === 'copy' ? 'info' : 'warning'
+  if (problems.report('wal_incomplete', text)) log[level](`This member may lack WAL: ${text}`)
 }
 
 /** Reads the doubt that an earlier agent has left, and ends one that no longer holds. */
