@@ -223,13 +223,39 @@ test('a new agent kills the guarded server before it disarms, only if it cannot 
         log: quiet,
         problems: new MemberProblems(),
         postmaster: () => (isFound ? postmaster(server.pid) : null),
-        kill: async ({ pid }) => killed.push(pid),
+        kill: async ({ pid }) => killed.push(pid) > 0,
         onDeath: () => {},
       },
     )
     await second.disable()
     assert.deepEqual(killed, isFound ? [] : [server.pid])
   }
+})
+
+test('the guard stays armed until a kill of the server has succeeded', { skip }, async (t) => {
+  const server = await fakeServer(t)
+  const { guard, file } = setUp(t, server)
+  await guard.activate(later(systemClock.now(), 60_000))
+  let isKilled = false
+  const second = new LeaseGuard(
+    { program: PROGRAM, file: () => Promise.resolve(file), safetyMarginMs: 0 },
+    {
+      clock: systemClock,
+      log: quiet,
+      problems: new MemberProblems(),
+      postmaster: () => null,
+      kill: async () => isKilled,
+      onDeath: () => {},
+    },
+  )
+  const deadline = () => parseLeaseRecord(readFileSync(file))?.deadlineMs
+  const armed = deadline()
+  assert.ok(armed)
+  await second.disable()
+  assert.equal(deadline(), armed)
+  isKilled = true
+  await second.disable()
+  assert.equal(deadline(), 0)
 })
 
 test('a guard whose file cannot be found any more is ended, for nobody would renew its lease', { skip }, async (t) => {

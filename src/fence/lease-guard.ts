@@ -30,8 +30,8 @@ export interface LeaseGuardDeps {
     readonly startTicks: number
     readonly isLaunchedHere?: true
   } | null
-  /** Kills a server that the lease file names, if it still runs. */
-  readonly kill?: (server: Pick<LeaseRecord, 'pid' | 'startTicks'>) => Promise<unknown>
+  /** Kills a server that the lease file names, if it still runs. @returns whether it cannot run again */
+  readonly kill?: (server: Pick<LeaseRecord, 'pid' | 'startTicks'>) => Promise<boolean>
   /** The guard died although there is something to guard. */
   readonly onDeath: () => void
 }
@@ -171,7 +171,10 @@ export class LeaseGuard implements Fence {
     })
     if (known && known.deadlineMs !== 0) {
       // A new agent cannot find a server whose data directory has moved or cannot be read, and takes it for stopped.
-      if (!this.#deps.postmaster()) await this.#deps.kill?.(known)
+      if (!this.#deps.postmaster() && (await this.#deps.kill?.(known)) === false) {
+        this.#deps.log.error(`The agent could not kill PostgreSQL (pid ${known.pid}), so the lease guard stays armed`)
+        return
+      }
       await this.#file.write({
         ...known,
         deadlineMs: 0,
