@@ -17,7 +17,8 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { fatalLine } from '../lifecycle/fatal-line.ts'
-import { children, processActivity, titleOf } from '../processes/process-table.ts'
+import { processActivity } from '../processes/process-table.ts'
+import { startingProcesses } from '../processes/starting-processes.ts'
 import { lastWalRecord } from '../wal/measure-wal.ts'
 
 export interface ReplayParts extends Pick<Context, 'commands' | 'config' | 'clock' | 'log'> {
@@ -120,7 +121,6 @@ async function run(
 
 /** The other processes have timers. */
 function progressOf(postmaster: number): string {
-  const all = children(postmaster).map(({ pid }) => pid)
-  const called = (name: string): number | undefined => all.find((pid) => titleOf(pid).includes(`: ${name}`))
-  return processActivity(called('startup') ?? called('checkpointer') ?? postmaster)
+  const { startup, checkpointer } = startingProcesses(postmaster)
+  return processActivity(startup ?? checkpointer ?? postmaster)
 }

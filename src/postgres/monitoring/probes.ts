@@ -2,18 +2,13 @@ import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { tryArchive } from '../../pg-tools/archive-trial.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
-import {
-  Probe,
-  type ProbeOutcome,
-  type ProbeReadings,
-  type ServerProbes,
-  type StartingProcesses,
-} from '../../ports/postgres-probes.ts'
+import { Probe, type ProbeOutcome, type ProbeReadings, type ServerProbes } from '../../ports/postgres-probes.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { childrenOfOne, processStat, signalProcess, titleOf, waitsForEvent } from '../processes/process-table.ts'
+import { processStat, signalProcess, waitsForEvent } from '../processes/process-table.ts'
+import { startingProcesses } from '../processes/starting-processes.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { ArchiveError } from './archive-error.ts'
@@ -137,12 +132,6 @@ export class LocalProbes implements ServerProbes {
     const address = { host: url.hostname.replace(/^\[|\]$/g, ''), port: url.port || '5432', prefersTls: true } as const
     return (await askReadiness(address, replication.username ?? 'postgres', database, budget, clock)) !== 'no-response'
   }
-}
-
-function startingProcesses(postmaster: number): StartingProcesses {
-  const children = childrenOfOne(postmaster).map(({ pid }) => ({ pid, title: titleOf(pid) }))
-  const pidOf = (title: RegExp): number | null => children.find((child) => title.test(child.title))?.pid ?? null
-  return { postmaster, startup: pidOf(/: startup\b/), checkpointer: pidOf(/: checkpointer\b/) }
 }
 
 /** Writes in a child process: a hung write of the agent itself would hold one of its few I/O threads, and keep it from exiting. */
