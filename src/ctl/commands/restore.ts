@@ -36,7 +36,13 @@ import { setPause } from '../failover/pause.ts'
 import { statusOf } from '../follow.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
-import { awaitCommits, awaitReplicas, suspendStrictMode, suspensionText } from '../recovery/ending.ts'
+import {
+  awaitCommits,
+  awaitReplicas,
+  copyOlderReplicas,
+  suspendStrictMode,
+  suspensionText,
+} from '../recovery/ending.ts'
 import { setPasswords, withPrivatePlace } from '../recovery/passwords.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
@@ -199,6 +205,8 @@ async function prepare(session: Session, own: LocalMember, place: CopyPlace, ori
 async function finish(session: Session, cluster: string, { own, target }: Leader, state: string): Promise<void> {
   await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
+  const group = await readGroup(session, cluster)
+  if (group.settings.paused) await copyOlderReplicas(session, group)
   await resume(session, cluster)
   const note = await readNote(own.dataDir)
   if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })

@@ -1,6 +1,8 @@
 /** What follows when a command has replaced the leader's data: at first no standby can confirm its commits. */
+import { isVersionBelow } from '../../cluster/keys/member.ts'
 import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
+import { parseVote } from '../../cluster/reports/vote.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -19,6 +21,8 @@ const COMMITS_LIMIT_MS = 120_000
 const POLL_MS = 500
 /** A running replica that neither moves nor says why has had so long, and three cycles, to begin a rewind. */
 const PATIENCE_MS = 60_000
+/** The first release whose agent knows when a PITR would mislead pg_rewind. */
+const CHECKS_REWINDS = [5, 3]
 
 /** For the confirmation. */
 export function suspensionText(settings: ClusterSettings): string {
@@ -41,15 +45,49 @@ export async function suspendStrictMode(session: Session, cluster: string, group
   await askStore(session, place, (store, budget) => store.writeConfig(document, config.version, budget))
 }
 
+function replicasOf(group: Group): readonly Target[] {
+  const leader = leaderMember(group.view)
+  // Until `upgrade finish`, one member stays stopped with the data of the old version.
+  return group.view.members
+    .filter((one) => one !== leader && !one.data.problems.some(({ code }) => code === 'way_back'))
+    .map((member) => ({ name: member.name, group, member }))
+}
+
+/** Without `force` the agent refuses while its pg_rewind runs. @returns its refusal; `null`: the copy has begun */
+async function askForCopy(session: Session, target: Target, force: boolean): Promise<string | null> {
+  const body = { force, from_leader: true, allow_slot_loss: true }
+  const answer = await callMember(session, target, {
+    method: 'POST',
+    endpoint: 'reinitialize',
+    body,
+    limitMs: QUICK_MS,
+  })
+  if (isAnswer(answer, 200)) return null
+  return `${target.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
+}
+
+/**
+ * For a paused cluster. After the pause, Patroni or an older agent would run pg_rewind, which can succeed and keep undone changes.
+ * @throws {CtlError} unless each such replica has begun a new copy
+ */
+export async function copyOlderReplicas(session: Session, group: Group): Promise<void> {
+  for (const target of replicasOf(group)) {
+    if (!isVersionBelow(target.member.data.agentVersion, CHECKS_REWINDS)) continue
+    const refusal = await askForCopy(session, target, true)
+    if (refusal !== null)
+      throw new CtlError(
+        `${target.name} needs a new copy, because its agent is older than 5.3 and could rewind wrongly. ${refusal}\n` +
+          'The data are restored, and the cluster is still paused. Remove the cause, and run this command again',
+      )
+    session.terminal.write(`${target.name} has an agent older than 5.3, and is reinitialized\n`)
+  }
+}
+
 /** The replicas rewind by themselves. One that cannot is reinitialized. @returns whether all follow the leader's timeline */
 export async function awaitReplicas(session: Session, group: Group): Promise<boolean> {
   const { clock, terminal, log } = session
   const { view, settings } = group
   const leader = leaderMember(view)
-  // Until `upgrade finish`, one member stays stopped with the data of the old version.
-  const replicas = view.members
-    .filter((one) => one !== leader && !one.data.problems.some(({ code }) => code === 'way_back'))
-    .map((member) => ({ name: member.name, group, member }))
   const copied = new Set<string>()
   const refusals = new Set<string>()
   const seen = new Map<string, { readonly progress: string; readonly since: Instant }>()
@@ -61,24 +99,19 @@ export async function awaitReplicas(session: Session, group: Group): Promise<boo
   }
   const copyIfNeeded = async (target: Target, status: JsonObject): Promise<void> => {
     const cannotRewind = parseProblems(status['problems']).some(({ code }) => code === 'cannot_rewind')
-    if (copied.has(target.name) || !(isStuck(target.name, status) || cannotRewind)) return
-    // Without `force` the agent refuses while its pg_rewind runs.
-    const body = { from_leader: true, allow_slot_loss: true }
-    const answer = await callMember(session, target, {
-      method: 'POST',
-      endpoint: 'reinitialize',
-      body,
-      limitMs: QUICK_MS,
-    })
-    if (isAnswer(answer, 200)) {
+    // It would reach the new timeline only after its delay, which may be hours.
+    const isDelayed = parseVote(status['vote'])?.replayWaits === true
+    if (copied.has(target.name) || !(isStuck(target.name, status) || cannotRewind || isDelayed)) return
+    const refusal = await askForCopy(session, target, false)
+    if (refusal === null) {
       copied.add(target.name)
-      return terminal.write(`${target.name} cannot be rewound, and is reinitialized\n`)
+      const why = isDelayed ? 'has a delayed or paused replay' : 'cannot be rewound'
+      return terminal.write(`${target.name} ${why}, and is reinitialized\n`)
     }
-    const refusal = `${target.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
     if (!refusals.has(refusal) && !refusal.includes('already in progress')) log.warning(refusal)
     refusals.add(refusal)
   }
-  return follow(session, replicas, {
+  return follow(session, replicasOf(group), {
     announcement: 'Waiting for the replicas: ',
     finished: (name) => `${name} follows the restored data`,
     // A replica that is stuck on the abandoned timeline is in archive recovery too.

@@ -54,13 +54,67 @@ test('restore leaves the replica alone that keeps the old data of an upgrade', a
 })
 
 test('restore fails if the cluster stays paused, and neither copies a replica nor forgets the run', async (t) => {
-  const waiting = memberKey('10.20.0.12', { timeline: 3, replication_state: '' })
-  const { world, dataDir } = afterSwap(t, { config: { pause: true }, 'members/db2': waiting })
+  const { world, dataDir } = afterSwap(t, {
+    config: { pause: true },
+    'members/db2': memberKey('10.20.0.12', { version: '5.3.0', timeline: 3, replication_state: '' }),
+    'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
+  })
   const { answer } = world
   world.answer = (sent) => (sent.method === 'PATCH' ? answered(503, 'the DCS does not answer') : answer(sent))
   const { code, err } = await world.run(...RESTORE)
   assert.deepEqual([code, reinitialized(world), existsSync(noteFile(dataDir))], [1, [], true])
   assert.match(err, /still paused.*Run this command again/)
+})
+
+/** A cluster whose pause ends when that is asked for. */
+function pausedAfterSwap(t: TestContext, members: Keys): TestWorld {
+  const { world } = afterSwap(t, { config: { pause: true }, ...members })
+  const { answer } = world
+  world.answer = (sent) => {
+    if (sent.method === 'PATCH') world.clusters.set('orders', { ...ORDERS, ...members })
+    return answer(sent)
+  }
+  return world
+}
+
+test('restore copies the replicas of Patroni and of older releases before the pause ends', async (t) => {
+  for (const version of ['4.1.4', '5.2.0']) {
+    const world = pausedAfterSwap(t, {
+      'members/db2': memberKey('10.20.0.12', { version }),
+      'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
+    })
+    const { code } = await world.run(...RESTORE)
+    const changes = world.sent.filter(({ method }) => method !== 'GET').map(({ url }) => url)
+    assert.equal(code, 0)
+    assert.deepEqual(changes, [
+      'https://10.20.0.11:8008/restart?for=restore',
+      'https://10.20.0.12:8008/reinitialize',
+      'https://10.20.0.11:8008/config',
+    ])
+  }
+})
+
+test('restore stays paused while an older replica refuses its new copy', async (t) => {
+  const world = pausedAfterSwap(t, {})
+  const { answer } = world
+  world.answer = (sent) => (sent.url.endsWith('2:8008/reinitialize') ? answered(503, 'not now') : answer(sent))
+  const { code, err } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
+  assert.match(err, /db2 .*not now.*still paused/s)
+})
+
+test('restore copies a delayed replica at once, instead of waiting for its delay', async (t) => {
+  const { world } = afterSwap(t, {})
+  const { answer } = world
+  let replayed = 0
+  world.answer = (sent) => {
+    if (!sent.url.includes('10.20.0.12') || reinitialized(world).length > 0) return answer(sent)
+    const late = { timeline: 3, xlog: { replayed_location: ++replayed }, vote: { replay_waits: true } }
+    return answered(200, JSON.stringify(memberKey('10.20.0.12', late)))
+  }
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, replayed, reinitialized(world)], [0, 1, ['https://10.20.0.12:8008/reinitialize']])
+  assert.match(out, /db2 has a delayed or paused replay, and is reinitialized\n.*Success/s)
 })
 
 test('a run that only finishes an earlier one says that it has restored nothing, and how to restore again', async (t) => {
