@@ -96,6 +96,7 @@ function tellingAll(): string {
     problems: [
       { code: 'parameter_refused', text: 'x' },
       { code: 'no_lease_guard', text: 'y' },
+      { code: 'backend_crashed', text: 'z' },
     ],
     archiving: { state: 'failing', sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null, waitingFiles: 7 },
     cycles: { cycles: 4, tookMs: 500 },

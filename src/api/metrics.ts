@@ -1,6 +1,7 @@
 import { INSTANCE_STATES } from '../cluster/instance.ts'
 import { failoverPriority } from '../cluster/keys/tags.ts'
 import { lockOwner } from '../cluster/keys/view.ts'
+import { needsAction } from '../cluster/reports/member-problem.ts'
 import { writeStall } from '../cluster/reports/progress.ts'
 import { syncMode } from '../cluster/settings/settings.ts'
 import { isObject } from '../cluster/text/json.ts'
@@ -234,7 +235,9 @@ export const METRICS: readonly Metric[] = [
     status.holdsLock && status.progress ? writeStall(status.progress) !== null : null,
   ),
   gauge('matriarch_problem', '1 for each problem of this member that needs manual action.', ({ status }) =>
-    (status.problems ?? []).map(({ code }) => ({ label: ['code', code], value: 1 })),
+    (status.problems ?? [])
+      .filter(({ code }) => needsAction(code))
+      .map(({ code }) => ({ label: ['code', code], value: 1 })),
   ),
   gauge(
     'matriarch_synchronous_standbys',

@@ -67,6 +67,12 @@ test('a member that may not use the output plugin of a slot has a warning', asyn
   assert.deepEqual(await doctor(restricted), [1, 'warning plugin_not_allowed'])
 })
 
+test('a backend crash that PostgreSQL has recovered from is a note, and leaves the exit code at 0', async () => {
+  const crash = { code: 'backend_crashed', text: 'it crashed' }
+  const ofStatus = [{ severity: 'note', member: 'db2', text: crash.text, todo: '' }]
+  assert.deepEqual(await doctor(checkup({ problems: [crash] }), ofStatus), [0, 'note backend_crashed'])
+})
+
 test('what cannot be asked is unknown, never fine', async () => {
   const answers = [
     DOWN,

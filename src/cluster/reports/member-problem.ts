@@ -348,7 +348,7 @@ export const PROBLEMS = {
   },
   backend_crashed: {
     meaning:
-      'In the last 4 minutes a PostgreSQL process crashed or was killed, so PostgreSQL ended all sessions and recovered by itself. `status` shows it as a note, and `why` keeps it.',
+      'In the last 4 minutes a PostgreSQL process crashed or was killed, so PostgreSQL ended all sessions and recovered by itself. `status` and `doctor` show it as a note, and `why` keeps it.',
     remedy:
       'The PostgreSQL log names the process and its query. Signal 9 usually means the OOM killer: raise the memory limit, or lower `work_mem` or the number of sessions.',
   },
@@ -359,6 +359,11 @@ export const PROBLEMS = {
 } satisfies Readonly<Record<string, ManualRow>>
 export type ProblemCode = keyof typeof PROBLEMS
 export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
+
+/** PostgreSQL has recovered from a crash by itself, so checks and alerts that ask for a person do not count it. */
+export function needsAction(code: ProblemCode): boolean {
+  return code !== 'backend_crashed'
+}
 
 /** The part that an agent publishes. */
 export type MemberProblem = Pick<Problem<ProblemCode>, 'code' | 'text'>

@@ -1,5 +1,5 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
-import { PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
+import { needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
@@ -93,13 +93,8 @@ function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[]
 function reported(member: string, { code: told, text }: Checkup['problems'][number]): Finding {
   const code = PROBLEM_CODES.find((known) => known === told) ?? 'other'
   const todo = remedyText(code)
-  const isMild = [
-    'slot_unmanaged',
-    'certificate_expires',
-    'wraparound_near',
-    'ca_rotation_unfinished',
-    'backend_crashed',
-  ].includes(code)
+  if (!needsAction(code)) return { code, severity: 'note', member, text, todo }
+  const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near', 'ca_rotation_unfinished'].includes(code)
   return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
 }
 

@@ -156,6 +156,14 @@ test('the crash of a backend is a Warning event, also beside a problem that has 
     )
 })
 
+test('the crash of a backend changes neither the status nor the reason of ProblemFree', () => {
+  const problemFree = (...codes: MemberProblem['code'][]) =>
+    healthConditions(facts(codes), {}).find(({ type }) => type === 'ProblemFree')
+  assert.deepEqual(problemFree('backend_crashed'), problemFree())
+  assert.deepEqual(problemFree('disk_full', 'backend_crashed'), problemFree('disk_full'))
+  assert.equal(problemFree('disk_full')?.reason, 'MemberProblem')
+})
+
 test('a pooler that the manifest no longer has is not missed, although its router has not signed off', () => {
   const missing = (router: string, pooler: object | null): string => {
     const problems = [{ code: 'router_fails', text: `start matriarch router on ${router}` }] as const

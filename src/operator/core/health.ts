@@ -1,6 +1,6 @@
 /** The conditions for what goes wrong while all members run: archiving, backups, and whatever else an agent reports. */
 
-import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
+import { type MemberProblem, needsAction } from '../../cluster/reports/member-problem.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from './fields.ts'
 
@@ -31,8 +31,9 @@ const ARCHIVING = 'ContinuousArchiving'
 const BACKUP = 'LastBackupSucceeded'
 const WINDOW = 'RecoveryWindowIntact'
 const OTHERS = 'ProblemFree'
+const CRASHES = 'CrashFree'
 export const BACKUP_CONDITIONS: readonly string[] = [ARCHIVING, BACKUP, WINDOW]
-export const HEALTH_CONDITIONS: readonly string[] = [...BACKUP_CONDITIONS, OTHERS]
+export const HEALTH_CONDITIONS: readonly string[] = [...BACKUP_CONDITIONS, OTHERS, CRASHES]
 
 type Code = MemberProblem['code']
 type Verdict = readonly [status: Condition['status'], reason: string, message: string]
@@ -46,7 +47,7 @@ const REPORT_LAG_MS = 300_000
 
 /**
  * Failures come from the member keys, which the operator watches. That all is well needs `status.backup` too, the leader's last report.
- * A cluster without backups has a backup condition only while that one is false.
+ * A cluster without backups has a backup condition only while that one is false. The same holds for `CrashFree` in every cluster.
  * @param previous the status as it is
  */
 export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
@@ -79,21 +80,14 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   const gap = failure(pods, 'ArchiveGap', (code) => OF_WINDOW.includes(code))
   const broken = isForeign ? gap : excused(gap)
   const otherwise = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
-  const isOther = (code: Code): boolean => ![...OF_ARCHIVING, ...OF_BACKUP, ...OF_WINDOW].includes(code)
-  // Only a new reason is an event.
-  const hasCrashed = pods.some(({ problems }) => problems.some(({ code }) => code === 'backend_crashed'))
+  const isOther = (code: Code): boolean =>
+    needsAction(code) && ![...OF_ARCHIVING, ...OF_BACKUP, ...OF_WINDOW].includes(code)
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
     [ARCHIVING, stalled ?? otherwise(archiving(summary))],
     [BACKUP, failed ?? (makesBackups ? lastBackup(summary, unknown) : null)],
     [WINDOW, broken ?? otherwise(recoveryWindow(summary, stalled !== null))],
-    [
-      OTHERS,
-      failure(pods, hasCrashed ? 'BackendCrashed' : 'MemberProblem', isOther) ?? [
-        'True',
-        OTHERS,
-        'no agent reports another problem',
-      ],
-    ],
+    [OTHERS, failure(pods, 'MemberProblem', isOther) ?? ['True', OTHERS, 'no agent reports another problem']],
+    [CRASHES, failure(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
   ]
   return verdicts.flatMap(([type, verdict]) =>
     verdict ? [{ type, status: verdict[0], reason: verdict[1], message: verdict[2].slice(0, MESSAGE_MAX) }] : [],
