@@ -205,12 +205,12 @@ async function prepare(session: Session, own: LocalMember, place: CopyPlace, ori
 async function finish(session: Session, cluster: string, { own, target }: Leader, state: string): Promise<void> {
   await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
-  const group = await readGroup(session, cluster)
-  if (group.settings.paused) await copyOlderReplicas(session, group)
-  await resume(session, cluster)
   const note = await readNote(own.dataDir)
+  // If the DBA has ended the pause of a failed run, an older replica may have rewound wrongly by now.
+  const copied = note?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
+  await resume(session, cluster)
   if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })
-  const areBack = await awaitReplicas(session, await readGroup(session, cluster))
+  const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
   await awaitCommits(session, cluster, target.group.number)
   if (areBack) await removeNote(own.dataDir)
   const done = `${cluster} is ${state}`

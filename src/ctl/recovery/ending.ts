@@ -9,7 +9,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { follow, isInService } from '../follow.ts'
+import { follow, isInService, statusOf } from '../follow.ts'
 import { answerText, callMember, isAnswer, QUICK_MS } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
@@ -19,6 +19,10 @@ import { isStrict } from './verdict.ts'
 const DAY_MS = 86_400_000
 const COMMITS_LIMIT_MS = 120_000
 const POLL_MS = 500
+const RETRY_MS = 2000
+/** The copy of a small database takes less than a second, and must not fall between two polls. */
+const COPY_POLL_MS = 100
+const COPY_ATTEMPTS = 3
 /** A running replica that neither moves nor says why has had so long, and three cycles, to begin a rewind. */
 const PATIENCE_MS = 60_000
 /** The first release whose agent knows when a PITR would mislead pg_rewind. */
@@ -67,28 +71,64 @@ async function askForCopy(session: Session, target: Target, force: boolean): Pro
 }
 
 /**
- * For a paused cluster. After the pause, Patroni or an older agent would run pg_rewind, which can succeed and keep undone changes.
- * @throws {CtlError} unless each such replica has begun a new copy
+ * The agent accepts first, and may then check the leader for hours, or give up. Only a copy that is seen under way proves that the old
+ * data are gone. The timeline proves nothing, because the agent may rewind during the pause too.
+ * @returns why they are not gone
  */
-export async function copyOlderReplicas(session: Session, group: Group): Promise<void> {
-  for (const target of replicasOf(group)) {
-    if (!isVersionBelow(target.member.data.agentVersion, CHECKS_REWINDS)) continue
-    const refusal = await askForCopy(session, target, true)
-    if (refusal !== null)
-      throw new CtlError(
-        `${target.name} needs a new copy, because its agent is older than 5.3 and could rewind wrongly. ${refusal}\n` +
-          'The data are restored, and the cluster is still paused. Remove the cause, and run this command again',
-      )
-    session.terminal.write(`${target.name} has an agent older than 5.3, and is reinitialized\n`)
+async function discardData(session: Session, target: Target): Promise<string | null> {
+  let refusal: string | null = null
+  await poll(session, { everyMs: RETRY_MS, limitMs: PATIENCE_MS }, async () => {
+    refusal = await askForCopy(session, target, true)
+    return refusal === null
+  })
+  if (refusal !== null) return refusal
+  const isCopying = async (): Promise<boolean> => {
+    const status = await statusOf(session, target)
+    return status?.['state'] === 'creating replica' || status?.['role'] === 'uninitialized'
   }
+  let attempts = 1
+  const outcome = await poll(session, { everyMs: COPY_POLL_MS, limitMs: DAY_MS }, async () => {
+    if (await poll(session, { everyMs: COPY_POLL_MS, limitMs: PATIENCE_MS }, isCopying)) return 'gone'
+    // The status does not say whether the agent is still at work. If it is not, this request is the next attempt.
+    const isAtWork = (await askForCopy(session, target, false))?.includes('reinitialize already in progress')
+    return !isAtWork && ++attempts > COPY_ATTEMPTS && 'given up'
+  })
+  return outcome === 'gone' ? null : `${target.name} has accepted the request, but has not begun the copy: see its log`
 }
 
-/** The replicas rewind by themselves. One that cannot is reinitialized. @returns whether all follow the leader's timeline */
-export async function awaitReplicas(session: Session, group: Group): Promise<boolean> {
+/**
+ * Patroni and older agents run pg_rewind after any PITR, where it can succeed and keep undone changes.
+ * @returns the names of those replicas
+ * @throws {CtlError} unless each of them has given up its data
+ */
+export async function copyOlderReplicas(session: Session, group: Group): Promise<readonly string[]> {
+  const older = replicasOf(group).filter(({ member }) => isVersionBelow(member.data.agentVersion, CHECKS_REWINDS))
+  for (const target of older) {
+    session.terminal.write(`${target.name} has an agent older than 5.3. Waiting until it begins a new copy\n`)
+    const obstacle = await discardData(session, target)
+    if (obstacle !== null)
+      throw new CtlError(
+        `${target.name} needs a new copy, because its agent could rewind wrongly. ${obstacle}\n` +
+          `The data are restored${group.settings.paused ? ', and the cluster is still paused' : ''}. ` +
+          `Remove the cause, or stop the agent of ${target.name} and reinitialize it later. Then run this command again`,
+      )
+  }
+  return older.map(({ name }) => name)
+}
+
+/**
+ * The replicas rewind by themselves. One that cannot is reinitialized, unless it is among `alreadyCopied`.
+ * @returns whether all follow the leader's timeline
+ */
+export async function awaitReplicas(
+  session: Session,
+  group: Group,
+  alreadyCopied: readonly string[],
+): Promise<boolean> {
   const { clock, terminal, log } = session
   const { view, settings } = group
   const leader = leaderMember(view)
-  const copied = new Set<string>()
+  const copied = new Set(alreadyCopied)
   const refusals = new Set<string>()
   const seen = new Map<string, { readonly progress: string; readonly since: Instant }>()
   const isStuck = (name: string, status: JsonObject): boolean => {

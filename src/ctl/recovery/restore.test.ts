@@ -5,10 +5,16 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { noteFile } from '../../backup/restore-note.ts'
 import { replacedBy } from '../../backup/swap.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { answered, type Keys, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
 const AT = '2030-05-01 09:00:00+00'
 const RESTORE = ['restore', 'orders', '--at', AT, '--force']
+const CURRENT = {
+  ...ORDERS,
+  'members/db2': memberKey('10.20.0.12', { version: '5.3.0' }),
+  'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
+}
 
 /** The host of db1, which has the lock. Each agent reports what its member key says. */
 function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; readonly dataDir: string } {
@@ -16,7 +22,7 @@ function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; r
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const dataDir = join(folder, 'data')
   mkdirSync(dataDir)
-  const keys = { ...ORDERS, ...changes }
+  const keys: Keys = { ...CURRENT, ...changes }
   const world = testWorld({ orders: keys })
   world.env = { ...world.env, PATRONI_NAME: 'db1', PATRONI_POSTGRESQL_DATA_DIR: dataDir }
   world.answer = ({ url }) => answered(200, JSON.stringify(keys[`members/db${new URL(url).hostname.at(-1)}`]))
@@ -57,7 +63,6 @@ test('restore fails if the cluster stays paused, and neither copies a replica no
   const { world, dataDir } = afterSwap(t, {
     config: { pause: true },
     'members/db2': memberKey('10.20.0.12', { version: '5.3.0', timeline: 3, replication_state: '' }),
-    'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
   })
   const { answer } = world
   world.answer = (sent) => (sent.method === 'PATCH' ? answered(503, 'the DCS does not answer') : answer(sent))
@@ -66,41 +71,91 @@ test('restore fails if the cluster stays paused, and neither copies a replica no
   assert.match(err, /still paused.*Run this command again/)
 })
 
-/** A cluster whose pause ends when that is asked for. */
-function pausedAfterSwap(t: TestContext, members: Keys): TestWorld {
-  const { world } = afterSwap(t, { config: { pause: true }, ...members })
-  const { answer } = world
-  world.answer = (sent) => {
-    if (sent.method === 'PATCH') world.clusters.set('orders', { ...ORDERS, ...members })
-    return answer(sent)
-  }
-  return world
+interface OlderReplica {
+  readonly version?: string
+  readonly isPaused?: boolean
+  /** Its answer to the request for a copy with this number; `null`: it accepts. */
+  readonly refusal?: (request: number) => string | null
+  /** What differs in its status with this number, counted from the request that it accepted. */
+  readonly status: (look: number) => JsonObject
 }
 
-test('restore copies the replicas of Patroni and of older releases before the pause ends', async (t) => {
+/** db2 has an older agent, and the pause ends when that is asked for. `looksInPause` counts as `status` does. */
+function withOlder(
+  t: TestContext,
+  { version = '5.2.0', isPaused = true, refusal = () => null, status }: OlderReplica,
+): { readonly world: TestWorld; readonly looksInPause: () => number | null } {
+  const members = { 'members/db2': memberKey('10.20.0.12', { version }) }
+  const { world } = afterSwap(t, { config: { pause: isPaused }, ...members })
+  const { answer } = world
+  let looks: number | null = null
+  let looksInPause: number | null = null
+  world.answer = (sent) => {
+    if (sent.method === 'PATCH') {
+      world.clusters.set('orders', { ...CURRENT, ...members })
+      looksInPause = looks
+    }
+    if (!sent.url.includes('10.20.0.12')) return answer(sent)
+    if (sent.method === 'GET') {
+      const changes = looks === null ? { timeline: 3 } : status(++looks)
+      return answered(200, JSON.stringify(memberKey('10.20.0.12', changes)))
+    }
+    const text = refusal(reinitialized(world).length)
+    if (text === null) looks ??= 0
+    return text === null ? answered(200, 'reinitialize started') : answered(503, text)
+  }
+  return { world, looksInPause: () => looksInPause }
+}
+
+/** The old server runs until that look, at which the copy is being made. */
+const copiesAt =
+  (begin: number) =>
+  (look: number): JsonObject =>
+    look < begin ? { timeline: 3 } : look === begin ? { state: 'creating replica' } : {}
+
+test('the pause lasts until a replica of Patroni or of an older release has given up its data', async (t) => {
   for (const version of ['4.1.4', '5.2.0']) {
-    const world = pausedAfterSwap(t, {
-      'members/db2': memberKey('10.20.0.12', { version }),
-      'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
-    })
+    const { world, looksInPause } = withOlder(t, { version, status: copiesAt(5) })
     const { code } = await world.run(...RESTORE)
-    const changes = world.sent.filter(({ method }) => method !== 'GET').map(({ url }) => url)
-    assert.equal(code, 0)
-    assert.deepEqual(changes, [
-      'https://10.20.0.11:8008/restart?for=restore',
-      'https://10.20.0.12:8008/reinitialize',
-      'https://10.20.0.11:8008/config',
-    ])
+    assert.deepEqual([code, looksInPause(), reinitialized(world)], [0, 5, ['https://10.20.0.12:8008/reinitialize']])
   }
 })
 
-test('restore stays paused while an older replica refuses its new copy', async (t) => {
-  const world = pausedAfterSwap(t, {})
-  const { answer } = world
-  world.answer = (sent) => (sent.url.endsWith('2:8008/reinitialize') ? answered(503, 'not now') : answer(sent))
-  const { code, err } = await world.run(...RESTORE)
-  assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
-  assert.match(err, /db2 .*not now.*still paused/s)
+test('a problem that an older replica still reports after its copy causes no second one', async (t) => {
+  const starting = { state: 'starting', problems: [{ code: 'cannot_rewind', text: 'use_pg_rewind is off' }] }
+  const { world } = withOlder(t, { status: (look) => (look === 2 ? starting : copiesAt(1)(look)) })
+  assert.deepEqual([(await world.run(...RESTORE)).code, reinitialized(world).length], [0, 1])
+})
+
+test('restore waits for an older replica that checks the leader for minutes before its copy', async (t) => {
+  const refusal = (request: number): string | null => (request > 1 ? 'reinitialize already in progress' : null)
+  const { world, looksInPause } = withOlder(t, { refusal, status: copiesAt(2500) })
+  assert.deepEqual([(await world.run(...RESTORE)).code, looksInPause()], [0, 2500])
+})
+
+test('restore asks an older replica again that refuses its new copy at first', async (t) => {
+  const { world } = withOlder(t, { refusal: (request) => (request < 3 ? 'not now' : null), status: copiesAt(1) })
+  assert.deepEqual([(await world.run(...RESTORE)).code, reinitialized(world).length], [0, 3])
+})
+
+test('restore stays paused if an older replica refuses its new copy, or accepts and keeps its data', async (t) => {
+  for (const [text, told] of [
+    ['not now', /db2: not now.*still paused/s],
+    [null, /db2 has accepted the request, but has not begun.*still paused/s],
+  ] as const) {
+    // It is on the leader's timeline, as after a wrong rewind.
+    const { world } = withOlder(t, { refusal: () => text, status: () => ({}) })
+    const { code, err } = await world.run(...RESTORE)
+    assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
+    assert.match(err, told)
+  }
+})
+
+test('a repeated run copies an older replica also after the pause was ended by hand', async (t) => {
+  const { world } = withOlder(t, { isPaused: false, status: copiesAt(1) })
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, reinitialized(world).length], [0, 1])
+  assert.match(out, /db2 has an agent older than 5\.3/)
 })
 
 test('restore copies a delayed replica at once, instead of waiting for its delay', async (t) => {
