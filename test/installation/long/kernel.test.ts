@@ -20,7 +20,7 @@ const FILE = '/etc/matriarch/patroni.yml'
 const HOST_MB = 4096
 /** With the default `ttl` and `safety_margin`. */
 const TIMEOUT_S = 25
-const RESET = /softdog: Initiating system reboot/g
+const RESET = /softdog: Initiating system reboot/
 
 const PORTS = { n1: { rest: 8008, sql: 5432 }, n2: { rest: 8009, sql: 5433 } }
 type Name = keyof typeof PORTS
