@@ -181,6 +181,11 @@ export function statusUnknown(action: ManualAction, waitedSeconds: number): stri
   return `${title(action)} status unknown after ${waitedSeconds} seconds; operation may still be in progress`
 }
 
+/** The REST answer has no code for it, and Patroni's has these words too. */
+export function isStatusUnknown(answer: string): boolean {
+  return answer.toLowerCase().includes('status unknown')
+}
+
 function title(action: ManualAction): string {
   return action === 'switchover' ? 'Switchover' : 'Failover'
 }

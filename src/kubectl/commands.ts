@@ -8,6 +8,7 @@ import {
   parseSwitchoverAnswer,
   SWITCHOVER_ANSWER,
   SWITCHOVER_REQUEST,
+  type SwitchoverAnswer,
 } from '../operator/core/steps/switchover-request.ts'
 import { BACKUPS, CLUSTERS, type Kubectl } from './kubectl.ts'
 import { statusText } from './status.ts'
@@ -69,16 +70,23 @@ export async function promoteMember(
   await ask(JSON.stringify({ from, to, allowSlotLoss }))
   say(`The operator is asked to make ${to} the leader`)
   if (!waiting) return
+  let answer: SwitchoverAnswer | null = null
   try {
     for await (const now of kubectl.follow(CLUSTERS, name, waiting)) {
-      const answer = parseSwitchoverAnswer(textAt(now, 'metadata', 'annotations', SWITCHOVER_ANSWER))
-      if (answer?.isDone) return say(answer.text)
-      if (answer) throw new Error(answer.text)
+      answer = parseSwitchoverAnswer(textAt(now, 'metadata', 'annotations', SWITCHOVER_ANSWER))
+      if (!answer) continue
+      if (answer.isDone) return say(answer.text)
+      if (!answer.isUnknown) throw new Error(answer.text)
+      const leader = textAt(now, 'status', 'currentPrimary')
+      if (leader === to) return say(`${to} is the leader`)
+      if (leader !== '' && leader !== from) throw new Error(`${leader} has become the leader instead of ${to}`)
+      say(`${from} has not told the result. Waiting until ${to} is the leader`)
     }
   } finally {
     // An operator that comes back tomorrow must not find it.
     await ask(null)
   }
+  if (answer) throw new Error(answer.text)
   throw new Error(
     `the operator has not answered, and the request is withdrawn. Without the operator: kubectl exec -it ${to} -- matriarchctl switchover`,
   )

@@ -1,7 +1,7 @@
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import type { ManualAction } from '../../cluster/switchover-check.ts'
+import { isStatusUnknown, type ManualAction } from '../../cluster/switchover-check.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { printTimestamp, type Timestamp } from '../../cluster/text/timestamp.ts'
 import { printNames } from '../../cluster/text/values.ts'
@@ -72,7 +72,7 @@ export async function manualFailover(session: Session, options: ManualOptions): 
     return
   }
   const details = answer.kind === 'answered' ? `${answer.status}, ${answerText(answer.body)}` : answer.reason
-  const isUnknown = answer.kind === 'unknown' || details.toLowerCase().includes('status unknown')
+  const isUnknown = answer.kind === 'unknown' || isStatusUnknown(details)
   terminal.write(`${title(action)} ${isUnknown ? 'result unknown' : 'failed'}, details: ${details}\n`)
   session.noteFailure()
 }

@@ -1,4 +1,5 @@
 import { RefusedError } from '../../client/client.ts'
+import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { KubernetesApi } from '../api.ts'
@@ -23,8 +24,8 @@ export async function answerSwitchover(
   const { namespace, name, annotations } = manifest
   const asked = annotations[SWITCHOVER_REQUEST]
   if (asked === undefined) return false
-  const { isDone, text } = await switchOver(asked, seen, budget)
-  const answer = JSON.stringify({ isDone, text: inOneLine(text, TEXT_MAX) })
+  const outcome = await switchOver(asked, seen, budget)
+  const answer = JSON.stringify({ ...outcome, text: inOneLine(outcome.text, TEXT_MAX) })
   const metadata = { annotations: { [SWITCHOVER_REQUEST]: null, [SWITCHOVER_ANSWER]: answer } }
   await api.merge({ apiVersion: API_VERSION, kind: 'postgresql', namespace, name }, { metadata }, budget)
   return true
@@ -46,10 +47,8 @@ async function switchOver(
   try {
     return { isDone: true, text: (await agent.switchover(body, { signal })).text }
   } catch (error) {
-    return {
-      isDone: false,
-      text:
-        error instanceof RefusedError ? error.body : `${from} gave no answer, and may have handed over all the same`,
-    }
+    if (error instanceof RefusedError)
+      return { isDone: false, text: error.body, isUnknown: isStatusUnknown(error.body) }
+    return { isDone: false, text: `${from} gave no answer, and may have handed over all the same`, isUnknown: true }
   }
 }

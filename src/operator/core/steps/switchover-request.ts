@@ -15,6 +15,8 @@ export interface SwitchoverRequest {
 export interface SwitchoverAnswer {
   readonly isDone: boolean
   readonly text: string
+  /** The old leader has not told the result. A drain ends its pod as soon as it has handed over. */
+  readonly isUnknown?: boolean
 }
 
 export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | null {
@@ -26,5 +28,6 @@ export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | 
 export function parseSwitchoverAnswer(annotation: string): SwitchoverAnswer | null {
   const document = parseJson(annotation)
   const isDone = valueAt(document, 'isDone')
-  return typeof isDone === 'boolean' ? { isDone, text: textAt(document, 'text') } : null
+  if (typeof isDone !== 'boolean') return null
+  return { isDone, text: textAt(document, 'text'), isUnknown: valueAt(document, 'isUnknown') === true }
 }
