@@ -20,7 +20,7 @@ test('a copy is safe once it has reached the horizon of its original, however ol
       ['n2', { type: 'physical', catalogXmin: held }],
       ['l', { type: 'logical', catalogXmin: original }],
     ])
-    readiness.judge('n2', horizons, [{ name: 'l', catalogXmin } as SlotFact], true)
+    readiness.judge('n2', horizons, [{ name: 'l', catalogXmin } as SlotFact], false)
     return readiness.unsafe
   }
   assert.deepEqual(unsafeAt('900', '900', '700'), [])

@@ -42,13 +42,13 @@ export class CopyReadiness {
 
   /**
    * @param physicalName the slot through which our catalogue rows are held on the primary
-   * @param feedback whether this standby tells its upstream which rows it needs
+   * @param lacksFeedback this standby should tell its upstream which rows it needs, and does not
    */
-  judge(physicalName: string, horizons: PrimaryHorizons, local: readonly SlotFact[], feedback: boolean): void {
+  judge(physicalName: string, horizons: PrimaryHorizons, local: readonly SlotFact[], lacksFeedback: boolean): void {
     const held = horizons.get(physicalName)
     if (!held) return this.#complain(`The primary has no slot ${physicalName}, which the logical slots here depend on`)
     if (held.catalogXmin === null) {
-      if (!feedback)
+      if (lacksFeedback)
         this.#complain(
           'hot_standby_feedback is off, so the logical slots here may be unusable after a failover. Look for an ALTER SYSTEM that overrides it',
         )

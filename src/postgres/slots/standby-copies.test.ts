@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { LogBook } from '../../../test/support/real.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
@@ -45,4 +46,31 @@ test('an unverified copy follows the slot on the primary, whose position is not 
     ['x', '0/200'],
   ])
   assert.deepEqual(await verify('750'), { x: 'ready' })
+})
+
+test('hot_standby_feedback is an error only if it is seen to be off while a configured slot needs it', async () => {
+  const complains = async (slots: object, rows: readonly object[] | null): Promise<boolean> => {
+    const query = async () => ({ kind: 'rows', rows: [{ name: 'a', type: 'physical', catalog_xmin: null }] })
+    const user = { username: 'postgres', password: null, options: {} }
+    const log = new LogBook()
+    const copies = new StandbyCopies({
+      config: () => ({ name: 'a', postgresql: { superuser: user, rewind: user, database: 'postgres' } }),
+      connector: { connection: () => ({ query, close: () => {} }) },
+      sql: { rows: async () => rows },
+      clock: { now: () => 0 },
+      log,
+    } as unknown as SlotParts)
+    const leader = { name: 'b', data: { connUrl: 'postgres://b:5432/postgres', tags: {} } }
+    const view = { leader: { name: 'b' }, members: [leader], status: { logicalSlots: {} } }
+    const settings = clusterSettings({ slots: { ...slots } }, DEFAULT_TIMING)
+    const situation = { name: 'a', view, settings, tags: {}, version: 180000 } as unknown as SlotSituation
+    await copies.verify(situation, [{ name: 'x', database: null } as SlotFact], new AbortController().signal)
+    return log.has('error: hot_standby_feedback is off')
+  }
+  const slots = { x: { type: 'logical', database: 'app', plugin: 'pgoutput' } }
+  const off = [{ value: 'off' }]
+  assert.deepEqual(
+    [await complains(slots, off), await complains({}, off), await complains(slots, null)],
+    [true, false, false],
+  )
 })

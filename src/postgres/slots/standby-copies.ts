@@ -9,7 +9,7 @@ import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { type LogicalSlot, type SlotSituation, topOfChain } from '../core/wanted-slots.ts'
+import { type LogicalSlot, needsFeedback, type SlotSituation, topOfChain } from '../core/wanted-slots.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { LogicalAdvance } from './advance.ts'
@@ -81,7 +81,9 @@ export class StandbyCopies {
     if (!originals) return
     const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
     const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
-    readiness.judge(physicalName, originals, copies, row?.['value'] === 'on')
+    // The agent itself turns it off when the last logical slot leaves the configuration, a cycle before it drops the copy.
+    const lacksFeedback = row?.['value'] === 'off' && needsFeedback(situation)
+    readiness.judge(physicalName, originals, copies, lacksFeedback)
     // catalog_xmin follows one advance late, and an idle consumer causes no further one. A leader that waits for this copy in a
     // switchover publishes no positions, so its own word counts. PostgreSQL stops the advance at what is replayed.
     for (const { name, database, confirmedFlushLsn } of copies.filter(isOpen))
