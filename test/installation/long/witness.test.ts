@@ -25,7 +25,9 @@ test('two servers and a witness: it is replaced, gets a certificate of a new CA,
     const { output } = await db1.tryTo('matriarchctl raft status')
     return /192.0.2.14:2380 +\| (Voter|Leader)/.test(output) && (await db1.tryTo('matriarchctl status')).status === 0
   })
-  assert.doesNotMatch(await db1.do('matriarchctl show-config'), /192\.0\.2\.1[34]/)
+  // A witness gets no access rule. Only the list by which `status` awaits new hosts names it.
+  const config = await db1.do('matriarchctl show-config')
+  assert.doesNotMatch(config.replace('joining_hosts:\n- 192.0.2.14\n', ''), /192\.0\.2\.1[34]/)
 
   const rotated = await db1.do('matriarchctl certificates rotate-ca --ca orders-new --force')
   assert.match(rotated, /vote2: no longer trusts the old CA/)
