@@ -20,6 +20,8 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
   // They stress the machine on purpose. Under npm 10, publint rebuilds dist/, which other jobs copy.
   [['chaos:*', 'siege:*', 'static:package-contents'], { cpus: ALONE }],
   [['nodes:**'], { cpus: ALONE, seconds: 1300 }],
+  // Beside other jobs the emulated host misses heartbeats, and fast failover disarms itself.
+  [['installation:**/kernel'], { cpus: ALONE, seconds: 1300 }],
   // They make network namespaces or mounts, or boot whole hosts.
   [
     [
