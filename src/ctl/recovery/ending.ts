@@ -57,7 +57,7 @@ function replicasOf(group: Group): readonly Target[] {
     .map((member) => ({ name: member.name, group, member }))
 }
 
-/** Without `force` the agent refuses while its pg_rewind runs. @returns its refusal; `null`: the copy has begun */
+/** Without `force` the agent refuses while its pg_rewind runs. @returns its refusal; `null`: it has accepted */
 async function askForCopy(session: Session, target: Target, force: boolean): Promise<string | null> {
   const body = { force, from_leader: true, allow_slot_loss: true }
   const answer = await callMember(session, target, {
