@@ -2,6 +2,6 @@ apiVersion: v2
 name: matriarch-operator
 description: Makes highly available clusters of PostgreSQL from manifests
 type: application
-version: 5.3.0
-appVersion: 5.3.0
+version: 5.4.0
+appVersion: 5.4.0
 keywords: [postgresql, high-availability, operator]
