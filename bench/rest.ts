@@ -42,9 +42,9 @@ async function serve(): Promise<void> {
     state: 'streaming',
     syncState: 'async',
     syncPriority: 0,
-    writeLsn: lsn(67395656),
-    flushLsn: lsn(67395656),
-    replayLsn: lsn(67395656),
+    writeLsn: lsn(91750832),
+    flushLsn: lsn(91750832),
+    replayLsn: lsn(91750832),
   }
   const primary = fakeAgent(statusOf())
   primary.look = () => look({ kind: 'observed', observation: primarySeen({ walSenders: [sender] }) } as const)

@@ -235,7 +235,7 @@ describe('6.2 path matching', () => {
     })
 })
 
-const OPTIME = 67395656
+const OPTIME = 91750832
 const behind = (bytes: number) => seen(replicaSeen({ replayedLsn: lsn(OPTIME - bytes), walReceiver: null }))
 const aheadOfStatus = seen(
   replicaSeen({

@@ -127,7 +127,7 @@ function tellingAll(): string {
     synced: false,
   } as const
   const slots = [
-    { ...slot, ...positions, name: 'n2', restartLsn: lsn(67395000) },
+    { ...slot, ...positions, name: 'n2', restartLsn: lsn(91750176) },
     { ...slot, ...positions, name: 'unused', restartLsn: null },
   ]
   const disks = [
@@ -220,12 +220,12 @@ test('8 a primary', () => {
   assert.deepEqual(samples(statusOf(), seenPrimary), {
     version: '040104',
     postgres_running: '1',
-    postmaster_start_time: '1724873966.352526',
+    postmaster_start_time: '1902121961.804117',
     primary: '1',
-    xlog_location: '67395656',
+    xlog_location: '91750832',
     postgres_server_version: '160004',
     postgres_timeline: '1',
-    dcs_last_seen: '1692356718',
+    dcs_last_seen: '1902122003',
     postgres_state: '5',
     failover_priority: '1',
   })
@@ -244,12 +244,12 @@ test('8 a synchronous standby in a paused failsafe cluster', () => {
   assert.deepEqual(samples(status, look), {
     version: '040104',
     postgres_running: '1',
-    postmaster_start_time: '1724873966.352526',
+    postmaster_start_time: '1902121961.804117',
     replica: '1',
     sync_standby: '1',
-    xlog_received_location: '67395656',
+    xlog_received_location: '91750832',
     xlog_replayed_location: '1',
-    xlog_replayed_timestamp: '1724874000',
+    xlog_replayed_timestamp: '1902121995',
     xlog_paused: '1',
     postgres_streaming: '1',
     postgres_server_version: '160004',
@@ -258,7 +258,7 @@ test('8 a synchronous standby in a paused failsafe cluster', () => {
     failsafe_mode_enabled: '1',
     failsafe_member: '1',
     postgres_timeline: '3',
-    dcs_last_seen: '1692356718',
+    dcs_last_seen: '1902122003',
     pending_restart: '1',
     is_paused: '1',
     postgres_state: '5',

@@ -37,12 +37,12 @@ describe('5.2 worked examples, byte for byte', () => {
     const status = statusOf({ effectiveTags: { clonefrom: true } })
     assert.equal(
       spacedJson(document(status, seen(primarySeen({ walSenders: [SENDER] })))),
-      '{"state": "running", "postmaster_start_time": "2024-08-28 19:39:26.352526+00:00", "role": "primary", ' +
-        '"server_version": 160004, "xlog": {"location": 67395656}, "timeline": 1, ' +
+      '{"state": "running", "postmaster_start_time": "2030-04-11 07:12:41.804117+00:00", "role": "primary", ' +
+        '"server_version": 160004, "xlog": {"location": 91750832}, "timeline": 1, ' +
         '"replication": [{"usename": "replicator", "application_name": "n2", "client_addr": "10.0.0.2", ' +
         '"state": "streaming", "sync_state": "async", "sync_priority": 0}], ' +
-        '"dcs_last_seen": 1692356718, "tags": {"clonefrom": true}, ' +
-        '"database_system_identifier": "7268616322854375442", ' +
+        '"dcs_last_seen": 1902122003, "tags": {"clonefrom": true}, ' +
+        '"database_system_identifier": "8169550417203958113", ' +
         '"patroni": {"version": "4.1.4", "scope": "demo", "name": "n1"}}',
     )
   })
@@ -133,8 +133,8 @@ describe('5.1 presence of keys', () => {
   test('received falls back to replayed', () => {
     const xlog = document(replicaStatus(), seen(replicaSeen({ receivedLsn: ZERO_LSN, replayedAt: null })))['xlog']
     assert.deepEqual(xlog, {
-      received_location: 67395656,
-      replayed_location: 67395656,
+      received_location: 91750832,
+      replayed_location: 91750832,
       replayed_timestamp: null,
       paused: false,
     })
@@ -217,8 +217,8 @@ describe('5.1 presence of keys', () => {
   test('2.4 times keep the offset of the server and print microseconds only where there are any', () => {
     const at = (postmasterStartTime: string) =>
       document(statusOf(), seen(primarySeen({ postmasterStartTime })))['postmaster_start_time']
-    assert.equal(at('2024-08-28 19:39:26+05:30'), '2024-08-28 19:39:26+05:30')
-    assert.equal(at('2024-08-28 19:39:26.5-03'), '2024-08-28 19:39:26.500000-03:00')
+    assert.equal(at('2030-04-11 07:12:41+05:30'), '2030-04-11 07:12:41+05:30')
+    assert.equal(at('2030-04-11 07:12:41.5-03'), '2030-04-11 07:12:41.500000-03:00')
     assert.equal(at('infinity'), 'infinity')
   })
 })

@@ -55,7 +55,7 @@ describe('6 health checks', () => {
   test('GET brings the document, HEAD and OPTIONS the code alone', async () => {
     const answer = await ask('GET /primary')
     assert.deepEqual([answer.status, answer.shape], [200, 'json'])
-    assert.equal(JSON.parse(answer.body).xlog.location, 67395656)
+    assert.equal(JSON.parse(answer.body).xlog.location, 91750832)
     for (const method of ['HEAD', 'OPTIONS'])
       assert.deepEqual(await ask(`${method} /`), { status: 200, shape: 'bare', body: '' })
   })
@@ -152,8 +152,8 @@ describe('7 other reads', () => {
 
   test('7.3 /history is the stored list', async () => {
     const rows = [
-      [1, 25623960, 'no recovery target specified'],
-      [2, 25624640, 'no recovery target specified', '2019-09-23T16:57:57+02:00', 'n1'],
+      [1, 31457912, 'no recovery target specified'],
+      [2, 33555168, 'no recovery target specified', '2030-04-09T11:24:08+02:00', 'n1'],
     ]
     const status = statusOf({ view: viewOf({ ...HEALTHY_KEYS, history: rows }) })
     assert.deepEqual(JSON.parse((await ask('GET /history', undefined, { status })).body), rows)

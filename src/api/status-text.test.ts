@@ -68,7 +68,7 @@ test('equal values in new objects do not make a new text', () => {
     ...primarySeen(),
     get postmasterStartTime() {
       printed++
-      return '2024-08-28 19:39:26+00'
+      return '2030-04-11 07:12:41+00'
     },
   }
   for (let i = 0; i < 1_000; i++) {

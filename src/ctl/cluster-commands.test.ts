@@ -140,7 +140,7 @@ test('8.9 pause --wait names members that wrote their key and still do not say s
 
 test('10 history in its forms', async () => {
   const history = [
-    [1, 25623960, 'no recovery target specified'],
+    [1, 31457912, 'no recovery target specified'],
     [2, 50331864, 'no recovery target specified', '2030-03-02T08:15:30.125527+00:00', 'db2'],
     [3, 83886704, 'before 2030-03-02 09:00:00+00', '2030-03-02T09:52:26.948134+00:00', 'db1'],
   ]
@@ -151,7 +151,7 @@ test('10 history in its forms', async () => {
 +----+----------+-------------------------------+----------------------------------+------------+
 | TL |      LSN | Reason                        | Timestamp                        | New Leader |
 +----+----------+-------------------------------+----------------------------------+------------+
-|  1 | 25623960 | no recovery target specified  |                                  |            |
+|  1 | 31457912 | no recovery target specified  |                                  |            |
 |  2 | 50331864 | no recovery target specified  | 2030-03-02T08:15:30.125527+00:00 | db2        |
 |  3 | 83886704 | before 2030-03-02 09:00:00+00 | 2030-03-02T09:52:26.948134+00:00 | db1        |
 +----+----------+-------------------------------+----------------------------------+------------+
@@ -160,10 +160,10 @@ test('10 history in its forms', async () => {
   const json = (await world.run('history', '-f', 'json')).out
   assert.ok(
     json.startsWith(
-      '[{"TL": 1, "LSN": 25623960, "Reason": "no recovery target specified", "Timestamp": "", "New Leader": ""}, ',
+      '[{"TL": 1, "LSN": 31457912, "Reason": "no recovery target specified", "Timestamp": "", "New Leader": ""}, ',
     ),
   )
-  assert.match((await world.run('history', '-f', 'tsv')).out, /^TL\tLSN\tReason\tTimestamp\tNew Leader\n1\t25623960\t/)
+  assert.match((await world.run('history', '-f', 'tsv')).out, /^TL\tLSN\tReason\tTimestamp\tNew Leader\n1\t31457912\t/)
   world.clusters.set('orders', {})
   assert.equal((await world.run('history', '-f', 'yaml')).out, '[]\n\n')
 })

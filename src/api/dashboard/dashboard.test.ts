@@ -18,7 +18,7 @@ const NOW_S = new ManualClock().wallMs() / 1000
 const REPLICA: JsonObject = {
   state: 'running',
   role: 'replica',
-  xlog: { received_location: 67395656, replayed_location: 67395656 },
+  xlog: { received_location: 91750832, replayed_location: 91750832 },
   replication_state: 'streaming',
   dashboard: { holds_lock: false },
 }

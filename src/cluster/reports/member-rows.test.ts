@@ -11,7 +11,7 @@ const settings = (document: JsonObject = {}) => clusterSettings(document, DEFAUL
 /** The cluster of the spec's example: n1 leads, n2 streams. */
 const HEALTHY: JsonObject = {
   leader: 'n1',
-  status: { optime: 67108960 },
+  status: { optime: 184549584 },
   'members/n2': {
     conn_url: 'postgres://10.0.0.2:5432/postgres',
     api_url: 'http://10.0.0.2:8008/patroni',
@@ -19,9 +19,9 @@ const HEALTHY: JsonObject = {
     role: 'replica',
     replication_state: 'streaming',
     timeline: 5,
-    xlog_location: 67108960,
-    receive_lsn: 67108960,
-    replay_lsn: 67108960,
+    xlog_location: 184549584,
+    receive_lsn: 184549584,
+    replay_lsn: 184549584,
   },
   'members/n1': {
     conn_url: 'postgres://10.0.0.1:5432/postgres',
@@ -29,7 +29,7 @@ const HEALTHY: JsonObject = {
     state: 'running',
     role: 'primary',
     timeline: 5,
-    xlog_location: 67108960,
+    xlog_location: 184549584,
     tags: { clonefrom: true },
   },
 }
@@ -50,7 +50,7 @@ function row(name: string, member: JsonObject, keys: JsonObject = {}, document: 
 }
 
 test('7.2 a cluster is shown as in the worked example', () => {
-  const failover = { leader: 'n1', member: 'n2', scheduled_at: '2023-09-24T10:36:00+02:00' }
+  const failover = { leader: 'n1', member: 'n2', scheduled_at: '2030-04-12T03:30:00+02:00' }
   const shown = clusterDocument(cluster({ ...HEALTHY, failover }), settings({ pause: true }), 'demo')
   assert.deepEqual(shown, {
     members: [
@@ -73,15 +73,15 @@ test('7.2 a cluster is shown as in the worked example', () => {
         port: 5432,
         timeline: 5,
         receive_lag: 0,
-        receive_lsn: '0/4000060',
+        receive_lsn: '0/B0000D0',
         replay_lag: 0,
-        replay_lsn: '0/4000060',
+        replay_lsn: '0/B0000D0',
         lag: 0,
-        lsn: '0/4000060',
+        lsn: '0/B0000D0',
       },
     ],
     pause: true,
-    scheduled_switchover: { at: '2023-09-24T10:36:00+02:00', from: 'n1', to: 'n2' },
+    scheduled_switchover: { at: '2030-04-12T03:30:00+02:00', from: 'n1', to: 'n2' },
     scope: 'demo',
   })
 })
@@ -138,25 +138,25 @@ for (const [member, host, port] of ADDRESSES)
   })
 
 test('7.2 a position that is missing or 0 is unknown, and a lag is never negative', () => {
-  const shown = row('n2', { receive_lsn: 0, replay_lsn: 67108960 + 16, xlog_location: 67108960 - 96 })
+  const shown = row('n2', { receive_lsn: 0, replay_lsn: 184549584 + 16, xlog_location: 184549584 - 96 })
   const { receive_lsn, receive_lag, replay_lsn, replay_lag, lsn, lag } = shown
   assert.deepEqual(
     [receive_lsn, receive_lag, replay_lsn, replay_lag, lsn, lag],
-    ['unknown', 'unknown', '0/4000070', 0, '0/4000000', 96],
+    ['unknown', 'unknown', '0/B0000E0', 0, '0/B000070', 96],
   )
   assert.equal(row('n2', {})['lsn'], 'unknown')
 })
 
 test('7.2 the lag of a member that was left on another timeline is unknown, not 0; one that streams is on its way', () => {
-  const behind = { timeline: 4, receive_lsn: 67108960, replay_lsn: 67109999, xlog_location: 67109999 }
+  const behind = { timeline: 4, receive_lsn: 184549584, replay_lsn: 184550623, xlog_location: 184550623 }
   const lags = (member: JsonObject) => {
     const { receive_lag, replay_lag, lag, replay_lsn } = row('n2', member)
     return [receive_lag, replay_lag, lag, replay_lsn]
   }
-  assert.deepEqual(lags(behind), ['unknown', 'unknown', 'unknown', '0/400046F'])
-  assert.deepEqual(lags({ ...behind, timeline: 6 }), ['unknown', 'unknown', 'unknown', '0/400046F'])
-  assert.deepEqual(lags({ ...behind, replication_state: 'streaming' }), [0, 0, 0, '0/400046F'])
-  assert.deepEqual(lags({ ...behind, timeline: 5 }), [0, 0, 0, '0/400046F'])
+  assert.deepEqual(lags(behind), ['unknown', 'unknown', 'unknown', '0/B0004DF'])
+  assert.deepEqual(lags({ ...behind, timeline: 6 }), ['unknown', 'unknown', 'unknown', '0/B0004DF'])
+  assert.deepEqual(lags({ ...behind, replication_state: 'streaming' }), [0, 0, 0, '0/B0004DF'])
+  assert.deepEqual(lags({ ...behind, timeline: 5 }), [0, 0, 0, '0/B0004DF'])
 })
 
 test('7.2 what members publish about themselves is copied as it stands, hostile values included', () => {

@@ -6,7 +6,7 @@ const PRIMARY = {
   state: 'running',
   role: 'primary',
   postmaster_start_time: '2026-01-02 11:00:00+00:00',
-  xlog: { location: 67395656 },
+  xlog: { location: 91750832 },
   timeline: 3,
   database_system_identifier: '7',
   patroni: { version: '4.1.4', scope: 'orders', name: 'db1' },
