@@ -91,7 +91,7 @@ async function watch(node: RaftNode, log: { info(text: string): void }, signal: 
     if (node.failure !== null) return 1
     const { arrival } = node
     if (arrival.kind !== 'arrived' && (waitedMs === WAITING_MS || (waitedMs > 0 && waitedMs % TELL_AGAIN_MS === 0)))
-      log.info(`waiting on raft: ${arrival.reason}`)
+      log.info(`The Raft group is not available yet: ${arrival.reason}`)
     await systemClock.sleep(LOOK_MS, signal)
   }
   return 0

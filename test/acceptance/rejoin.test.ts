@@ -215,7 +215,7 @@ told('remove_data_directory_on_rewind_failure: a failed rewind makes room for a 
   await old.start()
   assert.equal(await cluster.healthy(LIMIT_MS), next)
   const log = old.logSince(from)
-  assert.match(log, new RegExp(`ERROR: Failed to rewind from healthy primary: ${next.name}`))
+  assert.match(log, new RegExp(`ERROR: pg_rewind failed although its source ${next.name} is a working primary`))
   assert.match(log, /remove_data_directory_on_rewind_failure is set, so these data make way for a new copy/)
   assert.match(log, /replica has been created using basebackup/)
   await assertOneHistory(next)

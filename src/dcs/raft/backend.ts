@@ -90,7 +90,7 @@ export class MemberBackend implements Backend {
       if (failure !== null) return { kind: 'fatal', text: failure }
       if (arrival.kind === 'arrived') return { kind: 'ready', undo: () => this.#leaveAgain(node) }
       if (waitedMs === START_PAUSE_MS || (waitedMs > 0 && waitedMs % TELL_AGAIN_MS === 0))
-        log.info(`waiting on raft: ${arrival.reason}`)
+        log.info(`The Raft group is not available yet: ${arrival.reason}`)
       await clock.sleep(PAUSE_MS, signal)
       if (signal.aborted) return { kind: 'stopped', reason: arrival.reason }
     }
@@ -183,7 +183,7 @@ export class ClientBackend implements Backend {
       if (asked.kind === 'answer') return { kind: 'ready' }
       if (signal.aborted) return { kind: 'stopped', reason: earlier ?? asked.reason }
       earlier = asked.reason
-      log.info(`waiting on raft: ${asked.reason}`)
+      log.info(`The Raft group is not available yet: ${asked.reason}`)
       await clock.sleep(PAUSE_MS * 10, signal)
       if (signal.aborted) return { kind: 'stopped', reason: asked.reason }
     }

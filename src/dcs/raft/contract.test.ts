@@ -123,12 +123,12 @@ describe('raft', () => {
   test('raft: a client logs why it waits, and a cancelled retry does not replace that reason', async (t) => {
     const [log, caller] = [new LogBook(), new AbortController()]
     const deadline: typeof systemClock.deadline = (...limit) => {
-      if (log.has('waiting on raft')) caller.abort()
+      if (log.has('The Raft group is not available yet')) caller.abort()
       return systemClock.deadline(...limit)
     }
     const store = await client([NOBODY], PASSWORD, { ...deps, log, clock: { ...systemClock, deadline } })
     t.after(() => store.close())
     assert.match(JSON.stringify(await store.start(caller.signal)), /stopped.*ECONNREFUSED/)
-    assert.match(log.lines.join('\n'), /waiting on raft: .*ECONNREFUSED/)
+    assert.match(log.lines.join('\n'), /The Raft group is not available yet: .*ECONNREFUSED/)
   })
 })

@@ -172,7 +172,7 @@ test('a pg_rewind that fails says why, in the log and in the member key, and is 
   })
   for (let i = 0; i < 4; i++) await s.cycle()
   assert.equal(rewinds, 1)
-  assert.ok(s.said(`ERROR Failed to rewind from healthy primary: b: ${reason}`))
+  assert.ok(s.said(`ERROR pg_rewind failed although its source b is a working primary: ${reason}`))
   const [problem] = s.problems.list
   assert.equal(problem?.code, 'cannot_rewind')
   assert.match(problem.text, /could not open file "pg_wal.*A new copy helps: matriarchctl reinit/)

@@ -104,7 +104,7 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
     did(c, 'pg_rewind', { source: name, outcome: outcome.kind, ...('reason' in outcome && { reason: outcome.reason }) })
     if (outcome.kind === 'done') noteNewData(c.memory, 'rewound')
     else if (outcome.kind === 'failed' && outcome.sourceHealthy)
-      c.log.error(`Failed to rewind from healthy primary: ${name}: ${outcome.reason}`)
+      c.log.error(`pg_rewind failed although its source ${name} is a working primary: ${outcome.reason}`)
     else c.log.warning(`pg_rewind could not use ${name} as its source: ${outcome.reason}`)
     if (outcome.kind === 'postponed') noteObstacle(c.memory, outcome.reason)
     if (outcome.kind === 'failed' && (outcome.sourceHealthy || outcome.isFinal))
