@@ -181,7 +181,6 @@ async function confirmOrder(
   if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborting ${at ? 'scheduled ' : ''}${action}`)
 }
 
-/** Members before 2.0 know `/failover` only. */
 async function send(session: Session, group: Group, order: Order): Promise<MemberAnswer> {
   const name = lockOwner(group.view) ?? order.candidate
   const member = memberNamed(group.view, name)
@@ -196,14 +195,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
     ...(order.isGentle ? { gentle: true } : {}),
     ...(order.allowsSlotLoss ? { allow_slot_loss: true } : {}),
   }
-  const post = (endpoint: string): Promise<MemberAnswer> =>
-    callMember(session, { name, member }, { method: 'POST', endpoint, body, limitMs })
-  const answer = await post(order.action)
-  const isOld =
-    answer.kind === 'answered' &&
-    answer.status === 501 &&
-    answer.body.includes('Server does not support this operation')
-  return order.action === 'switchover' && isOld ? post('failover') : answer
+  return callMember(session, { name, member }, { method: 'POST', endpoint: order.action, body, limitMs })
 }
 
 /** The server has accepted: a store that fails now changes nothing about that. @returns the cluster as it is now */

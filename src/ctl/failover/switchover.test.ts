@@ -197,21 +197,6 @@ test('8.13 a store that fails after the server accepted changes nothing about su
   assert.deepEqual([code, world.written], [0, []])
 })
 
-test('8.13 an old member that knows no switchover is asked for a failover with the same body', async () => {
-  const world = testWorld({ orders: ORDERS })
-  world.answer = ({ url }) =>
-    url.endsWith('/switchover')
-      ? answered(501, '<p>Message: Server does not support this operation.</p>')
-      : answered(200, 'Successfully failed over to "db2"')
-  const { out } = await world.run('switchover', '--force')
-  assert.match(out, /Successfully failed over to "db2"/)
-  assert.deepEqual(world.sent[1], {
-    method: 'POST',
-    url: 'https://10.20.0.11:8008/failover',
-    body: { candidate: null, leader: 'db1' },
-  })
-})
-
 test('10 a failover to an asynchronous node wants one more answer; without a leader the candidate is called', async () => {
   const config = { synchronous_mode: true }
   const sync = { leader: 'db1', sync_standby: 'db2', quorum: 0 }
