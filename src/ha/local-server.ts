@@ -124,8 +124,7 @@ export async function learnTimeline(
 }
 
 /** Slot positions as published and as asked for in failsafe mode: every slot, and this member's own as its own position. */
-export function slotPositions(ha: Pick<Ha, 'name' | 'sql'>, seen: Observation): Record<string, Lsn> | null {
-  if (ha.sql.serverVersion < 110000) return null
+export function slotPositions(ha: Pick<Ha, 'name'>, seen: Observation): Record<string, Lsn> {
   const positions: Record<string, Lsn> = {}
   for (const slot of seen.slots) {
     const position = slot.type === 'logical' ? slot.confirmedFlushLsn : slot.restartLsn

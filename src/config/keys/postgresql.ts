@@ -159,7 +159,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     '',
   ),
   ...user('replication', 'of standbys and base backups', ''),
-  ...user('rewind', 'of pg_rewind, from PostgreSQL 11 on', 'those of the superuser'),
+  ...user('rewind', 'of pg_rewind', 'those of the superuser'),
   ...section(
     'postgresql.bin_name',
     'reload',

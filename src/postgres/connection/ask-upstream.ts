@@ -17,7 +17,7 @@ export async function askUpstream(
   const config = context.config()
   const { superuser, replication } = config.postgresql
   const database = question.database === undefined ? {} : { dbname: question.database }
-  for (const user of new Set([rewindUser(config, 110000), superuser, replication])) {
+  for (const user of new Set([rewindUser(config), superuser, replication])) {
     const keywords = upstreamKeywords(upstream, user, config)
     if (!keywords || signal.aborted) return null
     const session = { connect_timeout: '3', ...keywords, ...database }

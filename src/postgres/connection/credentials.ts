@@ -14,9 +14,9 @@ export function userKeywords(user: PgUser): Record<string, string> {
   }
 }
 
-/** The user that reads another server's files: the rewind user from 11 on where there is one, else the superuser. */
-export function rewindUser(config: Config, major: ServerVersion): PgUser {
-  return major >= 110000 && config.postgresql.rewind ? config.postgresql.rewind : config.postgresql.superuser
+/** The user that reads another server's files: the rewind user where there is one, else the superuser. */
+export function rewindUser(config: Config): PgUser {
+  return config.postgresql.rewind ?? config.postgresql.superuser
 }
 
 /** @param user the libpq keyword */

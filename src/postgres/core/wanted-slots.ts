@@ -5,7 +5,7 @@ import { isNofailover, isNostream, replicatefrom, type Tags } from '../../cluste
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
-import { isTruthy, printNames, textForm } from '../../cluster/text/values.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 
 /** A replication slot that this server should have. */
@@ -73,9 +73,9 @@ function isExpectedHere(member: Member, situation: SlotSituation): boolean {
   return from === null || from === name || !view.members.some((one) => one.name === from)
 }
 
-/** Since 11 slots can be advanced without a connection, so every node keeps one for everybody: a failover loses no WAL. */
-function keepsAllSlots({ settings, version }: SlotSituation): boolean {
-  return version >= 110000 && settings.memberSlotsTtlMs > 0
+/** Slots can be advanced without a connection, so every node keeps one for everybody: a failover loses no WAL. */
+function keepsAllSlots({ settings }: SlotSituation): boolean {
+  return settings.memberSlotsTtlMs > 0
 }
 
 function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
@@ -150,20 +150,17 @@ export function permanentSlots(configured: JsonObject, errors: string[]): Perman
 }
 
 function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, errors: string[]): void {
-  const { view, settings, name, tags, role, version } = situation
+  const { view, settings, name, tags } = situation
   if (isNofailover(tags)) return
   const isStandbyCluster = settings.standbyCluster !== null
   const onlyPhysical = isStandbyCluster || !chainStreams(situation)
-  const tooOld: string[] = []
   for (const permanent of permanentSlots(settings.permanentSlots, errors)) {
     if (permanent.clusterType === (isStandbyCluster ? 'primary' : 'standby')) continue
     if (permanent.kind === 'physical') {
-      const isKept = version >= 110000 || (onlyPhysical ? role === 'standby_leader' : roleClass(role) === 'primary')
-      if (!isKept || permanent.name === slotName(name) || slots.has(permanent.name)) continue
+      if (permanent.name === slotName(name) || slots.has(permanent.name)) continue
       slots.set(permanent.name, permanentPhysical(permanent.name, situation))
     } else if (!onlyPhysical) {
-      if (version < 110000) tooOld.push(permanent.name)
-      else if (slots.get(permanent.name)?.kind === 'physical')
+      if (slots.get(permanent.name)?.kind === 'physical')
         errors.push(
           `Logical slot '${permanent.name}' in slots is ignored: a member's physical slot has that name. Choose another`,
         )
@@ -174,8 +171,6 @@ function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, 
       }
     }
   }
-  if (tooOld.length > 0)
-    errors.push(`Logical slots in slots need PostgreSQL 11 or later. These are ignored: ${printNames(tooOld)}.`)
 }
 
 function permanentPhysical(name: string, { view, role }: SlotSituation): WantedSlot {
@@ -219,8 +214,8 @@ export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'n
  * through it, keeps copies of logical slots (spec postgres.md 7.8).
  */
 export function needsFeedback(situation: SlotSituation): boolean {
-  const { view, settings, name, tags, version } = situation
-  if (version < 110000 || settings.standbyCluster || !settings.useSlots) return false
+  const { view, settings, name, tags } = situation
+  if (settings.standbyCluster || !settings.useSlots) return false
   if (!permanentSlots(settings.permanentSlots, []).some((slot) => slot.kind === 'logical')) return false
   const keeps = (who: string, whose: Tags): boolean =>
     !isNofailover(whose) && chainStreams({ ...situation, name: who, tags: whose })

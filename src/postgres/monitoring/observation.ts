@@ -17,7 +17,7 @@ const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
 const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::bool THEN wait_event ELSE 'untracked' END`
 
 /**
- * The one statement that asks a server of version 12 or later for everything the agent wants to know.
+ * The one statement that asks a server for everything the agent wants to know.
  * Positions come as text, lists as JSON, so that no number can lose digits on the way.
  */
 export function observationQuery(version: ServerVersion): string {

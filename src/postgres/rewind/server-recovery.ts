@@ -169,7 +169,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       if (stopped !== 'stopped') return { kind: 'postponed', reason: 'PostgreSQL is still running' }
     }
     await guard.tidyUp()
-    const source = upstreamKeywords(upstream, rewindUser(config(), files.majorVersion), config())
+    const source = upstreamKeywords(upstream, rewindUser(config()), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const answer = await this.rewindSource(upstream, signal)
     const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))

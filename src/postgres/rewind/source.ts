@@ -165,7 +165,7 @@ export class UpstreamQuestions {
   }
 
   #rewindUser(): PgUser {
-    return rewindUser(this.#context.config(), this.#major)
+    return rewindUser(this.#context.config())
   }
 
   async #askRecovery(upstream: Upstream, signal: AbortSignal): Promise<boolean | NoAnswer> {

@@ -37,20 +37,19 @@ function originalOf(row: SqlRow): Original {
 }
 
 /** `null`: the leader has no address. */
-export function leaderSession(context: Pick<Context, 'config'>, leader: Member, version: ServerVersion) {
+export function leaderSession(context: Pick<Context, 'config'>, leader: Member) {
   const config = context.config()
-  const keywords = upstreamKeywords({ kind: 'member', member: leader }, rewindUser(config, version), config)
+  const keywords = upstreamKeywords({ kind: 'member', member: leader }, rewindUser(config), config)
   return keywords && { connect_timeout: '3', ...keywords, options: OPTIONS }
 }
 
 async function askLeader(
   context: QuestionContext,
   leader: Member,
-  version: ServerVersion,
   question: { readonly sql: string; readonly parameters: readonly unknown[] },
   signal: AbortSignal,
 ): Promise<SqlOutcome> {
-  const session = leaderSession(context, leader, version)
+  const session = leaderSession(context, leader)
   if (!session) return { kind: 'unreachable', reason: `${leader.name} has no address` }
   return askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
@@ -68,7 +67,7 @@ pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state') AS state
 FROM pg_catalog.pg_replication_slots
 WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name = ANY($1)${version >= 170000 ? ' AND NOT failover' : ''}`
   const names = wanted.map((slot) => slot.name)
-  const outcome = await askLeader(context, leader, version, { sql, parameters: [names] }, signal)
+  const outcome = await askLeader(context, leader, { sql, parameters: [names] }, signal)
   if (outcome.kind !== 'rows') {
     context.log.error(
       `The logical slots of ${leader.name} could not be copied to this standby: ${failureText(outcome)}`,
@@ -116,7 +115,7 @@ export async function readOriginals(
 ): Promise<ReadonlyMap<string, Original & Horizon> | null> {
   const sql = `SELECT slot_name::text AS name, slot_type AS type, catalog_xmin::text AS catalog_xmin, ${positionColumns(version)},
 pg_catalog.pg_is_in_recovery() AS recovering FROM pg_catalog.pg_get_replication_slots() WHERE slot_name = ANY($1)`
-  const outcome = await askLeader(context, leader, version, { sql, parameters: [names] }, signal)
+  const outcome = await askLeader(context, leader, { sql, parameters: [names] }, signal)
   if (outcome.kind !== 'rows' || outcome.rows.some((row) => row['recovering'] === true)) return null
   return new Map(
     outcome.rows.map((row) => {

@@ -178,7 +178,7 @@ type Logical = Extract<WantedSlot, { kind: 'logical' }>
 function physical(want: Physical, slot: SlotFact | undefined, { situation, observation }: PlanInput): SlotStep[] {
   const { name } = want
   if (!slot) return [{ kind: 'create-physical', name }]
-  if (situation.version < 110000 || slot.active || slot.type !== 'physical') return []
+  if (slot.active || slot.type !== 'physical') return []
   const mayHoldRows = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
   if (want.expectedActive === false && slot.xmin !== null && mayHoldRows)
     return madeAnew(name, `because it should be unused, and its xmin ${slot.xmin} holds back VACUUM`)
@@ -215,7 +215,7 @@ function logicalOnStandby(want: Logical, slot: SlotFact | undefined, input: Plan
   const { situation, records } = input
   const record = ofSlot(records, want.name)
   // During a gap a copy stays where it is: it may be the only way to the missing changes.
-  if (situation.version < 110000 || want.lsn === null || isInterrupted(record)) return []
+  if (want.lsn === null || isInterrupted(record)) return []
   if (slot) return isSameSlot(want, slot) && !isSyncedByServer(slot) ? advanced(slot, want.lsn, input) : []
   return record?.failover || roleClass(situation.role) === 'primary' || awaitsPromotion(situation)
     ? []

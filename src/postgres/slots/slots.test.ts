@@ -87,17 +87,15 @@ test('7.3 every node keeps a slot for every other member, with who should use it
   assert.deepEqual(flags({ members: lost }), [['node_3', true]])
 })
 
-test('7.3 without retention, or before 11, a node has only the slots that are used here', () => {
-  for (const more of [{ dynamic: OFF }, { version: 100000 }]) {
-    assert.deepEqual(names(more), ['node_2', 'node_3'])
-    assert.deepEqual(names({ me: 'node-2', ...more }), [])
-    const members = {
-      'node-1': tagged({ replicatefrom: 'node-2' }),
-      'node-2': {},
-      'node-3': tagged({ replicatefrom: 'node-2' }),
-    }
-    assert.deepEqual(names({ me: 'node-2', members, ...more }), ['node_3'], 'not for the leader')
+test('7.3 without retention, a node has only the slots that are used here', () => {
+  assert.deepEqual(names({ dynamic: OFF }), ['node_2', 'node_3'])
+  assert.deepEqual(names({ me: 'node-2', dynamic: OFF }), [])
+  const members = {
+    'node-1': tagged({ replicatefrom: 'node-2' }),
+    'node-2': {},
+    'node-3': tagged({ replicatefrom: 'node-2' }),
   }
+  assert.deepEqual(names({ me: 'node-2', members, dynamic: OFF }), ['node_3'], 'not for the leader')
 })
 
 test('7.3 no slots for nostream members, nor at all without use_slots', () => {
@@ -190,7 +188,7 @@ test('7.3 a standby cluster has only physical ones, and each kind of cluster its
   ])
 })
 
-test('7.3 logical slots are not for nodes that nothing streams to, nor for servers before 11', () => {
+test('7.3 logical slots are not for nodes that nothing streams to', () => {
   const dynamic = { slots: { l: LOGICAL, a: 0 } }
   const chain = { 'node-1': {}, 'node-2': tagged({ replicatefrom: 'node-3' }), 'node-3': tagged({ nostream: true }) }
   assert.deepEqual(names({ me: 'node-2', members: chain, dynamic }), ['node_1', 'a'])
@@ -200,9 +198,6 @@ test('7.3 logical slots are not for nodes that nothing streams to, nor for serve
     'node-3': tagged({ replicatefrom: 'node-2' }),
   }
   assert.deepEqual(names({ me: 'node-2', members: circle, dynamic }), ['node_1', 'node_3', 'a'])
-  const old = wantedSlots(situation({ dynamic, version: 100000, members: { 'node-1': {} } }))
-  assert.deepEqual([...old.slots.keys()], ['a'])
-  assert.match(old.errors[0] ?? '', /^Logical slots in slots need PostgreSQL 11/)
 })
 
 test('the slot that holds our rows on the primary is that of the top of the chain', () => {
@@ -219,7 +214,6 @@ test('7.8 feedback is forced where copies of logical slots are kept, and on the 
   const dynamic = { slots: { l: LOGICAL } }
   assert.equal(needsFeedback(situation({ me: 'node-2', dynamic })), true)
   assert.equal(needsFeedback(situation({ me: 'node-2', dynamic: { slots: { a: 0 } } })), false)
-  assert.equal(needsFeedback(situation({ me: 'node-2', dynamic, version: 100000 })), false)
   assert.equal(
     needsFeedback(situation({ me: 'node-2', dynamic: { ...dynamic, standby_cluster: { host: 'h' } } })),
     false,

@@ -138,8 +138,6 @@ export class ServerSlots implements ReplicationSlots {
   /** Costs no query where the last observation shows what is wanted. */
   async sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]> {
     const { configuration, sql } = this.#parts
-    const version = sql.serverVersion
-    if (version > 0 && version < 90400) return []
     const outcome = await sql.observe(signal)
     if (outcome.kind !== 'observed') return []
     const { observation } = outcome

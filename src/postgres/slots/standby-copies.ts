@@ -150,8 +150,8 @@ export class StandbyCopies {
   }
 
   async #fetch(wal: OlderWal, range: WalRange, leader: Member, signal: AbortSignal): Promise<void> {
-    const { clock, connector, log, sql } = this.#parts
-    const session = leaderSession(this.#parts, leader, sql.serverVersion)
+    const { clock, connector, log } = this.#parts
+    const session = leaderSession(this.#parts, leader)
     if (!session) return
     log.info(`Fetching ${bytesText(range.to - range.from)} of older WAL for logical slots from ${leader.name}`)
     const connection = connector.connection(session)
