@@ -15,9 +15,9 @@ export interface ClusterSwap {
   readonly phase: (typeof PHASES)[number]
   /** The scope of the other cluster. */
   readonly peer: string
-  /** Of the source: its last primary. */
+  /** Only the source sets this, to the name of its last primary. */
   readonly leader: string | null
-  /** The permanent slot that the target has gained for the source, or that the source no longer needs afterwards. */
+  /** This permanent slot was added to the target for the source, or the source no longer needs it after the swap. */
   readonly slot: string | null
   /** Where the shutdown checkpoint of the source's primary begins. */
   readonly shutdown: { readonly lsn: Lsn; readonly timeline: Timeline } | null
@@ -58,7 +58,7 @@ export function withClusterSwap(document: JsonObject, swap: ClusterSwap): JsonOb
   return { ...document, cluster_swap: section }
 }
 
-/** The other cluster may be promoted at any moment: no server of this one may start as a primary. */
+/** While this holds, the other cluster may be promoted at any moment, so no server of this cluster may start as a primary. */
 export function isDemotedBySwap(settings: {
   readonly clusterSwap: ClusterSwap | null
   readonly standbyCluster: object | null

@@ -4,23 +4,23 @@ import type { StoredValue, Version } from './stored.ts'
 
 const REFUSAL_MAX = 500
 
-/** The `failover` key: a wish of the operator (spec dcs.md 2.9). It is pending when it names a leader or a candidate. */
+/** The `failover` key holds an operator's request (spec dcs.md 2.9). The request is pending when it names a leader or a candidate. */
 export interface FailoverRequest {
   readonly version: Version | null
-  /** Present: a switchover away from this member. */
+  /** A request that names a leader is a switchover away from that member. */
   readonly leader: string | null
   readonly candidate: string | null
-  /** Of a switchover without a candidate: the site of the next leader. */
+  /** A switchover without a candidate may name the site of the next leader. */
   readonly site?: string
-  /** As written; ISO 8601 with an offset when it is right. */
+  /** The text is kept as it was written. A valid one is ISO 8601 with a UTC offset. */
   readonly scheduledAt: string | null
-  /** Only if no client notices it. Patroni ignores the key. */
+  /** The leader refuses the switchover rather than end a client's transaction. Patroni ignores the field. */
   readonly gentle?: true
-  /** Also to a member that lacks logical slots. Patroni ignores the key. */
+  /** The candidate may lack logical slots. Patroni ignores the field. */
   readonly allowSlotLoss?: true
-  /** `matriarchctl recover` wrote it. Only `why` uses that. */
+  /** `matriarchctl recover` wrote the request. Only `matriarchctl why` uses this field. */
   readonly recovery?: true
-  /** Of a blank key: why the leader refused the last request. Patroni ignores it. */
+  /** When the leader refuses a request, it blanks the key and leaves its reason here. Patroni ignores the field. */
   readonly refusal?: string
 }
 
@@ -64,26 +64,25 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
   }
 }
 
-/** @returns the request when there is something to do, else `null`: a blank key is the usual state. */
+/** @returns `null` if the key is missing or blank, which is its usual state */
 export function pending(request: FailoverRequest | null): FailoverRequest | null {
   return request && (request.leader || request.candidate) ? request : null
 }
 
 export type FailoverAction = 'switchover' | 'manual failover' | 'failover'
 
-/** How messages name it: `failover` stands for "nobody asked". */
+/** Messages call the action by this name. A plain `failover` is an automatic one, without a request. */
 export function actionName(request: FailoverRequest | null): FailoverAction {
   const asked = pending(request)
   if (!asked) return 'failover'
   return asked.leader ? 'switchover' : 'manual failover'
 }
 
-/** The action's name without `manual `. */
 export function bareAction(action: FailoverAction): 'switchover' | 'failover' {
   return action === 'switchover' ? 'switchover' : 'failover'
 }
 
-/** `manual failover` -> `Manual Failover`. */
+/** Turns `manual failover` into `Manual Failover`. */
 export function titleCase(words: string): string {
   return words.replace(/\b[a-z]/g, (c) => c.toUpperCase())
 }

@@ -7,7 +7,7 @@ import { version } from './stored.ts'
 
 const stored = (text: string) => parseHistory({ text, version: version('1'), session: null })
 
-test('the timeline of a cluster is one after the last of its history; 1 for an empty one, 0 for none', () => {
+test('the timeline of a cluster is one after the last in its history, 1 for an empty history, and 0 without one', () => {
   const cases: readonly (readonly [text: string | null, timeline: number])[] = [
     [null, 0],
     ['[]', 1],
@@ -20,7 +20,7 @@ test('the timeline of a cluster is one after the last of its history; 1 for an e
     assert.equal(clusterTimeline(text === null ? null : stored(text)), timeline, String(text))
 })
 
-test('WAL of a timeline that the cluster has left is shared up to where it was left', () => {
+test('a server on a former timeline shares the WAL of the cluster only up to the switchpoint', () => {
   const history = stored('[[2,200,"why"],[4,400,"why"]]')
   const cases: readonly (readonly [own: number, position: number, shared: number])[] = [
     [5, 900, 900],
@@ -37,7 +37,7 @@ test('WAL of a timeline that the cluster has left is shared up to where it was l
   assert.equal(sharedWalEnd(stored('[]'), timeline(1), lsn(900)), 900)
 })
 
-test('who left a timeline where the cluster went on shares only what was before', () => {
+test('a server that forked at another switchpoint than the cluster shares only the WAL before both', () => {
   const history = stored('[[1,300,"why"],[2,300,"passed over"]]')
   const left = (at: number) => [{ timeline: timeline(1), switchpoint: lsn(at), reason: 'why' }]
   const shared = (cameBy: ReturnType<typeof left> | null): number =>
@@ -48,7 +48,7 @@ test('who left a timeline where the cluster went on shares only what was before'
   assert.equal(sharedWalEnd(history, timeline(3), lsn(900), left(300)), 900)
 })
 
-test('numbers passed over on the way to a timeline are in its history, as timelines without WAL', () => {
+test('skipped timeline numbers appear in the history as timelines without WAL', () => {
   const one = (number: number, at: number) => ({ timeline: timeline(number), switchpoint: lsn(at), reason: 'why' })
   const numbers = (current: number, ...switches: ReturnType<typeof one>[]): (readonly [number, number])[] =>
     withPassedOver(switches, timeline(current)).map((line) => [line.timeline, line.switchpoint])
@@ -66,7 +66,7 @@ test('numbers passed over on the way to a timeline are in its history, as timeli
   assert.deepEqual(numbers(4_000_000_000, one(1, 100)), [[1, 100]], 'nobody has passed over so many')
 })
 
-test('records of three, four and five fields are kept as they are, what is none is passed over', () => {
+test('records of three, four and five fields are kept unchanged, and malformed ones are skipped', () => {
   const text = '[[1,100,"why"],[2,200,"why","2026-01-02T03:04:05+00:00"],[3,300,"why","2026-01-02T03:04:05+00:00","b"]]'
   assert.equal(JSON.stringify(printHistory(stored(text)?.records ?? [])), text)
   assert.deepEqual(

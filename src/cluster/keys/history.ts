@@ -12,10 +12,10 @@ import {
 } from '../wal/timeline.ts'
 import type { StoredValue, Version } from './stored.ts'
 
-/** One finished timeline in the `history` key. Time and leader are missing in records of old agents. */
+/** One finished timeline in the `history` key. Records that old agents wrote lack the time and the leader. */
 export interface HistoryRecord {
   readonly timeline: Timeline
-  /** As in the history file, where a later PITR may have undone it. `switchesIn` has the real ends. */
+  /** This is the switchpoint as the history file has it. A later PITR may have undone it, so `switchesIn` gives the real ends. */
   readonly lsn: Lsn
   readonly reason: string
   readonly at: string | null
@@ -27,7 +27,7 @@ export interface History {
   readonly version: Version
   /** `null` where the value is not a JSON list. */
   readonly records: readonly HistoryRecord[] | null
-  /** Everything in it could be read. */
+  /** Every record could be parsed. */
   readonly whole: boolean
 }
 
@@ -59,14 +59,14 @@ export function printHistory(records: readonly HistoryRecord[]): Json {
   })
 }
 
-/** The key as `parseTimelineHistory` gives a file. */
+/** Converts the key to the form that `parseTimelineHistory` returns for a history file. */
 export function switchesIn(history: History | null): readonly TimelineSwitch[] {
   return withRealEnds(
     (history?.records ?? []).map(({ timeline, lsn, reason }) => ({ timeline, switchpoint: lsn, reason })),
   )
 }
 
-/** The timeline the cluster is on by its history: last finished one + 1; 1 for an empty list; 0 where nothing is known (spec dcs.md 2.8). */
+/** The current timeline is the one after the last in the history. It is 1 for an empty list, and 0 without a list (spec dcs.md 2.8). */
 export function clusterTimeline(history: History | null): Timeline {
   if (!history?.records) return UNKNOWN_TIMELINE
   const last = history.records.at(-1)
@@ -82,9 +82,9 @@ export function parentTimeline(history: History | null, current: Timeline): Time
 }
 
 /**
- * The lines for the key: the switches of a timeline as written, with the numbers that were passed over on the way to it,
- * as timelines that ended where they began. Without them the history of timeline 3, begun on 1, would look like that of timeline 2,
- * and a server that really is on 2 would be taken for a member of the cluster's own timeline.
+ * Returns the lines for the `history` key: the switches as written, and each skipped timeline number as a timeline that ended where it
+ * began. Without those, the history of a timeline 3 that forked from 1 would look like the history of timeline 2, and a server that really
+ * is on 2 would seem to be on the cluster's own timeline.
  */
 export function withPassedOver(switches: readonly TimelineSwitch[], current: Timeline): readonly TimelineSwitch[] {
   return asWritten(switches).flatMap((one, i) => {
@@ -96,9 +96,9 @@ export function withPassedOver(switches: readonly TimelineSwitch[], current: Tim
 }
 
 /**
- * Up to where the WAL of a server on `own` that ends at `position` can be that of the cluster: not beyond the end of a
- * timeline that the cluster has left. One that the history does not name began on one before it.
- * @param cameBy how the server came to its timeline; `null`: not known. Where it left a timeline the cluster may have gone on
+ * A server is on timeline `own`, and its WAL ends at `position`. Returns how far that WAL can be the cluster's WAL, which is never beyond
+ * the end of a timeline that the cluster has left. A timeline that the history lacks has forked from an earlier one.
+ * @param cameBy the server's own timeline history, or `null` if it is unknown. The cluster may have stayed on a timeline that the server left.
  */
 export function sharedWalEnd(
   history: History | null,

@@ -3,29 +3,33 @@ import { type Lsn, parseLsn } from '../wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../wal/timeline.ts'
 
 /**
- * Why a consumer cannot get every change. `missing`: a primary was promoted without the slot. `lost`: PostgreSQL invalidated
- * it. `ahead`: the consumer had confirmed WAL that the promoted standby never had. `demoted`: the cluster became a standby cluster.
- * `dropped`: somebody dropped a configured slot. `unmanaged`: the agent dropped a slot that was not configured and not in use.
- * `expendable`: the agent gave the slot up before the disk was full. Only for this cause a physical slot has a record too.
+ * These are the reasons why a consumer cannot get every change.
+ * - `missing`: a standby was promoted without the slot.
+ * - `lost`: PostgreSQL invalidated the slot.
+ * - `ahead`: the consumer had confirmed WAL that the promoted standby never had.
+ * - `demoted`: the cluster became a standby cluster.
+ * - `dropped`: a client dropped a configured slot.
+ * - `unmanaged`: the agent dropped a slot that was neither configured nor in use.
+ * - `expendable`: the agent gave the slot up before the disk was full. This is the only cause that gives a physical slot a record.
  */
 export const GAP_CAUSES = ['missing', 'lost', 'ahead', 'demoted', 'dropped', 'unmanaged', 'expendable'] as const
 export type GapCause = (typeof GAP_CAUSES)[number]
 
-/** A permanent logical slot or a failover slot, as the last primary that had it saw it. Each leader carries it along. */
+/** Records a permanent logical slot or a failover slot, as the last primary that had the slot saw it. Each new leader keeps the record. */
 export interface SlotRecord {
-  /** What the consumer had confirmed. It stands still during a gap, and is what an acknowledgement names. */
+  /** The consumer had confirmed this position. It does not advance during a gap, and `acknowledged_slot_gaps` names it. */
   readonly lsn: Lsn
-  /** Of the primary that wrote this. */
+  /** The primary that wrote the record was on this timeline. */
   readonly timeline: Timeline
   readonly database: string
   readonly plugin: string
   /** PostgreSQL synchronizes it to the standbys (17 and later). */
   readonly failover: boolean
-  /** Of a failover slot: the member on which it was created. Tells it from a namesake that a consumer created elsewhere. */
+  /** A failover slot was created on this member. That tells it from a slot of the same name that a consumer created elsewhere. */
   readonly origin?: string
-  /** No primary has seen it: the last one may have had it just before it failed. */
+  /** No primary has reported the slot, but the last one may have created it just before it failed. */
   readonly presumed?: true
-  /** `at`: the primary's position when the gap opened. A slot that was created later stands beyond it. */
+  /** `at` is the primary's position when the gap opened. A slot that was created later has a higher position. */
   readonly gap?: { readonly cause: GapCause; readonly at: Lsn }
 }
 
@@ -42,17 +46,17 @@ export type UnrecordedSlots = Readonly<Record<string, Lsn>>
 
 export const SLOT_NAME = /^[a-z0-9_]{1,63}$/
 
-/** An upgrade watches its own slots, and says itself when one is lost. */
+/** An upgrade monitors its own slots, and reports a lost one itself. */
 export function isUpgradeSlot(name: string): boolean {
   return /^matriarch_upgrade_\d+$/.test(name)
 }
 
-/** Slots may be called `constructor`. */
+/** Reads own properties only, because a slot may be called `constructor`. */
 export function ofSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined, name: string): T | undefined {
   return bySlot && Object.hasOwn(bySlot, name) ? bySlot[name] : undefined
 }
 
-/** The primary has no slot that continues the stream: copies on other members are the last ones. */
+/** The primary has no slot that continues the stream of changes, so the copies on other members are the last ones. */
 export function isInterrupted(record: SlotRecord | undefined): boolean {
   return record?.gap !== undefined && record.gap.cause !== 'ahead'
 }
@@ -67,14 +71,14 @@ export interface SlotShortfall {
   readonly unverified: readonly string[]
 }
 
-/** @param states `null`: the member does not say, as Patroni; then nothing is held against it */
+/** @param states `null` if the member publishes none, as Patroni does. Such a member counts as lacking nothing. */
 export function slotShortfall(required: readonly string[], states: SlotStates | null): SlotShortfall {
   const inState = (state: SlotState | undefined): readonly string[] =>
     states === null ? [] : required.filter((name) => ofSlot(states, name) === state)
   return { missing: inState(undefined), unverified: inState('unverified') }
 }
 
-/** Goes on after the member's name; `null`: it has all. */
+/** @returns words that follow the member's name in a message, or `null` if the member has all slots */
 export function shortfallWords({ missing, unverified }: SlotShortfall): string | null {
   const named = (names: readonly string[]): string => `logical slot${names.length > 1 ? 's' : ''} ${names.join(', ')}`
   if (missing.length > 0) return `lacks ${named(missing)}`
@@ -94,12 +98,12 @@ export function parseSlotStates(value: Json | undefined): SlotStates | null {
   return isObject(value) ? bySlot<SlotState>(value, (one) => (one === 'ready' ? one : 'unverified')) : null
 }
 
-/** A position for each slot, as in `acknowledged_slot_gaps`. */
+/** Parses a map from slot names to positions, such as `acknowledged_slot_gaps`. */
 export function parseSlotPositions(value: Json | undefined): Readonly<Record<string, Lsn>> {
   return isObject(value) ? bySlot(value, parseLsn) : {}
 }
 
-/** @param value Kubernetes keeps it as JSON text */
+/** @param value may be JSON text, because Kubernetes stores it as a string */
 export function parseSlotRecords(value: Json | undefined): SlotRecords {
   const records = typeof value === 'string' ? parseJson(value) : value
   return isObject(records) ? bySlot(records, parseSlotRecord) : {}

@@ -8,11 +8,11 @@ import { parseSlotPositions, parseSlotStates, type SlotStates, type UnrecordedSl
 import type { Version } from './stored.ts'
 import { isClonefrom, isNofailover, isNostream, type Tags } from './tags.ts'
 
-/** One member key of the store, as published by that member (spec dcs.md 2.5). Everything in it may be missing or wrong. */
+/** One member key in the DCS, as that member published it (spec dcs.md 2.5). Any field may be missing or wrong. */
 export interface Member {
   readonly name: string
   readonly version: Version
-  /** The lease or session that the key lives on; `null` where the store has none. */
+  /** The key expires with this lease or session. It is `null` in a DCS that has neither. */
   readonly session: string | null
   readonly data: MemberData
 }
@@ -38,12 +38,12 @@ export interface MemberData {
   readonly pendingRestart: boolean
   readonly scheduledRestart: JsonObject | null
   readonly paused: boolean
-  /** Of a leader: the routers that lead clients to it, and let them wait when it moves as planned. */
+  /** A leader lists the routers that send clients to it, and that hold those clients during a planned change of primary. */
   readonly routers: readonly string[]
-  /** `null`: it does not say. */
+  /** `null` if the member publishes no slot states. */
   readonly logicalSlots: SlotStates | null
   readonly unrecordedSlots: UnrecordedSlots
-  /** What a person has to mend there. */
+  /** These faults of the member need an operator. */
   readonly problems: readonly MemberProblem[]
 }
 
@@ -57,7 +57,7 @@ export function parseMemberData(text: string): MemberData {
   return memberDataFrom(isObject(parsed) ? parsed : {})
 }
 
-/** A leader waits for no more. */
+/** A leader waits for at most this many routers. */
 const ROUTERS_MAX = 64
 
 export function memberDataFrom(raw: JsonObject): MemberData {
@@ -96,7 +96,7 @@ export function memberDataFrom(raw: JsonObject): MemberData {
   }
 }
 
-/** The oldest form of the key: a connection URL whose `application_name` parameter is the REST URL. */
+/** In its oldest form, the key is a connection URL whose `application_name` parameter is the REST URL. */
 function legacyUrl(text: string): JsonObject | undefined {
   const [address, query] = text.split('?', 2)
   const api = new URLSearchParams(query ?? '').get('application_name')
@@ -127,7 +127,7 @@ export function isVersionBelow(version: string | null, limit: readonly number[])
   return false
 }
 
-/** Where it takes part in the built-in Raft. Members with another DCS, and releases before 5.1, publish none. */
+/** Returns the member's address in the built-in Raft. Members with another DCS, and releases before 5.1, publish none. */
 export function raftAddressOf({ raw }: MemberData): string | undefined {
   return typeof raw['raft_addr'] === 'string' ? raw['raft_addr'] : undefined
 }

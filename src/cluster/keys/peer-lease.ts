@@ -10,10 +10,10 @@ export const VOTERS_MAX = 16
 
 export const isPeerLeaseMs = (ms: number): boolean => ms >= PEER_LEASE_MS.min && ms <= PEER_LEASE_MS.max
 
-/** A short timeout needs a synchronous mode, where a late guard loses no commit. */
+/** A short timeout needs a synchronous mode, because there no commit is lost if the lease guard fences too late. */
 export const isShortTimeout = (ms: number): boolean => ms < 1000
 
-/** `ticket`: chosen by the voter for one epoch, and known only to the agent process that chose it. */
+/** The voter chooses the `ticket` for one epoch. Only the agent process that chose a ticket recognizes it. */
 export type Voter = { readonly name: string; readonly url: string; readonly ticket: string }
 
 const WITNESS_SCHEME = 'raft://'
@@ -21,7 +21,7 @@ const WITNESS_SCHEME = 'raft://'
 /** A witness has no REST API, and votes through its Raft port. */
 export const witnessUrl = (raftAddress: string): string => `${WITNESS_SCHEME}${raftAddress}`
 
-/** @returns `null`: it is the URL of a REST API */
+/** @returns the witness's Raft address, or `null` for the URL of a REST API */
 export const witnessAddress = (url: string): string | null =>
   url.startsWith(WITNESS_SCHEME) ? url.slice(WITNESS_SCHEME.length) : null
 
@@ -32,9 +32,9 @@ export type Heartbeat = {
   /** The version of the leader key that the voters may delete if enough of them consent. */
   readonly lock: Version
   readonly voters: readonly Voter[]
-  /** How many are enough. A primary of an earlier release names no number, and relies on all of them. */
+  /** A revocation needs this many consents. A primary of an earlier release sends no number, and relies on all voters having to consent. */
   readonly consents?: number
-  /** Shorter than that of the enrollment. A voter of a release before 5.3 ignores it, and so promises more. */
+  /** This timeout is shorter than that of the enrollment. A voter of a release before 5.3 ignores it, so its promise lasts longer. */
   readonly timeout_ms?: number
 }
 
@@ -47,13 +47,12 @@ export function leaseQuorums(voters: number): { readonly acknowledgements: numbe
   return { acknowledgements, consents: voters - acknowledgements + 1 }
 }
 
-/** What a voter is asked. */
 export type VoterRequest =
   | { readonly kind: 'enroll'; readonly leader: string; readonly timeout_ms: number }
   | Heartbeat
   | { readonly kind: 'release' | 'consent' | 'revoked'; readonly ticket: string }
 
-/** `leaving`: a voter tells the primary that its agent is about to end. Granted once no epoch counts on that ticket. */
+/** With `leaving`, a voter tells the primary that its agent is about to exit. The primary grants it once no epoch relies on that ticket. */
 export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
 
 export type PeerLeaseAnswer =
@@ -63,7 +62,7 @@ export type PeerLeaseAnswer =
 const isText = (value: Json | undefined): value is string =>
   typeof value === 'string' && value !== '' && value.length <= TEXT_MAX
 
-/** @returns what is wrong with it, as text */
+/** @returns the request, or a text that says what is wrong with the body */
 export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | string {
   const wrong = (key: string, expected: string): string =>
     `${key}: ${shortForm(body[key] ?? null)} is not usable; expected: ${expected}`
@@ -91,10 +90,10 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   return { kind, ticket, sequence, lock: version(lock), voters, ...optional }
 }
 
-/** A member that the DCS lists, and that does not vote in this epoch. It can take over all the same. */
+/** A member that the DCS lists, but that does not vote in this epoch. It can still take over. */
 export type NonVoter = Omit<Voter, 'ticket'>
 
-/** What the primary's next agent has to know of an epoch, to ask for a release and to look for a successor. */
+/** If the primary's agent restarts, the new process needs these terms of the epoch to ask for a release and to look for a successor. */
 export type LeaseTerms = {
   readonly voters: readonly Voter[]
   readonly nonVoters: readonly NonVoter[]
@@ -111,7 +110,7 @@ export function parseLeaseTerms(value: Json | undefined): LeaseTerms | null {
 
 const isNonVoter = (one: Json): one is NonVoter => isObject(one) && isText(one['name']) && isText(one['url'])
 
-/** All or none: a voter that was skipped would not be asked for its consent. */
+/** One malformed voter invalidates the whole list, because a skipped voter would not be asked for its consent. */
 function parseVoters(value: Json | undefined): readonly Voter[] | null {
   if (!Array.isArray(value) || value.length > VOTERS_MAX) return null
   const voters: Voter[] = []
@@ -125,19 +124,19 @@ function parseVoters(value: Json | undefined): readonly Voter[] | null {
 }
 
 /**
- * `fast_failover` in the member key of each member that has the setting on. Only the leader's is ever armed.
- * `short_timeout`: the member has read a timeout below 1 s. A release before 5.2 takes the default in its place.
- * `heartbeat_timeout`: it also follows the timeout that a heartbeat names, as releases from 5.3 do.
+ * Each member with fast failover publishes this as `fast_failover` in its member key. Only the leader is ever armed.
+ * - `short_timeout`: the member has read a timeout below 1 s. A release before 5.2 uses the default instead.
+ * - `heartbeat_timeout`: the member also obeys the timeout in a heartbeat, as releases from 5.3 do.
  */
 export type FastFailoverState = (ArmedState | { readonly armed: false; readonly reason: string }) & {
   readonly short_timeout?: true
   readonly heartbeat_timeout?: true
 }
 
-/** The timeout in force, in seconds, while the shorter `fast_failover_timeout` is being measured or cannot hold. */
+/** This timeout, in seconds, is in force while the agent still tests the shorter `fast_failover_timeout`, or has found it too short. */
 type Fallback = { readonly timeout: number; readonly reason: string }
 
-/** `voters`: the replicas. `witness`: the Raft address of a witness that votes too. */
+/** `voters` names the replicas. `witness` is the Raft address of a witness that votes too. */
 type ArmedState = {
   readonly armed: true
   readonly voters: readonly string[]
@@ -145,7 +144,7 @@ type ArmedState = {
   readonly fallback?: Fallback
 }
 
-/** @param reason why the epoch has a longer timeout than the configured one; `null`: it has not */
+/** @param reason why the epoch has a longer timeout than the configured one, or `null` if it has the configured one */
 export function armedState({ voters: all, timeoutMs }: LeaseTerms, reason: string | null): ArmedState {
   const [witness] = all.flatMap(({ url }) => witnessAddress(url) ?? [])
   const voters = all.filter(({ url }) => witnessAddress(url) === null).map(({ name }) => name)

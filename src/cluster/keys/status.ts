@@ -8,49 +8,49 @@ import type { StoredValue, Version } from './stored.ts'
 /** What the leader publishes about its WAL: the `status` key (spec dcs.md 2.7). */
 export interface Status {
   readonly lastLsn: Lsn
-  /** Equal to `lastLsn` where the last primary was shut down cleanly there. Patroni neither writes nor reads it. */
+  /** This equals `lastLsn` if the last primary shut down cleanly at that position. Patroni neither writes nor reads it. */
   readonly shutdownLsn?: Lsn
   /** Slot name to position; `null` where none were published. */
   readonly slots: Readonly<Record<string, Lsn>> | null
-  /** Missing where there are none. Patroni drops it. */
+  /** The field is absent if there are no records. Patroni drops it when it writes the key. */
   readonly logicalSlots?: SlotRecords
-  /** Names of slots to keep for members that are away, sorted. */
+  /** Slots of these names are kept for absent members. The list is sorted. */
   readonly retainSlots: readonly string[]
   /** The site of the last leader. */
   readonly currentSite?: string
   /**
-   * The highest timeline that any leader has begun or was about to begin: written before each promotion, so that no two
-   * promotions take the same number. Ours alone: others neither write nor read it.
+   * The highest timeline that any leader has begun or was about to begin. A leader writes it before each promotion, so that no two
+   * promotions take the same number. Patroni neither writes nor reads it.
    */
   readonly timeline?: Timeline
-  /** When a stalled primary last gave up the lock, in seconds since 1970. Each leader carries it along; Patroni drops it. */
+  /** A stalled primary last gave up the lock at this time, in seconds since 1970. Each new leader keeps the value, but Patroni drops it. */
   readonly stallFailoverAt?: number
-  /** The same for a crashed primary that gave it up rather than recover. */
+  /** This is like `stallFailoverAt`, for a crashed primary that gave up the lock instead of running crash recovery. */
   readonly crashFailoverAt?: number
-  /** Ours alone too, and written before each promotion. */
+  /** A leader writes this before each promotion. Patroni neither writes nor reads it. */
   readonly leader?: LastLeader
 }
 
-/** Where the last leader can be asked after its session, and with it its member key, has ended. */
+/** This record lets the members reach the last leader after its member key has expired with its session. */
 export interface LastLeader {
   readonly name: string
   readonly connUrl: string
   readonly apiUrl: string
   readonly agentVersion: string
-  /** In pause no lease guard stops its server. */
+  /** The cluster was paused, so no lease guard stops the leader's server. */
   readonly paused: boolean
-  /** `fast_failover` was on, so its server may be suspended. */
+  /** `fast_failover` was on, so the leader's server may be suspended. */
   readonly hasPeerLease?: boolean
-  /** How long it counts on the lock after a renewal. */
+  /** The leader relies on the lock for this long after a renewal. */
   readonly leaseMs: number
-  /** Changes with each renewal. Only on a DCS that loses sessions, because it costs an idle leader a write per cycle. */
+  /** This changes with each renewal. It is written only to a DCS that loses sessions, because it costs an idle leader a write per cycle. */
   readonly renewal?: number
-  /** The oldest WAL segment that it has not archived. Missing where it archives nothing. */
+  /** The oldest WAL segment that the leader has not archived. It is absent if the leader does not archive. */
   readonly unarchived?: string
 }
 
 export interface StoredStatus extends Status {
-  /** `null` when the key does not exist. Kept for malformed values too. */
+  /** `null` if the key does not exist. A key with a malformed value still has its version. */
   readonly version: Version | null
 }
 
@@ -70,7 +70,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   return {
     version,
     lastLsn,
-    // In Kubernetes a leader that does not know the annotation leaves an old one in place.
+    // In Kubernetes, a leader that does not know this annotation leaves a stale one in place.
     ...(parseLsn(parsed['shutdown_lsn']) === lastLsn ? { shutdownLsn: lastLsn } : {}),
     slots: parseSlots(parsed['slots']),
     retainSlots: parseNames(parsed['retain_slots']),
@@ -87,7 +87,7 @@ export function withSlotRecords(logicalSlots: SlotRecords = {}): Pick<Status, 'l
   return Object.keys(logicalSlots).length > 0 ? { logicalSlots } : {}
 }
 
-/** Kubernetes keeps the two structures as JSON text inside strings. */
+/** Kubernetes stores `slots` and `retain_slots` as JSON text inside strings. */
 function unwrapped(value: Json | undefined): Json | undefined {
   return typeof value === 'string' ? parseJson(value) : value
 }
@@ -121,7 +121,7 @@ function parseLastLeader(value: Json | undefined): LastLeader | null {
   return { name, connUrl, apiUrl, agentVersion, paused, leaseMs, ...peerLease, ...renewal, ...backlog }
 }
 
-/** With the field names of a member key. */
+/** The fields have the same names as in a member key. */
 export function printLastLeader({
   name,
   connUrl,

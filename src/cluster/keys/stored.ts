@@ -1,16 +1,16 @@
 import type { Brand } from '../brand.ts'
 
-/** What a store calls a version of a key (revision, index, zxid, resourceVersion). Opaque: compared for equality only. */
+/** The version of a key in the DCS: a revision, an index, a zxid or a resourceVersion. It is opaque, so compare it only for equality. */
 export type Version = Brand<string, 'Version'>
 
 export function version(text: string): Version {
   return text as Version
 }
 
-/** A key as a store returns it, before anybody has understood the value. */
+/** A key as the DCS returns it, before its value is parsed. */
 export interface StoredValue {
   readonly text: string
   readonly version: Version
-  /** The lease or session that the key lives on, if any. */
+  /** The key expires with this lease or session, if it has one. */
   readonly session: string | null
 }

@@ -7,7 +7,7 @@ import type { StoredValue, Version } from './stored.ts'
  * `leader` is `null` when synchronous replication is not active; then the other fields mean nothing.
  */
 export interface SyncState {
-  /** `null` when the key does not exist. Kept for malformed values too: the next write must replace exactly that value. */
+  /** `null` if the key does not exist. A malformed value keeps its version, because the next write must replace exactly that value. */
   readonly version: Version | null
   readonly leader: string | null
   readonly voters: readonly string[]
@@ -49,19 +49,19 @@ export function isSyncMember(sync: SyncState, name: string): boolean {
 }
 
 /**
- * An electing set is any so many members of the key. The primary sees to it that at most `quorum` of them lack an acknowledged commit,
- * so a candidate that has all the WAL of an electing set has every such commit.
+ * Any this many members of the `sync` key form an electing set. The primary ensures that at most `quorum` members of the key lack an
+ * acknowledged commit, so a candidate that has all the WAL of an electing set has every such commit.
  */
 export function electionSize(quorum: number): number {
   return quorum + 1
 }
 
-/** How many more members of the key it takes to make these an electing set. */
+/** Counts how many more members of the `sync` key must join `members` to form an electing set. */
 export function missingElectors(sync: SyncState, members: readonly string[]): number {
   return Math.max(0, electionSize(sync.quorum) - members.filter((name) => isSyncMember(sync, name)).length)
 }
 
-/** From other members, for an election in quorum mode. */
+/** Counts the votes that a candidate needs from other members in quorum mode. */
 export function votesNeeded(sync: SyncState, name: string): number {
   return isSyncLeader(sync, name) ? 0 : missingElectors(sync, [name])
 }

@@ -14,7 +14,7 @@ import {
   tagConflicts,
 } from './tags.ts'
 
-test('configuration 12 flags that are off are not published, unless their priority is there; order and types stay', () => {
+test('configuration 12 a flag that is off is published only beside its priority tag, and tags keep their order and types', () => {
   const table: readonly (readonly [Tags, string])[] = [
     [{ failover_priority: '1', nofailover: true }, '{"failover_priority":"1","nofailover":true}'],
     [{ nofailover: false, nosync: 0, clonefrom: '', noloadbalance: null, nostream: false }, '{}'],
@@ -25,7 +25,7 @@ test('configuration 12 flags that are off are not published, unless their priori
   for (const [tags, expected] of table) assert.equal(JSON.stringify(publishedTags(tags)), expected)
 })
 
-test('configuration 12 a flag decides alone, else a priority of 0 or less does', () => {
+test('configuration 12 nofailover and nosync decide if present, and otherwise a priority of 0 or less excludes the member', () => {
   const table: readonly (readonly [Tags, boolean, number])[] = [
     [{}, false, 1],
     [{ nofailover: true }, true, 0],
@@ -48,14 +48,14 @@ test('configuration 12 a flag decides alone, else a priority of 0 or less does',
   }
 })
 
-test('configuration 12 the other tags', () => {
+test('configuration 12 clonefrom and noloadbalance are read by truthiness, nostream as a boolean, and replicatefrom as text', () => {
   assert.deepEqual([isClonefrom({ clonefrom: 'no' }), isClonefrom({ clonefrom: false })], [true, false])
   assert.deepEqual([isNoloadbalance({ noloadbalance: 1 }), isNoloadbalance({})], [true, false])
   assert.deepEqual([isNostream({ nostream: 'on' }), isNostream({ nostream: 'x' })], [true, false])
   assert.deepEqual([replicatefrom({ replicatefrom: 5 }), replicatefrom({ replicatefrom: '' })], ['5', null])
 })
 
-test('configuration 12 a contradiction is told in the words that outside tools match', () => {
+test('configuration 12 a flag that contradicts its priority gets the warning that outside tools match', () => {
   const table: readonly (readonly [Tags, readonly string[]])[] = [
     [
       { nofailover: true, failover_priority: '1' },

@@ -5,7 +5,7 @@ import { isTruthy, parseBool, parseInteger, textForm } from '../text/values.ts'
 export type Tags = JsonObject
 
 const STANDARD_FLAGS = ['clonefrom', 'nofailover', 'noloadbalance', 'nosync', 'nostream'] as const
-/** Flags that count when they hold anything that is not empty: also the text `false`. */
+/** Any truthy value turns these flags on, even the text `false`. */
 export const TRUTHY_TAGS = ['nofailover', 'nosync', 'clonefrom', 'noloadbalance'] as const
 const PRIORITY_OF = { nofailover: 'failover_priority', nosync: 'sync_priority' } as const
 

@@ -41,7 +41,7 @@ test('dcs 1.2 a reader that has seen other trees before reads each tree as if it
   )
 })
 
-test('dcs 1.2 what has not changed stays the same object, though the store answers anew', () => {
+test('dcs 1.2 an unchanged value is the same object in the next view', () => {
   const reader = new ViewReader()
   const tree = (status: string): Map<string, StoredValue> =>
     new Map([

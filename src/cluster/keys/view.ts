@@ -8,7 +8,7 @@ import { NO_SYNC, parseSyncState, type SyncState } from './sync-state.ts'
 
 /** One consistent read of everything that the store holds about one cluster (spec dcs.md 1.2). Immutable. */
 export interface ClusterView {
-  /** `null`: no such key. `''`: somebody is initializing the cluster now. */
+  /** `null` if the key does not exist, and `''` while a member is initializing the cluster. */
   readonly initialize: string | null
   readonly config: DynamicConfig | null
   readonly leader: LeaderKey | null
@@ -23,19 +23,19 @@ export interface ClusterView {
 
 export interface LeaderKey {
   readonly name: string
-  /** `null` for a leader known from elsewhere than its key (failsafe mode). */
+  /** `null` in failsafe mode, where the leader is not known from the leader key. */
   readonly version: Version | null
   readonly session: string | null
 }
 
-/** The `config` key. `valid` is false where the value is not a JSON object: the last good one stays in force. */
+/** The `config` key. `valid` is false if the value is not a JSON object, and the last good configuration then stays in force. */
 export interface DynamicConfig {
   readonly version: Version
   readonly valid: boolean
   readonly document: JsonObject
 }
 
-/** The `failsafe` key: member name to REST URL, or whatever JSON was stored. */
+/** The `failsafe` key should map member names to REST URLs, but `document` holds any JSON that was stored. */
 export interface FailsafeRecord {
   readonly version: Version
   readonly document: Json
@@ -68,16 +68,16 @@ export const KEYS = {
 } as const
 
 /**
- * Understands a whole tree. Each value is read by itself: one that is malformed is as if it were missing and never
- * hides the others; unknown keys are passed over.
+ * Parses all keys of a cluster. Each value is parsed separately, so a malformed one counts as missing and never hides the others. Unknown
+ * keys are ignored.
  */
 export function viewFromKeys(keys: ReadonlyMap<string, StoredValue>): ClusterView {
   return new ViewReader().read(keys)
 }
 
 /**
- * Understands the same tree again and again. A value that has not changed is not parsed again and is the same object
- * as in the view before: who depends on one may compare it by identity.
+ * Parses the keys of one cluster after each read. An unchanged value is not parsed again and stays the same object as in the previous view,
+ * so callers may compare it by identity.
  */
 export class ViewReader {
   readonly #members = new Map<string, Understood<Member | null>>()
@@ -126,7 +126,7 @@ export class ViewReader {
   }
 }
 
-/** What the value of one key means, kept until the key changes. */
+/** Caches the parsed value of one key until the key changes. */
 class Understood<T> {
   readonly #parse: (stored: StoredValue | undefined) => T
   #last: { readonly stored: StoredValue | undefined; readonly meaning: T } | null = null
@@ -143,7 +143,7 @@ class Understood<T> {
   }
 }
 
-/** By the text too: a store that is put back from a backup counts its versions anew. */
+/** The text is compared too, because a DCS that was restored from a backup uses its version numbers again. */
 function isSame(a: StoredValue | undefined, b: StoredValue | undefined): boolean {
   if (a === b) return true
   return a !== undefined && b !== undefined && a.version === b.version && a.session === b.session && a.text === b.text

@@ -4,14 +4,14 @@ import { parseWorkerEvent, printWorkerEvent } from './worker-event.ts'
 
 const BODY = { type: 'before_demote', group: 1, leader: 'w1', timeout: 30, cooldown: 10 }
 
-test('an event of a worker group is what Patroni sends, too', () => {
+test('a worker event is read and written in the format that Patroni sends', () => {
   const event = parseWorkerEvent(BODY)
   assert.deepEqual(event, { type: 'before_demote', group: 1, leader: 'w1', timeoutMs: 30_000, cooldownMs: 10_000 })
   assert.ok(typeof event === 'object')
   assert.deepEqual(printWorkerEvent(event), BODY)
 })
 
-test('an event that is none is refused by the key that is wrong', () => {
+test('a malformed event is refused with the name of the wrong field', () => {
   for (const [key, value] of [
     ['type', 'x'],
     ['group', -1],

@@ -9,11 +9,11 @@ const TYPES: readonly string[] = ['before_demote', 'before_promote', 'after_prom
 export interface WorkerEvent {
   readonly type: WorkerEventType
   readonly group: number
-  /** The member that tells it, which must have the lock of its group. */
+  /** The sender, which must hold the leader lock of its group. */
   readonly leader: string
   /** How long queries to the group may wait for the next event. */
   readonly timeoutMs: number
-  /** Transactions that stand in the way are ended after this time. */
+  /** Transactions that block the update of the node are terminated after this time. */
   readonly cooldownMs: number
 }
 
