@@ -1,24 +1,24 @@
 /** What a host and its PostgreSQL are busy with at one moment. */
 export interface Activity {
   readonly host: HostActivity
-  /** `null`: the server does not answer; what its processes do tells why. */
+  /** `null` if the server does not answer. The state of its processes then shows why. */
   readonly sessions: SessionList | null
   readonly processes: ServerProcesses | null
   readonly devices: readonly DeviceActivity[]
-  /** Errors of the files in /proc whose figures are missing. */
+  /** These errors occurred in reading /proc, so the figures from those files are missing. */
   readonly unreadable: readonly string[]
 }
 
 /** The block device of the data directory or of pg_wal. */
 export interface DeviceActivity {
   readonly of: 'data' | 'wal'
-  /** `nvme0n1`; `null`: see `reason`. */
+  /** A name such as `nvme0n1`. If it is `null`, `reason` says why. */
   readonly name: string | null
   readonly rates: DeviceRates | null
   readonly reason: string | null
 }
 
-/** Of all users of the device, since the sample before. */
+/** The rates cover all processes that use the device, since the previous sample. */
 export interface DeviceRates {
   readonly readBytesPerSecond: number
   readonly writtenBytesPerSecond: number
@@ -32,11 +32,11 @@ export interface DeviceRates {
 
 /** What one process of PostgreSQL uses. Rates count since the sample before. */
 export interface BackendUse {
-  /** Share of one processor. */
+  /** A fraction of one CPU. */
   readonly cpu: number | null
-  /** Of its own, without the shared buffers. */
+  /** This counts the process's private memory, without the shared buffers. */
   readonly memoryBytes: number | null
-  /** From the disk, not from the page cache. */
+  /** This counts reads from the disk, but not hits in the page cache. */
   readonly readBytesPerSecond: number | null
   readonly writtenBytesPerSecond: number | null
 }
@@ -58,18 +58,21 @@ export interface BackgroundProcess extends BackendUse {
 /** Shares are of all processors together, from 0 to 1; sizes are bytes. */
 export interface HostActivity {
   readonly processors: number
-  /** Since the sample before; `null`: there was none within the last seconds. */
+  /** The shares cover the time since the previous sample. `null` if there was no sample in the last seconds. */
   readonly busy: { readonly work: number; readonly disk: number; readonly stolen: number } | null
-  /** Processes that run or wait for the disk, mean of the last minute, of five, of fifteen. */
+  /** The load averages over 1, 5 and 15 minutes. */
   readonly load: readonly number[]
   readonly memory: { readonly freeBytes: number; readonly totalBytes: number } | null
-  /** Share of the last 10 seconds in which some process had to wait for it; `null`: the kernel does not tell. */
+  /**
+   * Pressure stall information (PSI): the share of the last 10 seconds in which some process waited for the resource. `null` if the kernel
+   * does not report it.
+   */
   readonly stalled: { readonly cpu: number; readonly disk: number; readonly memory: number } | null
 }
 
 export interface ServerProcesses {
   readonly all: number
-  /** They wait for the disk, and nothing can end them. */
+  /** These processes are in uninterruptible sleep (state D): they wait for the disk, and no signal can end them. */
   readonly inDiskWait: number
 }
 
@@ -77,7 +80,7 @@ export interface SessionList {
   readonly connections: number
   readonly connectionsMax: number
   readonly active: number
-  /** Those in a transaction, the longest first, then the others; not all where there are many. */
+  /** Sessions in a transaction come first, the longest at the top. A long list is truncated. */
   readonly sessions: readonly Session[]
   readonly background: readonly BackgroundProcess[]
 }
@@ -88,18 +91,18 @@ export interface Session extends BackendUse {
   readonly database: string
   readonly user: string
   readonly application: string
-  /** Address of the client; empty: over the socket. */
+  /** The client's address, which is empty for a Unix socket. */
   readonly client: string
   /** `active`, `idle in transaction`, … */
   readonly state: string
-  /** In this state. */
+  /** The session has been in its state for this long. */
   readonly forMs: number
-  /** Since its transaction began; `null`: it is in none. */
+  /** The age of the session's transaction, or `null` outside a transaction. */
   readonly transactionMs: number | null
-  /** `Lock: transactionid`; `null`: nothing. */
+  /** The wait event, such as `Lock: transactionid`, or `null` if the session is not waiting. */
   readonly waitsFor: string | null
-  /** Those who have the lock that it waits for, or wait for it in front of it. */
+  /** These processes hold the lock that the session waits for, or are ahead of it in the lock's queue. */
   readonly blockedBy: readonly number[]
-  /** What it runs or ran last: the beginning, passwords blanked out; `null`: not for the one who asks. */
+  /** The beginning of the current or last query, with passwords masked. `null` if the caller may not see queries. */
   readonly query: string | null
 }

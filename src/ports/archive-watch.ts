@@ -3,16 +3,16 @@ import type { Timeline } from '../cluster/wal/timeline.ts'
 
 /**
  * What a standby needs its WAL archive for.
- * - `only source`: it lives on the archive, or the agent leaves it alone.
- * - `missing WAL`: no other member leads, and it lacks WAL that the last primary acknowledged, or the DCS does not tell.
- * - `beside a leader`: it can stream instead, unless the leader has removed the WAL.
- * - `nothing`: by the DCS, it has every acknowledged commit.
+ * - `only source`: the standby gets all its WAL from the archive, or the agent does not manage the standby.
+ * - `missing WAL`: no other member leads, and the standby lacks WAL that the last primary acknowledged, or the DCS does not tell.
+ * - `beside a leader`: the standby can stream instead, unless the leader has removed the WAL.
+ * - `nothing`: according to the DCS, the standby has every acknowledged commit.
  */
 export type ArchiveNeed = 'only source' | 'missing WAL' | 'beside a leader' | 'nothing'
 
 /**
  * Which timelines of the archive are the cluster's.
- * - `any`: they are made elsewhere (a standby cluster), or the DCS has no record of a primary.
+ * - `any`: another cluster creates the timelines, as in a standby cluster, or the DCS has no record of a primary.
  * - `unknown`: the DCS cannot be read now.
  */
 export type ClusterTimelines =
@@ -20,7 +20,7 @@ export type ClusterTimelines =
   | 'unknown'
   | {
       readonly current: Timeline
-      /** From which `current` branched off. The numbers between them were passed over. */
+      /** `current` forked from this timeline. The numbers between the two were skipped. */
       readonly parent: Timeline
       /** The leader is a primary, and has published `current`. */
       readonly hasPrimary: boolean
@@ -32,7 +32,7 @@ export interface ArchiveFacts {
   readonly timelines: () => ClusterTimelines
 }
 
-/** Keeps a `restore_command` that hangs or fails from holding up a standby, and knows what a promotion would have asked it. */
+/** Keeps a `restore_command` that hangs or fails from blocking a standby, and looks up the timelines that a promotion would ask it for. */
 export interface ArchiveWatch {
   /** Works beside the cycle until the signal aborts. Never throws. */
   run(facts: ArchiveFacts, signal: AbortSignal): Promise<void>

@@ -2,10 +2,10 @@ import type { JsonObject } from '../cluster/text/json.ts'
 
 /** The member's part in `matriarchctl backups --setup`. Each method returns a text for a refusal. */
 export interface BackupStorageApi {
-  /** What this member has installed. No secret is in it. */
+  /** Describes what this member has installed, without any secret. */
   state(signal: AbortSignal): Promise<JsonObject | string>
-  /** The storage with that ID, secrets included, for a member that lacks it. */
+  /** Returns the storage settings with that ID, including their secrets, for a member that lacks them. */
   share(id: string, isGuarded: boolean): JsonObject | string
-  /** One step of the check. It changes no configuration. */
+  /** Runs one step of the storage check, which changes no configuration. */
   step(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string>
 }

@@ -6,26 +6,26 @@ import type { RequestAnswer } from './request-answer.ts'
 
 export type BackupWork = 'full' | 'incremental' | 'test'
 
-/** What the REST server tells of backups, and may ask for. */
+/** The REST server reports and requests backups through this interface. */
 export interface BackupApi {
   readonly storage?: BackupStorageApi | undefined
-  /** The document of `GET /backups`, as fresh as can be had within seconds; `null`: the cluster has no section `backup`. */
+  /** Returns the document of `GET /backups`, as fresh as a few seconds allow, or `null` if the cluster has no section `backup`. */
   report(budget: Budget): Promise<JsonObject | null>
-  /** Begins it at once, beside everything else. */
+  /** Starts the work at once, in the background. */
   begin(work: BackupWork): RequestAnswer
-  /** Has all that was written until now put into the archive, and waits for it: a restore to this moment needs it. */
+  /** Has all WAL written so far archived, and waits for that, because a restore to this moment needs it. */
   archive(budget: Budget): Promise<RequestAnswer>
-  /** For the metrics of the member that makes the backups; `null`: another one does. */
+  /** Returns the figures for the metrics, or `null` if another member makes the backups. */
   figures(): BackupFigures | null
 }
 
 export interface BackupFigures {
-  /** Seconds since the last backup of any kind, and the last full one, that failed no test was finished; `null`: there is none. */
+  /** Seconds since the last backup, and the last full backup, ended. One that failed a test restore does not count. `null` if there is none. */
   readonly ageSeconds: number | null
   readonly fullAgeSeconds: number | null
   /** Seconds since the last good test restore. */
   readonly testAgeSeconds: number | null
-  /** Attempts that failed since this agent began. */
+  /** This many attempts have failed since the agent started. */
   readonly failures: number
   /** `null`: not checked yet. */
   readonly window?: RecoveryWindow | null

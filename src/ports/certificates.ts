@@ -1,4 +1,4 @@
-/** PEM texts. No key is among them. */
+/** These PEM texts never include a private key. */
 export interface HostCertificates {
   readonly certificate: string
   /** The CAs that the host trusts. */
@@ -12,10 +12,13 @@ export interface CertificateChange {
 
 /** The TLS certificates of this member. */
 export interface CertificateApi {
-  /** By file, as the agent last loaded it: when it expires, in milliseconds since 1970. */
+  /** Maps each file to the expiry of the certificate that the agent last loaded from it, in milliseconds since 1970. */
   readonly expiries: ReadonlyMap<string, number>
-  /** @returns a text where they cannot be managed: the reason */
+  /** @returns the certificates, or the reason why the agent cannot manage them */
   read(): Promise<HostCertificates | string>
-  /** Resolves when the member's servers use the new file. @returns the reason for a refusal; `null`: it is done */
+  /**
+   * Resolves when the member's servers use the new file.
+   * @returns the reason for a refusal, or `null` on success
+   */
   change(change: CertificateChange, signal: AbortSignal): Promise<string | null>
 }

@@ -6,13 +6,13 @@ export interface Coordinator {
   /** Whether this member belongs to a worker group. */
   readonly isThere: boolean
   /**
-   * This primary is about to stop: queries to its group wait at the coordinator from when this returns, if it can be reached
-   * within `limitMs`.
+   * Tells the coordinator that this primary is about to stop. Once the call returns, the coordinator holds the queries to this group,
+   * unless it could not be reached within `limitMs`.
    */
   hold(limitMs: number, signal: AbortSignal): Promise<void>
-  /** A new primary is about to be promoted here. Nobody waits for the answer. */
+  /** Tells the coordinator that this member is about to be promoted, without waiting for an answer. */
   announcePromotion(): void
-  /** Clients can write here. To be called in each cycle: what is known is not told again. */
+  /** Tells the coordinator that clients can write here. Each cycle calls it, but it does not repeat what the coordinator knows. */
   announcePrimary(): void
 }
 
@@ -24,9 +24,9 @@ export const NO_COORDINATOR: Coordinator = {
   announcePrimary: () => {},
 }
 
-/** What the REST server of a coordinator hands over. */
+/** The REST server of a coordinator passes the events of worker groups to this interface. */
 export interface CoordinatorApi {
-  /** Returns when the event is known; for `before_demote` when the queries wait. */
+  /** Resolves when the event is recorded. For `before_demote` it resolves only when the queries to the group are held. */
   receive(event: WorkerEvent, budget: Budget): Promise<void>
 }
 
@@ -39,12 +39,12 @@ export interface NodeRow extends Node {
 export interface Node {
   readonly host: string
   readonly port: number
-  /** Citus has others too; such a row is of no use. */
+  /** `other` stands for the remaining node roles of Citus. The agent has no use for such a row. */
   readonly role: 'primary' | 'secondary' | 'other'
 }
 
 export type NodeChange =
-  /** The same row, so the same shards, at another address. Of a primary: queries to it wait until the transaction ends. */
+  /** Gives a row a new address, so it keeps its shards. If the row is a primary, queries to it wait until the transaction ends. */
   | { readonly kind: 'move'; readonly id: number; readonly host: string; readonly port: number }
   | { readonly kind: 'add'; readonly group: number; readonly node: Node }
   | { readonly kind: 'remove'; readonly host: string; readonly port: number }
@@ -57,10 +57,9 @@ export interface NodeTable {
   /** @returns the rows, or why they cannot be read */
   read(signal: AbortSignal): Promise<readonly NodeRow[] | string>
   /**
-   * Does one step after the other, up to the first that fails. Then the connection is closed, and with it an open transaction is
-   * rolled back.
-   * @param cooldownMs transactions that stand in the way are ended after this time
-   * @returns why it failed; `null`: all is done
+   * Runs the steps in order until one fails. After a failure the connection is closed, which rolls back an open transaction.
+   * @param cooldownMs transactions that block a step are terminated after this time
+   * @returns the reason for the failure, or `null` on success
    */
   run(steps: readonly NodeStep[], cooldownMs: number, signal: AbortSignal): Promise<string | null>
   close(): void

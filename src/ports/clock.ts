@@ -1,8 +1,8 @@
 import { type Instant, later } from '../cluster/time.ts'
 
-/** Time as the program may know it. The simulator has its own. */
+/** The program reads the time only through this interface, so that the simulator can supply its own. */
 export interface Clock {
-  /** Monotonic: never jumps, counts on while the wall clock is set. */
+  /** The monotonic clock, which does not jump when the wall clock is set. */
   now(): Instant
   /** Wall clock in milliseconds since 1970: for printing and for `scheduled_at`, never for a deadline. */
   wallMs(): number
@@ -18,15 +18,15 @@ export interface Random {
 }
 
 /**
- * How long an operation may take in all, retries included. Made where the operation begins, handed down unchanged;
- * nobody below adds a time-out of his own that is longer, or retries after the deadline.
+ * The deadline of a whole operation, including its retries. The operation creates it and passes it down unchanged. No callee sets a longer
+ * timeout of its own, or retries after the deadline.
  */
 export interface Budget {
   readonly deadline: Instant
   readonly signal: AbortSignal
 }
 
-/** The time from now on that one operation has; `null`: as long as the signal lets it. */
+/** Creates a budget that ends `limitMs` from now. With `null`, only the signal ends it. */
 export function budgetOf(clock: Clock, limitMs: number | null, signal: AbortSignal): Budget {
   return { deadline: later(clock.now(), limitMs ?? Number.POSITIVE_INFINITY), signal }
 }
@@ -41,7 +41,7 @@ export async function within<T>(clock: Clock, budget: Budget, work: (signal: Abo
   }
 }
 
-/** Gives `work` so much time from now on; `null`: as long as the signal lets it. */
+/** Runs `work` with a budget that ends `limitMs` from now. With `null`, only the signal ends it. */
 export function withBudget<T>(
   clock: Clock,
   limitMs: number | null,
@@ -52,7 +52,7 @@ export function withBudget<T>(
   return within(clock, budget, (limited) => work({ ...budget, signal: limited }))
 }
 
-/** To race with work that goes on when the signal aborts. */
+/** Resolves when the signal aborts. Callers race it against work that ignores the signal. */
 export function aborted(signal: AbortSignal): Promise<null> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(null)

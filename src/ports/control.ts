@@ -38,11 +38,11 @@ export interface WalOnDisk {
   readonly lsn: Lsn
 }
 
-/** The state of this member as its REST server tells it. Every field is memory; reading it never waits. */
+/** The state of this member as its REST server reports it. Every field comes from memory, so reading it never waits. */
 export interface MemberStatus {
   readonly name: string
   readonly scope: string
-  /** Dotted integers, 4.1 or later: members decide by it. */
+  /** The site of this member, if its configuration names one. */
   readonly site?: string | undefined
   readonly version: string
   readonly role: Role
@@ -51,40 +51,40 @@ export interface MemberStatus {
   readonly holdsLock: boolean
   /** This cluster is the side of an upgrade that takes no clients now. */
   readonly isClosed?: boolean
-  /** In a synchronous mode the lock does not mean a prompt promotion: the standbys catch up first. */
+  /** The server is not yet the primary, in a synchronous mode. Holding the lock then means no prompt promotion: the standbys catch up first. */
   readonly awaitsStandbys?: boolean
   /** The last read of the store; `null` after a failed read, or when it is older than the ttl. */
   readonly view: ClusterView | null
-  /** Seconds since 1970 of the last successful read; 0 before the first. */
+  /** The time of the last successful read of the DCS, in seconds since 1970. It is 0 before the first read. */
   readonly dcsLastSeen: number
   readonly settings: ClusterSettings
   /** The last valid dynamic configuration. */
   readonly dynamicConfig: JsonObject
   readonly configuredTags: Tags
-  /** With the temporary additions of a standby that steps down. */
+  /** These include the tags that the agent overrides for a while, such as `nosync` on a standby that is about to stop. */
   readonly effectiveTags: Tags
   readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
-  /** What a person has to mend at this member; where it is not said, nothing. */
+  /** These faults need an operator. The field is absent if there are none. */
   readonly problems?: readonly MemberProblem[]
-  /** Missing: the server makes progress. */
+  /** The field is absent while the server makes progress. */
   readonly progress?: ProgressVerdict
-  /** Of a leader with fast failover; missing or `null` elsewhere. */
+  /** Only a leader with fast failover sets this. */
   readonly silences?: SilenceReport | null
-  /** Of a server that archives its WAL; missing or `null`: it does not. */
+  /** Only a server that archives its WAL sets this. */
   readonly archiving?: Archiving | null
-  /** Of the leader, where the cluster manages its backups; missing or `null` elsewhere. */
+  /** Only the leader of a cluster that manages its backups sets this. */
   readonly backups?: BackupFigures | null
-  /** As in the member key. */
+  /** This has the same form as in the member key. */
   readonly scheduledRestart: JsonObject | null
   readonly failsafeActive: boolean
   readonly watchdogFailed: boolean
   readonly systemIdentifier: string | null
   readonly serverVersion: number
-  /** A replica with data that are not in the leader's history; where it is not said, it has none. */
+  /** This replica has data that are not in the leader's history. An absent field means false. */
   readonly onDeadTimeline?: boolean
-  /** How far the data of a server go that is about to be started; `unread`: not known yet; `null` or not said: none is. */
+  /** Where the WAL ends, for a server that is about to start. `unread` until the agent has looked; `null` or absent if no start is pending. */
   readonly walOnDisk?: WalOnDisk | 'unread' | null
-  /** What its vote rests on; not said: it has none. */
+  /** The member's vote rests on this proof of where its WAL ends. It is absent if there is no proof. */
   readonly walProof?: Voter['proof']
   readonly isIncomplete?: Voter['isIncomplete']
   readonly heardTimeline?: Voter['heardTimeline']
@@ -94,13 +94,13 @@ export interface MemberStatus {
   readonly nextRunAt: Instant
   /** Name of the long action under way. */
   readonly longAction: string | null
-  /** Whether a postmaster lives; where it is not said, a state of `running` stands for it. */
+  /** Whether a postmaster is running. If the field is absent, the state `running` decides. */
   readonly postmasterAlive?: boolean
-  /** The `failsafe` key as last read, kept while the store is away; where it is not said, that of `view`. */
+  /** The `failsafe` key as it was last read, which is kept during a DCS outage. If the field is absent, the key in `view` counts. */
   readonly failsafeTopology?: Json | null
-  /** Commits that a rewind or a new copy discarded here, within their retention; the newest first. */
+  /** A rewind or a new copy discarded these commits here. The reports are listed newest first, until their retention ends. */
   readonly divergedWal?: readonly DivergedWal[]
-  /** Of a base backup under way; missing or `null`: none is. */
+  /** This is set only while a base backup runs. */
   readonly cloneProgress?: CloneProgress | null
   /** How many cycles the agent has gone through since it began, and how long they took together. */
   readonly cycles?: { readonly cycles: number; readonly tookMs: number }
@@ -115,18 +115,18 @@ export interface RestartRequest {
   readonly restartPending?: boolean
 }
 
-/** `null`: no verdict in time, PostgreSQL is still starting. */
+/** `ok` is `null` if PostgreSQL was still starting at the deadline. */
 export interface RestartAnswer {
   readonly ok: boolean | null
   readonly text: string
 }
 
-/** What the REST server may ask of the agent. Each hands a request over; the loop decides. */
+/** The REST server makes its requests to the agent here. Each method only hands a request over, and the HA loop decides. */
 export interface AgentControl {
   status(): MemberStatus
   /**
-   * Queries the running server, shared by all who ask at the same time; an answer younger than `maxAgeMs` is used
-   * again. Ends by `budget` even if PostgreSQL hangs.
+   * Queries the running server. Concurrent callers share one query, and an answer younger than `maxAgeMs` is reused. The call ends within
+   * `budget` even if PostgreSQL hangs.
    */
   observe(maxAgeMs: number, budget: Budget): Promise<ObservationOutcome>
   /** A fresh read of the store. */
@@ -137,17 +137,17 @@ export interface AgentControl {
   readonly backups?: BackupApi
   readonly certificates?: CertificateApi | undefined
   readonly warming?: WarmingApi | undefined
-  /** Of a member of the coordinator of a Citus formation. */
+  /** Only a member of the coordinator group of a Citus formation has this. */
   readonly coordinator?: CoordinatorApi
   /** One message of fast failover from another member. */
   receivePeerLease?(request: PeerLeaseRequest): PeerLeaseAnswer
-  /** Makes this side of an upgrade what the record in the store says now, and answers when it is so. */
+  /** Brings this side of an upgrade into the state that the record in the DCS names, and answers when it has reached that state. */
   followUpgrade?(budget: Budget): Promise<RequestAnswer>
   /** What the last cycles did and why, oldest first: records that ended at `sinceMs` (since 1970) or later. */
   journal?(sinceMs: number): readonly CycleRecord[]
-  /** The REST addresses of all members by name, as the store had them last; also while it is away. */
+  /** Maps member names to REST URLs as the DCS last listed them, also during a DCS outage. */
   knownMembers?(): Readonly<Record<string, string>>
-  /** For the journal: who asks for a change, and for which. */
+  /** Records in the journal which client asked for which change. */
   noteRequest?(request: NonNullable<Seen['REST request']>): void
   /** Runs a probe for a primary that suspects a stall. */
   probe?(question: ProbeQuestion): Promise<ProbeAnswer>
@@ -156,11 +156,11 @@ export interface AgentControl {
   /** Reads the local configuration again, as SIGHUP does. */
   reload(): void
   restart(request: RestartRequest, budget: Budget): Promise<RestartAnswer>
-  /** @returns `ok: false` when one is scheduled already. */
+  /** @returns `ok: false` if a restart is already scheduled */
   scheduleRestart(
     request: RestartRequest & { readonly schedule: string; readonly raw: JsonObject },
   ): Promise<RequestAnswer>
-  /** @returns whether there was one. */
+  /** @returns whether a restart was scheduled */
   deleteScheduledRestart(): Promise<boolean>
   /** Creates a new cluster without waiting for absent members. */
   bootstrap(budget: Budget): Promise<RequestAnswer>
@@ -169,21 +169,21 @@ export interface AgentControl {
     budget: Budget,
   ): Promise<RequestAnswer>
   /**
-   * Whether somebody could take over by this request.
-   * @returns `null` when possible, else the text for the client
+   * Checks whether any member could take over under this request.
+   * @returns `null` if one could, and otherwise the refusal for the client
    */
   switchoverObstacle(
     view: ClusterView,
     request: Omit<FailoverRequest, 'version'>,
     budget: Budget,
   ): Promise<string | null>
-  /** A primary without a store asks for our consent. */
+  /** In failsafe mode, a primary that cannot reach the DCS asks for this member's consent. */
   receiveFailsafe(body: JsonObject): { readonly status: number; readonly body: string; readonly lsn: Lsn | null }
   /** Ends the agent as SIGTERM does. */
   terminate(): void
 }
 
-/** The part that changes neither the cluster nor a server. It is all that `matriarch observe` has. */
+/** These methods change neither the cluster nor a server. `matriarch observe` gets no others. */
 export interface ReadingControl
   extends Pick<
     AgentControl,

@@ -9,8 +9,8 @@ import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Budget } from './clock.ts'
 
 /**
- * What became of an operation on the store. Only `refused` means that somebody else was faster or that the store said
- * no; `unknown` covers time-outs, transport errors and everything unclassified: it may or may not have happened.
+ * The outcome of a DCS operation. Only `refused` means that another client was faster or that the DCS said no. `unknown` covers timeouts,
+ * transport errors and everything unclassified, so the operation may or may not have taken effect.
  */
 export type StoreOutcome<T = undefined> =
   | { readonly kind: 'done'; readonly value: T }
@@ -22,20 +22,21 @@ export type ConfigOutcome = StoreOutcome & { readonly isFinal?: true }
 
 export const DONE: StoreOutcome = { kind: 'done', value: undefined }
 
-/** A lock that was taken or kept. The lease runs from `sentAt`: before the request left, not after it was answered. */
+/** A lock that was taken or renewed. The lease counts from `sentAt`, which is before the request was sent, and not from the answer. */
 export interface Lease {
   readonly sentAt: Instant
-  /** How long the store has promised to keep it from then on: by its own rules, which may be less than the `ttl` asked for. */
+  /** The DCS promises to keep the lock for this long after `sentAt`. Its own rules may make that less than the requested `ttl`. */
   readonly lastsMs: number
-  /** How long the store keeps it when it hears of a renewal at once, where that is more than `lastsMs`. */
+  /** The DCS keeps the lock for this long if a renewal reaches it without delay. This is set only if it is more than `lastsMs`. */
   readonly termMs?: number
 }
 
-/** What changed in the store, as far as somebody may want to wake up for it. */
+/** Names the change in the DCS for which a listener may want to wake up. */
 export type StoreEvent = 'leader' | 'config' | 'failover' | 'status' | 'sync' | 'members' | 'initialize' | 'connection'
 
 /**
- * The keys by which an election was decided, each as it was read. `null`: there was none; left out: it did not matter.
+ * The versions of the keys on which an election was decided. `null` means that the key did not exist, and an absent field that the key did
+ * not matter.
  */
 export interface ElectionBasis {
   readonly sync?: Version | null
@@ -43,7 +44,7 @@ export interface ElectionBasis {
   readonly failsafe?: Version | null
 }
 
-/** The keys, relative to the tree, that have to be as they were read for the lock to be taken; `null`: absent. */
+/** Lists the keys that must be unchanged when the lock is taken, relative to the cluster's tree. With `null`, the key must still be absent. */
 export function keysAsRead(basis: ElectionBasis): readonly (readonly [key: string, seen: Version | null])[] {
   return (['sync', 'status', 'failsafe'] as const).flatMap((name) => {
     const seen = basis[name]
@@ -61,30 +62,29 @@ export interface SyncWrite {
  * The distributed store, as the rest of the program sees it: one tree for one cluster and one lock in it
  * (spec dcs.md 1.3). No method throws for anything the store, the network or a value in the store can do.
  *
- * `version` arguments: a compare-and-set against exactly that version; `null`: write whatever is there.
+ * A `version` argument makes the write a compare-and-set against exactly that version. With `null` the write is unconditional.
  */
 export interface Dcs {
   /** The cluster as the store has it. Never `refused`. A missing tree is an empty view, not an error. */
   load(budget: Budget): Promise<StoreOutcome<ClusterView>>
 
   /**
-   * Creates the leader key if there is none. `refused`: somebody has it.
-   * @param basis where the store has something else, because it knows more than this member has heard yet, that is
-   *              `refused` too
+   * Creates the leader key if it does not exist. The outcome is `refused` if a member already holds it.
+   * @param basis the outcome is also `refused` if one of these keys has changed, because the election then rested on stale facts
    */
   acquire(budget: Budget, basis?: ElectionBasis): Promise<StoreOutcome<Lease>>
   /**
-   * Prolongs the lock that `view` shows as ours; re-creates a key that has vanished, unless `mayCreate` is false.
-   * `refused`: it belongs to somebody else, or is gone and may not be created, and nothing but that: a store that forbids
-   * it or fails says nothing about the owner (spec dcs.md 6.4).
-   * @param status written in the same request where `renewalTakesStatus`, elsewhere left to `writeStatus`
+   * Renews the lock that `view` shows as ours, and creates a vanished key again unless `mayCreate` is false. The outcome is `refused` only
+   * if another member holds the lock, or if the key is gone and may not be created. A DCS that denies access or fails says nothing about
+   * the owner (spec dcs.md 6.4).
+   * @param status is written in the same request if `renewalTakesStatus` is true, and otherwise left to `writeStatus`
    */
   renew(view: ClusterView, budget: Budget, mayCreate?: boolean, status?: Status): Promise<StoreOutcome<Lease>>
-  /** `status` lies beside the lock in this store: a renewal without it makes a second request necessary. */
+  /** This DCS stores `status` together with the lock, so a renewal that leaves it out costs a second request. */
   readonly renewalTakesStatus: boolean
   /** The DCS may end a session before its time, without the leader noticing. */
   readonly losesSessions?: boolean
-  /** Writes the leader key whoever has it; only at the end of a bootstrap. */
+  /** Writes the leader key even if another member holds it. Only the end of a bootstrap does that. */
   take(budget: Budget): Promise<StoreOutcome<Lease>>
   /** Deletes the leader key if it is ours. */
   release(budget: Budget): Promise<StoreOutcome>
@@ -92,15 +92,15 @@ export interface Dcs {
   /** Publishes this member's key on our lease; does nothing when the store is known to hold the same. */
   touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome>
   /**
-   * Writes `status` unless the last known content is the same. `refused`: the leader key does not name us; what somebody
-   * who was leader once has still on its way must not overwrite the word of another.
+   * Writes `status` unless its last known content is the same. The outcome is `refused` if the leader key does not name this member,
+   * because a delayed write of a former leader must not overwrite what its successor wrote.
    */
   writeStatus(status: Status, budget: Budget): Promise<StoreOutcome>
-  /** The key of members older than 2.1: decimal position. */
+  /** Writes the position in decimal to `optime/leader`, which Patroni before 2.1 reads. */
   writeLegacyOptime(lsn: Lsn, budget: Budget): Promise<StoreOutcome>
-  /** As `writeStatus`. */
+  /** Only the leader can write this key, as with `writeStatus`. */
   writeFailsafe(members: Readonly<Record<string, string>>, budget: Budget): Promise<StoreOutcome>
-  /** As `writeStatus`: a leader of yesterday, frozen in the middle of it, must not undo what its successor wrote. */
+  /** Only the leader can write this key: a former leader that was frozen during the write must not undo what its successor wrote. */
   writeHistory(records: readonly HistoryRecord[], budget: Budget): Promise<StoreOutcome>
   /** Writes the request; all fields `null` blanks the key (`{}`). */
   writeFailover(
@@ -110,14 +110,14 @@ export interface Dcs {
   ): Promise<StoreOutcome>
   writeConfig(document: JsonObject, version: Version | null, budget: Budget): Promise<ConfigOutcome>
   /**
-   * @param version `null` here means that there was no key: `refused` when there is one now (spec dcs.md 6.2)
+   * @param version here `null` means that the key did not exist, and the write is `refused` if it exists now (spec dcs.md 6.2)
    * @returns the version of the value written, for the next compare-and-set
    */
   writeSync(state: SyncWrite, version: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>>
   deleteSync(version: Version | null, budget: Budget): Promise<StoreOutcome>
   /**
-   * Writes `initialize`; with `createOnly` it is `refused` when the key exists. The empty value, "I am initializing",
-   * lives on this member's lease where the store has such a thing. With `replaces` it is `refused` unless the key has that value.
+   * Writes `initialize`. The empty value says that this member is initializing, and expires with its lease if the DCS has leases. With
+   * `createOnly` the write is `refused` if the key exists, and with `replaces` unless the key has that value.
    */
   writeInitialize(
     value: string,

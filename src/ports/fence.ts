@@ -1,22 +1,20 @@
 import type { Instant } from '../cluster/time.ts'
 
-/**
- * What stops a primary that may no longer be one although its agent does not: a watchdog device, the lease guard.
- */
+/** A fence stops a primary whose lease has ended even if its agent fails to. It is a watchdog device or the lease guard. */
 export interface Fence {
   /**
-   * Must be on before this server may write.
-   * @param termMs how long the lock holds after a renewal: `ttl`, or what the store grants of it
-   * @returns false: it cannot, and the configuration says it must
+   * Arms the fence, which must happen before this server may write.
+   * @param termMs how long the lock lasts after a renewal: `ttl`, or the part of it that the DCS grants
+   * @returns false if the fence cannot be armed although the configuration requires it
    */
   activate(leaseEnd: Instant, termMs: number): Promise<boolean>
   readonly isRunning: boolean
-  /** When it ends the server, or the host, unless it hears of a renewal; `null` or missing: it does not. */
+  /** Without another renewal, the fence ends the server or resets the host at this time. `null` or absent if it will not fire. */
   readonly firesAt?: Instant | null
   /** False only where the fence is required and cannot work. */
   readonly isHealthy: boolean
   /** The lease was confirmed: this server may write until `leaseEnd`. */
   keepAlive(leaseEnd: Instant, termMs: number): Promise<void>
-  /** This server does not write any more. */
+  /** Disarms the fence, once this server no longer takes writes. */
   disable(): Promise<void>
 }

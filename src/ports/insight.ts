@@ -12,16 +12,16 @@ import type { CommitSettings } from './postgres-sql.ts'
 /** One request to another member's REST server. */
 export interface MemberRequest {
   readonly method: 'GET' | 'POST' | 'DELETE'
-  /** Without a slash before it; with its query. */
+  /** The path and the query, without a leading slash. */
   readonly endpoint: string
   readonly body?: string
-  /** It is read only by those who may act. */
+  /** The endpoint answers only callers that may also make changes, so the request carries credentials. */
   readonly needsCredentials?: true
   /** For an answer that may be larger than a status document. */
   readonly maxBodyBytes?: number
 }
 
-/** `silent`: no answer; where something was asked for it may have been done all the same. */
+/** `silent` means that no answer came. The member may still have carried out the request. */
 export type MemberReply =
   | { readonly kind: 'answered'; readonly status: number; readonly body: string }
   | { readonly kind: 'silent'; readonly reason: string }
@@ -31,7 +31,7 @@ export interface DiskSpace {
   /** What PostgreSQL may still use. */
   readonly freeBytes: number
   readonly totalBytes: number
-  /** If it goes on as it has in the last hours; `null`: not soon, or not known yet. */
+  /** The disk is full after this time if the trend of the last hours continues. `null` if that is far off or not known yet. */
   readonly fullInMs: number | null
   /** The WAL that is filling this disk, and what retains it. */
   readonly retained?: { readonly by: string; readonly bytes: number }
@@ -41,9 +41,9 @@ export interface DiskSpace {
 export interface LostMember {
   readonly name: string
   readonly apiUrl: string | null
-  /** Since its agent last ran, to within about `loop_wait`. */
+  /** The time since the member's agent last ran, accurate to about `loop_wait`. */
   readonly goneForMs: number
-  /** From its last member key, where that says why its agent has exited. */
+  /** These come from the last member key, if that says why the agent exited. */
   readonly lastProblems?: readonly MemberProblem[]
   readonly raftAddress?: string | undefined
 }
@@ -52,9 +52,9 @@ export interface LostMember {
 export interface RaftGroup {
   readonly self: string
   readonly members: readonly { readonly address: string; readonly isVoter: boolean; readonly isConnected: boolean }[]
-  /** `raft.partner_addrs` and the own address. They still name the hosts that were removed since. */
+  /** `raft.partner_addrs` and this member's address. The list still names hosts that have been removed from the group. */
   readonly configured?: readonly string[]
-  /** Why this member has not taken its place in the group since its start. */
+  /** Why this member has not joined the group since it started. */
   readonly waiting?: string
 }
 
@@ -65,9 +65,9 @@ export interface Prospect {
   readonly detail?: Position
   /** The objection of a rule that no verdict describes. */
   readonly because?: string
-  /** It is fit, but with the present WAL positions another member wins. */
+  /** The member is fit, but with the present WAL positions another member wins. */
   readonly yields?: true
-  /** Why the verdict is only an estimate, after the member's name. */
+  /** Why the verdict is only an estimate, in words that follow the member's name. */
   readonly unknown?: string
 }
 
@@ -76,11 +76,11 @@ export interface StrayPrimary {
   readonly name: string
   /** `host:port` of its PostgreSQL. */
   readonly address: string
-  /** The member of that name is another server. */
+  /** The member that now has this name is another server. */
   readonly isNamesake: boolean
 }
 
-/** A port of another standby that this one has tried in vain. */
+/** This standby could not connect to this port of another standby. */
 export interface UnreachedPort {
   readonly member: string
   readonly port: 'rest' | 'postgres'
@@ -88,7 +88,7 @@ export interface UnreachedPort {
 
 export interface MemberLag {
   readonly member: string
-  /** WAL that it had not replayed. */
+  /** The member had yet to replay this much WAL. */
   readonly bytes: number
 }
 
@@ -96,56 +96,58 @@ export interface MemberLag {
 export interface WalSample {
   readonly at: number
   readonly ms: number
-  /** Written by a primary, received by a replica. */
+  /** A primary counts the WAL that it wrote, and a replica the WAL that it received. */
   readonly walBytes: number
   readonly isPrimary: boolean
   readonly lag: readonly MemberLag[]
 }
 
-/** What the page and `matriarchctl status` need of the agent besides the state of this member. Nothing is noted in the journal. */
+/** The dashboard and `matriarchctl status` get here what they need beyond this member's state. These calls leave no journal entry. */
 export interface Insight {
-  /** As the store showed the cluster last, also while it is away; `null`: it has not been read yet. */
+  /** Returns the last view that was read from the DCS, also during an outage. It is `null` before the first read. */
   view(): ClusterView | null
   /**
-   * Since that view was read, or since the start of the agent; while the store is silent, since its last answer. Steps of the wall
-   * clock do not change it.
+   * Returns the age of that view, or of the agent if there is no view. While the DCS is silent, it is the time since the last answer. Steps
+   * of the wall clock do not affect it.
    */
   storeHeardMsAgo(): number
-  /** The store has stopped answering, whether the loop has noticed or not. Known only while this is asked every second or two. */
+  /**
+   * Whether the DCS has stopped answering, even if the loop has not noticed yet. The answer is valid only if this is called every second or two.
+   */
   isStoreSilent(): boolean
   lostMembers(): readonly LostMember[]
-  /** `null`: the DCS is another one. */
+  /** `null` unless the DCS is the built-in Raft. */
   raftGroup?(): RaftGroup | null
-  /** Asks the servers that were primaries lately, whether or not a member key still leads to them. */
+  /** Queries the servers that were recently primaries, even those that no member key lists any more. */
   strayPrimaries?(budget: Budget): Promise<readonly StrayPrimary[]>
-  /** For how long this member keeps the lock without another renewal; 0 where it does not have it. */
+  /** This member keeps the lock for this long without another renewal. It is 0 if the member does not hold the lock. */
   leaseLeftMs(): number
-  /** The postmaster stands still: open sessions work, that of the agent too, and new ones hang. */
+  /** The postmaster is suspended. Open sessions still work, including the agent's, but new connections hang. */
   isServerSuspended(): boolean
   disks(): readonly DiskSpace[]
-  /** Up to a day, oldest first. */
+  /** Returns the samples of up to a day, oldest first. */
   walHistory(sinceMs: number): readonly WalSample[]
   /** The long operations that this member is running. */
   work(): readonly RunningWork[]
-  /** Collected for this question alone, at most once a second. */
+  /** Takes a sample on demand, at most once a second. */
   activity(): Promise<Activity>
-  /** Collected for this question; it can take minutes. */
+  /** Runs the checkup on demand, which can take minutes. */
   checkup?(): Promise<Checkup>
   /** No checkup has succeeded since this agent started. */
   isCheckupPending?(): boolean
-  /** What the last check found. The question begins the next one. */
+  /** Returns what the last check found, and starts the next check. */
   unreachedPorts?(): Promise<readonly UnreachedPort[]>
   /** The names of the routers that are connected to this member. */
   routers?(): readonly string[]
-  /** As it is now; the member key follows in the next cycle. `null`: the setting is off. */
+  /** Returns the current state, which reaches the member key only in the next cycle. `null` if the setting is off. */
   fastFailover?(): FastFailoverState | null
   /** This agent was told to end. */
   isAgentStopping?(): boolean
   /** `null`: PostgreSQL does not answer. */
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
-  /** With the certificates and the password with which members call each other. */
+  /** Sends a request with the certificates and the password that members use to call each other. */
   ask(apiUrl: string, request: MemberRequest, budget: Budget): Promise<MemberReply>
-  /** What the PostgreSQL of a member answers, whose agent does not. */
+  /** Asks a member's PostgreSQL for its role directly, for use when that member's agent does not answer. */
   serverRole(member: string, budget: Budget): Promise<ServerRole>
   /**
    * How each member would stand if the leader were lost now, by the rules of the election.

@@ -1,12 +1,12 @@
 import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { CycleRecord, TimedEntry } from './journal.ts'
 
-/** Cycles in a row that are alike are one record; the agent writes it again at this interval, because a crash would lose it. */
+/** Consecutive cycles that are alike share one record. The agent writes that record again at this interval, because a crash would lose it. */
 export const REWRITE_MS = 60_000
 
 const KINDS: readonly TimedEntry['kind'][] = ['saw', 'asked', 'considered', 'decided', 'did']
 
-/** Reads records line by line; a line that was cut off by a crash is passed over, of several with one number the last counts. */
+/** Reads one record from each line, and skips a line that a crash has truncated. Of several records with one number, the last counts. */
 export function parseRecords(text: string): CycleRecord[] {
   const records = new Map<number, CycleRecord>()
   for (const line of text.split('\n')) {

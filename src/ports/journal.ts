@@ -3,13 +3,13 @@ import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 
 /**
- * One step of a cycle as it is stored: what was asked of the world, what it answered, which rule decided. Another version
- * of the agent may have written it, so its name may be one that `JournalEvent` does not have.
+ * One stored step of a cycle, such as a request with its answer, or a decision with its rule. Another version of the agent may have written
+ * it, so `JournalEvent` may not know its name.
  */
 export interface JournalEntry {
   /** `considered`: a member that might take over, and what speaks against it. */
   readonly kind: 'saw' | 'asked' | 'considered' | 'decided' | 'did'
-  /** A stable name (cluster/journal-event.ts). */
+  /** A stable name, from src/cluster/reports/journal-event.ts. */
   readonly what: string
   readonly detail?: JsonObject | Json
 }
@@ -19,9 +19,9 @@ export interface TimedEntry extends JournalEntry {
   readonly at: number
 }
 
-/** What one cycle, or several that were alike, left behind. */
+/** The record of one cycle, or of several consecutive cycles that were alike. */
 export interface CycleRecord {
-  /** Counts up over the life of a journal, restarts of the agent included: tells records apart. */
+  /** Identifies the record. The count goes on across restarts of the agent. */
   readonly number: number
   /** When the first of these cycles ended, in milliseconds since 1970. */
   readonly at: number
@@ -32,9 +32,9 @@ export interface CycleRecord {
   /** The rule that decided (ha/messages.ts). */
   readonly rule: string
   readonly text: string
-  /** Of the first of them. */
+  /** The duration of the first of these cycles. */
   readonly tookMs: number
-  /** Of the first of them. */
+  /** The steps of the first of these cycles. */
   readonly entries: readonly TimedEntry[]
 }
 

@@ -1,6 +1,6 @@
 /** Where messages for operators go. Levels and names as in the configuration section `log`. */
 export interface Log {
-  /** False: `debug` goes nowhere now, and who has thousands of lines a second need not make them. */
+  /** If this is false, `debug` discards its text, so a caller with thousands of lines a second need not format them. */
   readonly isDebug?: boolean
   debug(text: string): void
   info(text: string): void

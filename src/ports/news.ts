@@ -1,6 +1,6 @@
 import type { Clock } from './clock.ts'
 
-/** Something to wait for that happens again and again. */
+/** A recurring event that callers can wait for, as with a condition variable. */
 export class News {
   readonly #clock: Clock
   readonly #waiting = new Set<AbortController>()
@@ -14,7 +14,7 @@ export class News {
     this.#waiting.clear()
   }
 
-  /** Until the next time, for `limitMs` at most. */
+  /** Waits for the next `tell`, but at most for `limitMs`. */
   async next(limitMs: number, signal: AbortSignal): Promise<void> {
     const waiting = new AbortController()
     const end = (): void => waiting.abort()

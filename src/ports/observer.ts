@@ -13,10 +13,10 @@ import type { Log } from './log.ts'
 import type { CommitSettings, Observation, ObservationOutcome } from './postgres-sql.ts'
 
 export interface ObserverPorts {
-  /** Of the member on this host. */
+  /** The name of the member on this host. */
   readonly name: string
   readonly scope: string
-  /** Each observer listens so far above the REST port of its Patroni. */
+  /** Each observer listens on the REST port of its Patroni plus this offset. */
   readonly portOffset: number
   readonly clock: Clock
   readonly log: Log
@@ -44,7 +44,10 @@ export interface ObserverPorts {
 
 /** Fixed queries of the PostgreSQL on this host. */
 export interface ServerReader {
-  /** Costs nothing while the connection is open. `isDown`: no postmaster listens. @returns `null`: it is open */
+  /**
+   * Connects unless the connection is already open. `isDown` means that no postmaster listens.
+   * @returns `null` if the connection is open
+   */
   connect(signal: AbortSignal): Promise<{ readonly reason: string; readonly isDown: boolean } | null>
   look(signal: AbortSignal): Promise<ObservationOutcome>
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
@@ -60,7 +63,7 @@ export interface MemberFile {
   readonly requiresWatchdog: boolean
   readonly isCitus: boolean
   readonly hasRestoreCommand: boolean
-  /** `null`: it is turned off. */
+  /** `null` if the journal is turned off. */
   readonly journalDir: string | null
   readonly divergedWalDir: string | null
   readonly warnings: readonly string[]

@@ -23,15 +23,15 @@ export interface RevocableLock {
 /** Suspends the local PostgreSQL when its peer lease ends, whatever has become of the agent. */
 export interface PeerGuard {
   /**
-   * Takes over what an earlier agent left bound.
-   * @returns `null`: there is no such server. An agent before 5.1 has left no terms.
+   * Takes over the server that an earlier agent process left bound to the guard.
+   * @returns `null` if there is no such server. `terms` is `null` if an agent before 5.1 bound it.
    */
   inherit(): Promise<{ readonly terms: LeaseTerms | null } | null>
   /**
    * Binds the postmaster that runs now.
    * @param killAfterMs how long it may stay suspended
    * @param terms are kept for `inherit`
-   * @returns why that failed; `null`: it is bound
+   * @returns the reason for a failure, or `null` once the postmaster is bound
    */
   bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null>
   /** Replaces the terms that are kept for `inherit`. */
@@ -39,13 +39,13 @@ export interface PeerGuard {
   /** Never shortens the lease. */
   extend(until: Instant): void
   /**
-   * The guard runs, and the postmaster that runs now is the bound one.
-   * @param byPid it is enough that its process id exists, which is also what keeps PostgreSQL from starting a second postmaster
+   * Checks that the guard runs, and that the running postmaster is the bound one.
+   * @param byPid only checks that the process id exists, which is also what keeps PostgreSQL from starting a second postmaster
    */
   isWatching(byPid?: boolean): boolean
-  /** By the guard's own clock, which also counts while the host sleeps. */
+  /** Uses the guard's own clock, which keeps counting while the host is suspended. */
   hasExpired(): boolean
-  /** How long ago the lease ended, by the same clock; 0 or less: it has not. */
+  /** Returns the time since the lease ended, by the guard's clock. It is 0 or less while the lease runs. */
   expiredForMs(): number
   /** Resumes the server if it is suspended. */
   unbind(): Promise<void>
@@ -53,18 +53,21 @@ export interface PeerGuard {
   kill(): Promise<void>
 }
 
-/** One request to another member, sent once. No answer is a refusal, with the transport's reason. */
+/** Sends one request to another member, without retries. A missing answer counts as a refusal, with the transport error as its reason. */
 export type SendPeerLease = (apiUrl: string, request: PeerLeaseRequest, budget: Budget) => Promise<PeerLeaseAnswer>
 
 /** What the cycle sees of fast failover. */
 export interface FastFailoverHooks {
-  /** For the member key; `null`: the setting is off. */
+  /** Returns the state for the member key, or `null` if the setting is off. */
   state(): FastFailoverState | null
-  /** Of the last 24 hours; `null`: this member is not the leader, or has sent no heartbeats. */
+  /** Covers the last 24 hours. `null` if this member is not the leader, or has sent no heartbeats. */
   silences(): SilenceReport | null
   /** The voters that have just missed their heartbeats: for a whole timeout, or for half of it if too few are left to renew the lease. */
   lostVoters(): readonly string[]
-  /** Disarms, because the peer guard would not know a new postmaster. @returns false: the lock may be revoked */
+  /**
+   * Disarms fast failover before a start, because the guard would not know the new postmaster.
+   * @returns false if the voters may still revoke the lock
+   */
   allowsLaunch(): Promise<boolean>
   /** The former leader, for the few seconds in which a revocation proves that its server is fenced; else `null`. */
   revokedLeader(): string | null

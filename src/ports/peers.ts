@@ -10,13 +10,13 @@ export type PeerStatus =
   | {
       readonly kind: 'unreachable'
       readonly name: string
-      /** Its agent does answer, and says that its server is stopped, or at least no primary. */
+      /** The member's agent does answer, and says that its server is stopped, or at least is no primary. */
       readonly stopped?: true
-      /** Its server runs as a standby, but the end of its WAL is not proven. Only an operator's order promotes it. */
+      /** The member's server runs as a standby, but the end of its WAL is not proven. Only an operator's request promotes it. */
       readonly unproven?: true
       /**
-       * Its agent is about to start its server, and may take over then: from this position, or from a later one. `null`: the agent
-       * has not looked yet. Missing: nothing is known of a start.
+       * The member's agent is about to start its server, which may then take over from this position or a later one. The value is `null` if
+       * that agent has not read its position yet, and absent if no start is known.
        */
       readonly startsFrom?: { readonly lsn: Lsn; readonly timeline: Timeline | null } | null
     }
@@ -26,7 +26,7 @@ export type PeerStatus =
       readonly inRecovery: boolean
       /** 0 for a primary. */
       readonly lsn: WalEnd
-      /** See `Vote`. Missing: it is Patroni or an older release, and its position may be that of an unfinished replay. */
+      /** See `Vote`. Patroni and older releases leave this out, and their position may be that of an unfinished replay. */
       readonly follows?: string | null
       readonly replayed?: ReplayPoint
       readonly heardTimeline?: Timeline
@@ -35,29 +35,29 @@ export type PeerStatus =
       readonly timeline: Timeline | null
       readonly tags: Tags
       readonly watchdogFailed: boolean
-      /** In failsafe mode it runs without a store, or has consented that somebody does, less than one `ttl` ago. */
+      /** In failsafe mode, the member runs without the DCS, or consented less than one `ttl` ago that the primary does. */
       readonly failsafeActive?: true
-      /** It leads, and commits wait until another standby streams from it. Patroni and older releases do not say. */
+      /** The member leads, and its commits wait until another standby streams from it. Patroni and older releases do not report this. */
       readonly lacksStandby?: true
     }
 
 export interface PeerAddress {
   readonly name: string
   readonly apiUrl: string
-  /** Its agent has said that it ended in good order: that it does not answer is what is expected. */
+  /** The member's agent has announced a clean shutdown, so no answer is expected from it. */
   readonly stopped?: true
 }
 
-/** `leader`: does the leader's PostgreSQL answer you? `candidate`: do your own disk and postmaster work? */
+/** `leader` asks a member whether the leader's PostgreSQL answers it. `candidate` asks whether its own disk and postmaster work. */
 export type ProbeQuestion = 'leader' | 'candidate'
 
 /** `pending`: no result in time. `unavailable`: the member cannot run the probe, or does not know it. */
 export const PROBE_ANSWERS = ['passed', 'failed', 'pending', 'unavailable'] as const
 export type ProbeAnswer = (typeof PROBE_ANSWERS)[number]
 
-/** Talking with the other members' REST servers. */
+/** Calls the REST servers of the other members. */
 export interface Peers {
-  /** Asks all at once; answers in the order given. A member that does not answer in time is `unreachable`. */
+  /** Asks all members in parallel, and returns the answers in the given order. A member that does not answer in time is `unreachable`. */
   statuses(members: readonly PeerAddress[], budget: Budget): Promise<readonly PeerStatus[]>
   /** POST /failsafe on all at once. */
   askFailsafe(members: readonly PeerAddress[], body: FailsafeBody, budget: Budget): Promise<readonly FailsafeAnswer[]>

@@ -1,9 +1,12 @@
 import type { Json } from '../cluster/text/json.ts'
 
-/** The agent beside a member of the built-in Raft, as far as disaster recovery needs it. A witness has none. */
+/** Disaster recovery reaches the agent beside a member of the built-in Raft through this interface. A witness has no agent. */
 export interface RaftHost {
-  /** A `HostReport`, or `MEASURING`. It answers within two seconds. */
+  /** Returns a `HostReport` or `MEASURING` within two seconds. */
   describe(): Promise<Json>
-  /** Called every second. @param reason why this host must run no PostgreSQL; `null`: it may */
+  /**
+   * The Raft member calls this every second.
+   * @param reason why this host must not run PostgreSQL, or `null` if it may
+   */
   dismiss(reason: string | null): void
 }

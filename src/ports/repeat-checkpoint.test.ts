@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
 import { repeatCheckpoint } from './repeat-checkpoint.ts'
 
-/** @param lengths of the checkpoints in milliseconds; `null` fails */
+/** @param lengths how long each checkpoint takes, in milliseconds; `null` makes it fail */
 async function rounds(...lengths: readonly (number | null)[]): Promise<string> {
   let [now, count] = [0, 0]
   const outcome = await repeatCheckpoint({ now: () => now as Instant }, async () => {
@@ -19,7 +19,7 @@ test('the checkpoint is repeated until it is short', async () => {
   assert.equal(await rounds(3000, 400, 90, 40, 30), 'done after 4')
 })
 
-test('it is not repeated when it gets no shorter, when it fails, or without end', async () => {
+test('the repetition ends when a checkpoint is not much shorter, when one fails, or after eight rounds', async () => {
   assert.equal(await rounds(3000, 2900, 100), 'done after 2')
   assert.equal(await rounds(3000, null, 100), 'failed after 2')
   assert.equal(await rounds(...Array.from({ length: 20 }, (_, i) => 2 ** (30 - i))), 'done after 8')

@@ -2,14 +2,14 @@ import { elapsedMs } from '../cluster/time.ts'
 import type { Clock } from './clock.ts'
 
 const MOST_ROUNDS = 8
-/** Little is dirtied during a checkpoint of this length. */
+/** Clients dirty few pages during a checkpoint this short. */
 const SHORT_MS = 60
 /** A round that is not this much shorter than the one before shows that the disk or the write rate sets the limit. */
 const SHRINKS_TO = 0.8
 
 /**
- * Clients wait for the shutdown checkpoint, which writes what they dirtied during the CHECKPOINT before it. So that one is
- * repeated while it gets shorter.
+ * Clients wait for the shutdown checkpoint, which has to write the pages that they dirtied during the preceding CHECKPOINT. That CHECKPOINT
+ * is therefore repeated for as long as it gets shorter.
  */
 export async function repeatCheckpoint(
   clock: Pick<Clock, 'now'>,

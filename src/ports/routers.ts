@@ -1,35 +1,34 @@
 import type { Arrival, HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/reports/routing.ts'
 
-/** What came of asking the poolers to let their clients wait. */
+/** The outcome of asking the poolers to hold their clients. */
 export interface HoldReport {
-  /** Routers that were there to be asked. */
+  /** This many routers were asked. */
   readonly routers: number
-  /** Of these, how many have no transaction on this server any more. */
+  /** This many of them have no transaction left on this server. */
   readonly held: number
-  /** Transactions that had not ended: their clients see an error. */
+  /** This many transactions had not ended, so their clients see an error. */
   readonly open: number
   readonly tookMs: number
-  /** The names of those where clients do not wait: they did not answer, or could not do it. */
+  /** These routers do not hold their clients, because they did not answer or their attempt failed. */
   readonly unheld: readonly string[]
 }
 
-/** Those who lead clients to the primary (`matriarch router`, beside each pooler), as a primary that is about to stop sees them. */
+/** A primary that is about to stop reaches the routers through this interface. One `matriarch router` runs beside each pooler. */
 export interface Routers {
-  /** The names of those that are there. */
+  /** The names of the connected routers. */
   readonly present: readonly string[]
-  /** Asks them to let clients wait, and waits for their answers: `limitMs` at most, not at all where there is none. */
+  /** Asks the routers to hold their clients, and waits at most `limitMs` for the answers. Without routers it returns at once. */
   hold(because: HandoverReason, limitMs: number, signal: AbortSignal): Promise<HoldReport>
-  /** The stop is over, whatever came of it: if this server can be written to, clients go on here. */
+  /** Ends the hold, whether or not the stop succeeded. If this server is writable, the clients continue on it. */
   release(): void
 }
 
 /** What the REST server asks on behalf of routers. */
 export interface RoutingApi {
   /**
-   * The picture as soon as it is another one than `since`, at the latest after `waitMs`. As long as it waits, the router counts
-   * as present.
-   * @param request.scope the cluster that the router is for, where it says so: one of another cluster is answered at once, and never
-   * waited for
+   * A long poll: returns the picture as soon as its `seq` differs from `since`, and at the latest after `waitMs`. The router counts as
+   * present while it waits.
+   * @param request.scope the router's cluster, if it names one. A router of another cluster is answered at once, and never waited for.
    */
   picture(
     request: {
@@ -38,16 +37,19 @@ export interface RoutingApi {
       readonly since: string | null
       readonly waitMs: number
       readonly isPoolerFailing?: boolean
-      /** It is being removed on purpose. */
+      /** The router is being removed on purpose. */
       readonly isLeaving?: boolean
     },
     signal: AbortSignal,
   ): Promise<RoutingPicture>
-  /** The picture as it is now, for a router without valid credentials. It does not count as present. */
+  /** Returns the current picture to a router without valid credentials. Such a router does not count as present. */
   currentPicture(signal: AbortSignal): Promise<RoutingPicture>
-  /** @returns false: there is no such handover any more */
+  /** @returns false if that handover is already over */
   answer(answer: HoldAnswer): boolean
   arrive(arrival: Arrival): void
-  /** Waits until these routers have arrived in the present epoch. @returns those that have not */
+  /**
+   * Waits until these routers have reported their `Arrival` in the present epoch.
+   * @returns the routers that have not
+   */
   awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]>
 }

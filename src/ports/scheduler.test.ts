@@ -54,7 +54,7 @@ for (const [fault, job] of Object.entries(FAULTS))
     }
   })
 
-test('the tasks that the cycle waits for stand last, and run one after the other', async () => {
+test('the tasks that block the cycle come last, and run one after the other', async () => {
   assert.deepEqual(NAMES.slice(-2), NAMES.filter(blocksCycle))
   const { scheduler, clock, lines, end } = agent({
     configuration: { run: async () => void (await clock.sleep(500, end.signal), lines.push('configuration')) },
@@ -83,7 +83,7 @@ test('failures back off up to the maximum, and a success returns to the interval
   assert.deepEqual(pauses, [4, 8, 16, 32, 64, 64, 60, 4])
 })
 
-test('a new key restarts the schedule, also during a run, and without a key the task rests', async () => {
+test('a new key restarts the schedule, also during a run, and a task without a key does not run', async () => {
   const seconds: number[] = []
   let key: string | null = 'n1'
   const run = async (signal: AbortSignal): Promise<void> => {
@@ -120,7 +120,7 @@ test('a task repeats between cycles at its own pace, until the agent ends', asyn
   assert.deepEqual(moments, [0, 500, 1000, 1500, 2000])
 })
 
-test('a problem is reported before the next cycle, stays over a run without a verdict, and is logged once', async () => {
+test('a problem is reported before the next cycle, survives a run that says nothing about it, and is logged once', async () => {
   const outcomes: TaskOutcome[] = [{ problem: 'no file' }, { problem: 'no file' }, {}, { problem: null }]
   const { scheduler, problems, lines } = agent({ backupStorage: { run: () => outcomes.shift() ?? {} } })
   void scheduler.afterCycle()

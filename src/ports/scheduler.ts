@@ -18,8 +18,8 @@ export interface TaskOutcome {
 
 export interface Job {
   /**
-   * What the task works on, read after each cycle, also during a run. With a new key the schedule starts again; with `null` the
-   * task rests, and its backoff is reset.
+   * Identifies what the task works on. The scheduler reads it after each cycle, also during a run. A new key restarts the schedule. With
+   * `null` the task does not run, and its backoff is reset.
    */
   readonly key?: () => string | null
   readonly run: (signal: AbortSignal) => TaskOutcome | Promise<TaskOutcome> | Promise<void> | void
@@ -40,7 +40,7 @@ interface Task {
   readonly schedule: TaskSchedule
   readonly job: Job
   key: string | null
-  /** `null`: the end of the current run, or a timer, decides. */
+  /** `null` while the task runs, or waits for the timer of `repeatMs`. */
   dueAt: Instant | null
   running: Promise<void> | null
   failures: number

@@ -2,12 +2,12 @@ import type { Member } from '../cluster/keys/member.ts'
 import { type ClusterView, leaderMember } from '../cluster/keys/view.ts'
 import type { StandbyCluster } from '../cluster/settings/settings.ts'
 
-/** Whom a standby follows. A member's own recovery settings are never used; a standby cluster's commands may be added. */
+/** The server that a standby follows. That member's own recovery settings are never used, but a standby cluster's commands may be added. */
 export type Upstream =
   | {
       readonly kind: 'member'
       readonly member: Member
-      /** For catching up: a standby that may not lead keeps no slots for other members. */
+      /** This is set for catching up from another standby, because a standby that may not lead keeps no slots for other members. */
       readonly withoutSlot?: true
       readonly restoreCommand?: string
       readonly archiveCleanupCommand?: string

@@ -1,7 +1,7 @@
-/** A switchover waits so long for its candidates to read the hot blocks that they lack. */
+/** A switchover waits this long for its candidates to read the hot blocks that they lack. */
 export const TOP_UP_MS = 5_000
 
-/** How warm a member that could take over is. */
+/** How warm the cache of a member that could take over is. */
 export interface Warmth {
   /** The share of the primary's hot blocks that it has read, from 0 to 1; `null`: it has no list of them. */
   readonly ratio: number | null
@@ -17,7 +17,10 @@ export type HotList =
 export interface WarmingApi {
   /** `null`: this member is not to be warmed. */
   readonly warmth: Warmth | null
-  /** What this primary has in shared_buffers. @param isUrgent a switchover waits for it */
+  /**
+   * Lists the blocks in this primary's shared_buffers.
+   * @param isUrgent a switchover waits for the list
+   */
   hotList(isUrgent: boolean): Promise<HotList>
   /** Reads the hot blocks that this standby lacks. It resolves within `TOP_UP_MS`, even if the disk hangs. */
   topUp(): Promise<void>
