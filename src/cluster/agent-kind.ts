@@ -1,9 +1,9 @@
 import type { MemberData } from './keys/member.ts'
 
-/** Who runs a member. `unknown`: its key does not say, or says it in no way that we understand. */
+/** The program that runs a member. It is `unknown` if the member key has no version, or one that cannot be parsed. */
 export type AgentKind = 'matriarch' | 'patroni' | 'unknown'
 
-/** The numbers go on where those of Patroni end. */
+/** Matriarch's major versions begin where Patroni's end. */
 const FIRST_OF_OURS = 5
 
 export function agentKind({ agentVersion }: Pick<MemberData, 'agentVersion'>): AgentKind {

@@ -13,7 +13,7 @@ export interface TaskSchedule {
   /** The code for the problem that a run returns. A task with several codes reports them itself. */
   readonly problem?: ProblemCode
   readonly logsProblem?: true
-  /** The next task and the next cycle wait for it. Such tasks stand last, so that they delay no background work. */
+  /** The next task and the next cycle wait for this task. Such tasks come last in `TASKS`, so that they delay no background work. */
   readonly blocksCycle?: true
 }
 
@@ -47,7 +47,7 @@ export const TASKS = {
     backoff: { firstMs: MINUTE, maxMs: MINUTE },
     deadlineMs: 2 * MINUTE,
   },
-  /** The delay keeps it out of a failover, which is a series of reloads and short cycles. */
+  /** The delay keeps the check out of a failover, which is a series of reloads and short cycles. */
   accessFiles: {
     delayMs: 3000,
     everyMs: 3000,

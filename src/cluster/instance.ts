@@ -1,8 +1,11 @@
-/** What this member's PostgreSQL is to the cluster (spec postgres.md 1.2). `promoted`: promotion was requested, the end of recovery not seen yet. */
+/**
+ * The role of this member's PostgreSQL (spec postgres.md 1.2). `promoted` means that a promotion was requested, but the agent has not yet
+ * seen recovery end.
+ */
 export const ROLES = ['uninitialized', 'replica', 'primary', 'promoted', 'demoted', 'standby_leader'] as const
 export type Role = (typeof ROLES)[number]
 
-/** The order is the number that `/metrics` shows for the state; it never changes (spec rest-api.md 8.1). */
+/** `/metrics` shows a state as its index in this list, so the order must never change (spec rest-api.md 8.1). */
 export const INSTANCE_STATES = [
   'initializing new cluster',
   'initdb failed',
@@ -26,13 +29,13 @@ export function isStarting(state: InstanceState): boolean {
   return state === 'starting' || state === 'starting after custom bootstrap'
 }
 
-/** Role as other members spell it: members older than 4.0 say `master`. Unknown words are kept as text, they decide nothing. */
+/** Parses the role that another member publishes. Patroni before 4.0 says `master`. An unknown word gives `null`, and decides nothing. */
 export function parseRole(value: unknown): Role | null {
   if (value === 'master') return 'primary'
   return (ROLES as readonly unknown[]).includes(value) ? (value as Role) : null
 }
 
-/** The word under which role-specific configuration and callbacks know the role. */
+/** Returns the name that role-specific configuration and callbacks use for this role. */
 export function roleClass(role: Role): 'primary' | 'replica' | 'standby_leader' | null {
   switch (role) {
     case 'primary':

@@ -11,8 +11,8 @@ export function givesUpLogicalSlots(settings: Pick<ClusterSettings, 'standbyClus
 }
 
 /**
- * What deleting a replica's data would cost change data capture; `null`: nothing.
- * Copies on other replicas do not count: one command may delete them all, faster than their member keys say so.
+ * Names the logical slots that would be lost with this replica's data, or returns `null` if there are none.
+ * Copies on other replicas do not count, because one command may delete them all before their member keys show it.
  */
 export function lastSlotsWords(
   { view, settings }: { readonly view: ClusterView; readonly settings: ClusterSettings },
@@ -28,6 +28,6 @@ export function lastSlotsWords(
 function isLackedByPrimary(view: ClusterView, slot: string): boolean {
   const record = ofSlot(view.status.logicalSlots, slot)
   if (record) return isInterrupted(record)
-  // Patroni keeps no records, and publishes positions.
+  // Patroni keeps no slot records, but it publishes the positions of its slots.
   return (ofSlot(leaderMember(view)?.data.logicalSlots, slot) ?? ofSlot(view.status.slots, slot)) === undefined
 }

@@ -3,14 +3,14 @@
  * each name keeps the spelling it came with first.
  */
 export class NameSet {
-  /** By the name in small letters. */
+  /** The keys are the names in lower case. */
   readonly #names = new Map<string, string>()
 
   constructor(names: Iterable<string> = []) {
     for (const name of names) this.#add(name.toLowerCase(), name)
   }
 
-  /** Only while this set is being made. */
+  /** This may be called only while a new set is built, because sets are immutable. */
   #add(key: string, name: string): void {
     if (!this.#names.has(key)) this.#names.set(key, name)
   }
@@ -29,7 +29,7 @@ export class NameSet {
     return this.#names.has(name.toLowerCase())
   }
 
-  /** Sorted, so that what is written and logged does not depend on the way it was found. */
+  /** The names are sorted, so that written and logged values do not depend on the order of insertion. */
   names(): string[] {
     return [...this.#names.values()].sort()
   }

@@ -1,6 +1,6 @@
 /*
- * A PITR or a major upgrade of a promoted partner can erase from its history that it has left this site's timeline. Both leave their
- * time, though, and that is proof enough if it falls into this site's absence.
+ * A PITR or a major upgrade of a promoted partner can erase from its history that it has left this site's timeline. But both leave a
+ * timestamp, which is proof enough if it falls into this site's absence.
  *
  * Invariant: only what a writable partner did after this site's last known activity counts. So neither a lost site that has opened
  * again, nor an unrelated cluster that ran beside this one, closes the living site.
@@ -15,8 +15,8 @@ function createdMs(systemIdentifier: string | null | undefined): number {
 }
 
 /**
- * @param checkpointMs of this member's data; `NaN`: unknown, which proves nothing
- * @returns what the partner did in this site's absence; `null`: nothing is proved
+ * @param checkpointMs the time of the last checkpoint in this member's data, or `NaN` if it is unknown, which proves nothing
+ * @returns what the partner did in this site's absence, or `null` if nothing is proven
  */
 export function movedOn(partner: PartnerPrimary, own: OwnHistory, checkpointMs: number): string | null {
   const promotions = (own.recorded?.records ?? [])

@@ -14,7 +14,7 @@ const switchesOf = (ends: Switches) =>
       .join('\n'),
   )
 
-/** A site on timeline `on`. Its DCS has `recorded`, and the member's data came by `local`. */
+/** A site on timeline `on`. `recorded` is the history in its DCS, and `local` the history in the member's data directory. */
 function site(on: number | null, local: Switches, recorded: Switches | null = local): OwnHistory {
   const text = JSON.stringify(Object.entries(recorded ?? {}).map(([id, lsn]) => [Number(id), lsn, 'promoted']))
   return {
@@ -39,7 +39,7 @@ test('a member with old data or none judges by the history in the DCS', () => {
   assert.equal(leftAt(site(null, {}, null), { 1: 100 }), null)
 })
 
-test('a timeline number that was passed over hides no takeover, and proves none', () => {
+test('a skipped timeline number neither hides nor proves a takeover', () => {
   assert.equal(leftAt(site(3, { 1: 100 }, { 1: 100, 2: 100 }), { 1: 100, 3: 200 }), 3)
   assert.equal(leftAt(site(2, { 1: 100 }), { 1: 100, 3: 200 }), null)
 })
@@ -49,7 +49,7 @@ test('a PITR of the partner to before an earlier failover hides no takeover', ()
   assert.equal(leftAt(site(3, { 1: 100, 2: 50 }), { 1: 100, 2: 50, 3: 70 }), 3)
 })
 
-test('another database proves nothing', () => {
+test('a partner with another system identifier proves no takeover', () => {
   assert.equal(leftAt(site(1, {}), { 1: 100 }, '8'), null)
 })
 

@@ -58,7 +58,7 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
   const present = Math.max(own.local?.timeline ?? 0, clusterTimeline(own.recorded))
   const known = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
   const theirs = asWritten(partner.history)
-  // Both sites may have used one number for different timelines. A number that was passed over ends where its parent did.
+  // Both sites may have used one number for different timelines. A skipped number ends where its parent ended.
   const isShared = known.every(
     ({ timeline, switchpoint }) => theirs.findLast((one) => one.timeline <= timeline)?.switchpoint === switchpoint,
   )
@@ -66,8 +66,9 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
 }
 
 /**
- * `standby_cluster.rejoined`, which `demote-cluster --rejoin` begins as an empty list. A member that is not in it still has the data
- * of the lost site. The list ends with the section, when the cluster is promoted. @returns `null`: the site has not rejoined
+ * Reads `standby_cluster.rejoined`, which `demote-cluster --rejoin` creates as an empty list. A member that is not in the list still has
+ * the data of the lost site. Promoting the cluster removes the list with its section.
+ * @returns `null` if the site has not rejoined
  */
 export function rejoinedMembers(document: JsonObject): readonly string[] | null {
   const section = document['standby_cluster']

@@ -18,7 +18,7 @@ test('the five longest silences are kept, with their ends', () => {
   assert.equal(silences.summary(at(now)).observedMs, 2800)
 })
 
-test('overlaps are observed once, and gaps not at all', () => {
+test('overlapping silences count once as observed time, and the gaps between silences do not count', () => {
   const silences = new Silences()
   assert.deepEqual(silences.summary(at(0)), { observedMs: 0, longest: [] })
   silences.note(at(0), at(110))

@@ -31,12 +31,12 @@ export class Silences {
   #periods: readonly Period[] = []
   #coveredUntil: Instant | null = null
 
-  /** @param windowMs a silence is forgotten after so long, or up to a tenth of it earlier */
+  /** @param windowMs a silence is forgotten after this time, or up to a tenth of it earlier */
   constructor(windowMs: number = Number.POSITIVE_INFINITY) {
     this.#windowMs = windowMs
   }
 
-  /** No heartbeat arrived between these two. Silences may overlap, and the time between two that do not is not observed. */
+  /** Records that no heartbeat arrived between `from` and `to`. Silences may overlap. A gap between two silences counts as not observed. */
   note(from: Instant, to: Instant): void {
     const ms = elapsedMs(from, to)
     if (ms <= 0) return
@@ -73,8 +73,9 @@ export class Silences {
 const longestOf = (all: readonly Silence[]): readonly Silence[] => [...all].sort((a, b) => b.ms - a.ms).slice(0, KEPT)
 
 /**
- * The smallest `fast_failover_timeout` that this silence does not disturb: twice its length, rounded up to 0.1 s.
- * The pause behind it was at most half of that timeout. With the fifth between two heartbeats it stays below the lease of five sixths.
+ * Returns the smallest `fast_failover_timeout` that tolerates this silence: twice its length, rounded up to 0.1 s. The pause that caused
+ * the silence then takes at most half of the timeout. Heartbeats are a fifth of the timeout apart, so the pause and one interval together
+ * stay below the lease, which is five sixths of the timeout.
  * @returns `null`: no permitted timeout is long enough
  */
 export function smallestSafeTimeoutMs(silenceMs: number): number | null {

@@ -83,7 +83,7 @@ test('13.1 a failover that names the leader is a switchover', () => {
   assert.deepEqual(checked.request, { action: 'switchover', leader: 'a', candidate: 'b', scheduledAt: null })
 })
 
-test('13.1 member stands for an absent candidate, and an empty schedule means now', () => {
+test('13.1 the field member replaces an absent candidate, and an empty schedule means now', () => {
   const body = { leader: 'a', candidate: '', member: 'b', scheduled_at: '' }
   const checked = checkRequest('switchover', rawRequest(body), { paused: true, wallMs: NOW })
   assert.ok(checked.kind === 'valid')
@@ -188,7 +188,7 @@ for (const [action, keys, candidate, text] of PROGRESS)
     assert.equal(progress.kind === 'pending' ? progress.kind : progress.text, text)
   })
 
-test('13.3 who waited too long is told that it may still happen', () => {
+test('13.3 a client whose wait times out is told that the switchover may still happen', () => {
   const text = 'Switchover status unknown after 20 seconds; operation may still be in progress'
   assert.equal(statusUnknown('switchover', 20), text)
 })

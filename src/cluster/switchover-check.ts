@@ -9,18 +9,18 @@ import { isTruthy, textForm } from './text/values.ts'
 
 export type ManualAction = 'switchover' | 'failover'
 
-/** What somebody asks for; the leader is the one to switch away from. */
+/** An operator's request. `leader` is the member to switch away from. */
 export interface ManualRequest {
   readonly action: ManualAction
   readonly leader: string | null
   readonly candidate: string | null
-  /** Of a switchover without a candidate. */
+  /** A switchover without a candidate may name the site of the next leader. */
   readonly site?: string
   /** `null`: now. */
   readonly scheduledAt: Timestamp | null
-  /** Only if no client notices it. */
+  /** The leader refuses the switchover rather than end a client's transaction. */
   readonly gentle?: true
-  /** Also to a member that lacks logical slots. */
+  /** The candidate may lack logical slots. */
   readonly allowSlotLoss?: true
 }
 
@@ -32,7 +32,7 @@ export interface Refusal {
 
 export type RequestCheck = { readonly kind: 'valid'; readonly request: ManualRequest } | Refusal
 
-/** What a body or the options of the tool say, before anybody has looked at it. Empty values count as absent. */
+/** The fields of a request body, or the options of `matriarchctl`, before validation. Empty values count as absent. */
 export interface RawRequest {
   readonly leader: Json | undefined
   readonly candidate: Json | undefined
@@ -99,7 +99,7 @@ export function checkRequest(
 export type PossibilityCheck = { readonly kind: 'ask'; readonly members: readonly Member[] } | Refusal
 
 /**
- * Whether the cluster as the store shows it has somebody for this request (spec rest-api.md 13.2 rows 1 to 5).
+ * Checks whether the DCS lists a member that could fulfil this request (spec rest-api.md 13.2 rows 1 to 5).
  * @returns the members to ask whether they can take over: one good answer is enough, none is `noGoodCandidates`
  */
 export function checkPossibility(
@@ -140,7 +140,7 @@ export function unknownSite(
   return refused(412, `${action} is not possible: can not find members in site ${site}`)
 }
 
-/** None of the members asked can take over: unreachable, not allowed to, or without their watchdog. */
+/** Each member that was asked is unreachable, may not be promoted, or lacks its watchdog. */
 export function noGoodCandidates(action: ManualAction): Refusal {
   return refused(412, `${action} is not possible: no good candidates have been found`)
 }
@@ -149,7 +149,7 @@ function refused(status: Refusal['status'], text: string): Refusal {
   return { kind: 'refused', status, text }
 }
 
-/** What became of a request: read off the store while one waits (spec rest-api.md 13.3). */
+/** The outcome of a request so far, as the DCS shows it while the client waits (spec rest-api.md 13.3). */
 export type RequestProgress =
   | { readonly kind: 'succeeded'; readonly text: string }
   | { readonly kind: 'failed'; readonly text: string }
@@ -176,12 +176,12 @@ export function requestProgress(
   return { kind: 'pending' }
 }
 
-/** The text when the time to wait is over and nothing is known. */
+/** The client gets this text if its wait times out before the outcome is known. */
 export function statusUnknown(action: ManualAction, waitedSeconds: number): string {
   return `${title(action)} status unknown after ${waitedSeconds} seconds; operation may still be in progress`
 }
 
-/** The REST answer has no code for it, and Patroni's has these words too. */
+/** This matches the text, because the REST answer has no code for an unknown outcome. Patroni's answer has the same words. */
 export function isStatusUnknown(answer: string): boolean {
   return answer.toLowerCase().includes('status unknown')
 }

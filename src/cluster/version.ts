@@ -1,2 +1,2 @@
-/** Published in the member key and by REST: members of other versions decide by it, so it is dotted integers from 4.1 on. */
+/** The member key and the REST API publish this. Other members compare it, so it must be dotted integers, and 4.1 or later. */
 export const VERSION = '5.4.0'

@@ -1,7 +1,7 @@
 import type { MemberProblem } from './member-problem.ts'
 import { reasonsOf } from './problem-reason.ts'
 
-/** The kernel's words. */
+/** These are the system's messages for ENOSPC and EDQUOT. */
 const NO_ROOM = /(No space left on device|Disk quota exceeded)$/
 
 /**

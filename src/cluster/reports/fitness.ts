@@ -2,7 +2,7 @@ import { isVersionBelow } from '../keys/member.ts'
 import { type ClusterView, leaderMember, memberNamed } from '../keys/view.ts'
 import type { MemberProblem, ProblemCode } from './member-problem.ts'
 
-/** Problems that a standby lives with, and that break queries once it is the primary. */
+/** These problems do not stop a standby, but they break queries once it is the primary. */
 const DEFECTS: Readonly<Partial<Record<ProblemCode, string>>> = {
   library_missing: 'lacks a library',
   collation_mismatch: 'has other collation versions',
@@ -16,7 +16,7 @@ export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
 
 /**
  * The defects that would be new to clients if this member took over. One that the leader has too changes nothing for them.
- * @param ofLeader its problems by its own answer, which is newer than its member key
+ * @param ofLeader the leader's problems from its own REST answer, which is newer than its member key
  */
 export function unfitness(
   view: ClusterView,
@@ -24,7 +24,7 @@ export function unfitness(
   ofLeader: readonly MemberProblem[] = [],
 ): readonly MemberProblem[] {
   const leader = leaderMember(view)?.data
-  // The silence of a leader that makes no such checks says nothing about it.
+  // An older leader makes no such checks, so it may have the same defects without reporting them.
   if (leader && isVersionBelow(leader.agentVersion, CHECKS_SINCE)) return []
   const own = memberNamed(view, name)?.data.problems ?? []
   const shared = [...(leader?.problems ?? []), ...ofLeader]
@@ -54,7 +54,7 @@ function causesOf({ code, text }: MemberProblem): {
   return { causes: causes.length > 0 ? causes : [list], count: Number(count), isCut }
 }
 
-/** After the member's name; `null`: nothing is known against it. */
+/** @returns words that follow the member's name in a message, or `null` if no defect is known */
 export function unfitnessWords(view: ClusterView, name: string, ofLeader?: readonly MemberProblem[]): string | null {
   const words = unfitness(view, name, ofLeader).map(({ code }) => DEFECTS[code])
   return words.length === 0 ? null : words.join(' and ')

@@ -7,7 +7,7 @@ export interface WalPlace {
   readonly lsn: Lsn
 }
 
-/** What an agent tells `matriarchctl recover` of its data. It goes by Raft's port: without a DCS an agent may serve no REST API. */
+/** What an agent tells `matriarchctl recover` about its data. It uses the Raft port, because an agent without a DCS may serve no REST API. */
 export interface HostReport {
   readonly name: string
   /** `null`: its data directory holds no database. */
@@ -17,7 +17,7 @@ export interface HostReport {
   readonly walEnd: WalPlace | null
   /** Why its data directory may lack WAL that it has confirmed. */
   readonly doubt: string | null
-  /** Of the last transaction that a running standby has replayed. */
+  /** The commit time of the last transaction that a running standby has replayed. */
   readonly lastCommitAt: string | null
   readonly isNofailover: boolean
   /** The dynamic configuration that it has in force. */

@@ -6,12 +6,12 @@ import type { HandoverReason } from './routing.ts'
 /**
  * The steps of a cycle that the journal keeps, by kind and name, each with its details.
  *
- * Names and details are stored in files, given by `GET /journal`, and read there by other versions: `matriarchctl why`
- * shows a step that it does not know as it is. So add names and details, and do not change the meaning of old ones.
- * Positions are bytes of WAL, as numbers; times that end in `Ms` are milliseconds.
+ * These names and details are stored in files and served by `GET /journal`, where other versions read them. `matriarchctl why` prints a
+ * step that it does not know unchanged. So you may add names and details, but must not change the meaning of old ones.
+ * Positions are WAL offsets in bytes, and fields that end in `Ms` are milliseconds.
  */
 
-/** What the agent noticed. `null` instead of details: the name says it all. */
+/** What the agent noticed. A step of type `null` has no details. */
 export type Seen = {
   /** The leader key changed hands, as this member saw it. `null`: no member holds the key. `wasShutDown`: the old leader stopped PostgreSQL cleanly. */
   readonly leader: {
@@ -20,7 +20,7 @@ export type Seen = {
     readonly ttlMs: number
     readonly wasShutDown?: true
   }
-  /** Of a primary in a synchronous mode, whenever it has changed. `doWait`: by every setting that the agent can see. */
+  /** A primary in a synchronous mode records each change of this. `doWait` takes every setting that the agent can see into account. */
   readonly 'commits wait for a standby': { readonly timeline: number; readonly doWait: boolean }
   /** `stalledMs` counts from the first cycle that saw it, up to `loop_wait` after the fault. */
   readonly 'synchronous standby stalled': {
@@ -30,7 +30,7 @@ export type Seen = {
   }
   readonly 'standby caught up': { readonly member: string }
   readonly 'promotion stalled': { readonly stalledMs: number; readonly pendingBytes: number }
-  /** Only after a promotion that outlasted its action. */
+  /** This is recorded only for a promotion that outlasted its long action. */
   readonly 'promotion finished': null
   readonly 'store unreachable': { readonly reason: string }
   readonly 'PostgreSQL is not running': {
@@ -40,11 +40,11 @@ export type Seen = {
   }
   /** The postmaster has replaced all its children, as it does when one of them has crashed. */
   readonly 'backend crashed': null
-  /** `at`: when it struck, in milliseconds since 1970; found out later. */
+  /** `at` is when the guard fenced the server, in milliseconds since 1970. The agent learns of it only later. */
   readonly 'lease guard struck': { readonly at: number; readonly pid: number }
-  /** The guard had suspended PostgreSQL. `lost`: it was then killed, because the leader key was gone; else it was resumed. */
+  /** The guard had suspended PostgreSQL. If `lost`, the leader key was gone and the server was killed. Otherwise the server was resumed. */
   readonly 'peer lease expired': { readonly because: string; readonly lost: boolean }
-  /** The voter that revoked the key has told this member. That voter's journal may be unreadable later. */
+  /** The voter that revoked the key has told this member. This member records it too, because that voter's journal may be unreadable later. */
   readonly 'leader key revoked': { readonly leader: string }
   /** The `failover` key as it is stored: `member` is the candidate. */
   readonly 'failover request': {
@@ -53,7 +53,7 @@ export type Seen = {
     readonly scheduled_at?: string
     readonly recovery?: boolean
   }
-  /** Somebody wants something changed. `by`: the user whose password was given; `from`: the address. */
+  /** A client asks for a change. `by` is the user whose password it gave, and `from` is its address. */
   readonly 'REST request': {
     readonly request: string
     readonly by: string | null
@@ -61,7 +61,7 @@ export type Seen = {
     /** The work that a restart is part of. */
     readonly for?: RestartPurpose
   }
-  /** What a person has to mend at this member, whenever that has changed; empty: nothing any more. */
+  /** Each change of this member's problems is recorded. An empty list means that all are resolved. */
   readonly problems: { readonly texts: readonly string[]; readonly codes?: readonly string[] }
   /** `forMs`: how long the stall had lasted when the agent recognized it. */
   readonly 'stall began': StallDetail
@@ -79,7 +79,7 @@ export type RestartPurpose = (typeof RESTART_PURPOSES)[number]
 /** What the agent asked of the store. */
 export type Asked = {
   readonly 'acquire lock': StoreAnswer
-  /** By the member that has just made the cluster. */
+  /** The member that has just bootstrapped the cluster takes the lock this way. */
   readonly 'take lock': StoreAnswer
   readonly 'renew lock': StoreAnswer
 }
@@ -91,9 +91,9 @@ type StoreAnswer =
 
 /** What the agent decided, apart from the rule that ended its cycle. */
 export type Decided = {
-  /** `rule`: of those who may lead (src/ha/leadership). */
+  /** `rule` names one of the rules in src/ha/leadership. */
   readonly 'stand back': { readonly because: string; readonly rule: string }
-  /** `leader`, `candidate`: as the operator named them. */
+  /** `leader` and `candidate` are the names that the operator gave. */
   readonly 'refuse request': {
     readonly because: string
     readonly leader: string | null
@@ -119,10 +119,10 @@ export type Done = {
   readonly 'begin action': ActionDetail
   readonly 'end action': ActionDetail & { readonly tookMs: number; readonly failed?: true }
   readonly 'accept request': { readonly action: string; readonly candidate: string | null }
-  /** `because: null`: its time is over. */
+  /** `because` is `null` if the request has expired. */
   readonly 'dismiss request': { readonly because: string | null }
   readonly demote: { readonly mode: string }
-  /** `routers`: how many were asked; `held`: at so many no transaction was left; `open`: those that had not ended. */
+  /** `routers` were asked, and `held` of them had no transaction left. `open` counts the transactions that had not ended. */
   readonly 'let clients wait': {
     readonly because: HandoverReason
     readonly routers: number
@@ -132,7 +132,7 @@ export type Done = {
   }
   readonly 'stop PostgreSQL': { readonly mode: string; readonly outcome: string; readonly tookMs: number }
   readonly 'stop PostgreSQL for shutdown': { readonly outcome: string; readonly releasedEarly: boolean }
-  /** Fast failover. `voters`: those that consented. `silentMs`: since the last heartbeat of `leader`. */
+  /** In fast failover, `voters` consented to the revocation. `silentMs` is the time since the last heartbeat of `leader`. */
   readonly 'revoke leader key': {
     readonly leader: string
     readonly voters: readonly string[]
@@ -177,10 +177,10 @@ export type Done = {
   readonly 'set synchronous_standby_names': { readonly text: string | null }
 }
 
-/** `text`: the words of the log. */
+/** `text` is the action's name in the log. */
 type ActionDetail = { readonly action: LongActionKind; readonly text: string }
 
-/** How a member stands that might take over. */
+/** The verdict on a member that might take over. */
 export type Verdict =
   | 'fit'
   | 'unreachable'
@@ -198,7 +198,7 @@ export type Verdict =
   | 'too-far-behind'
   | 'old-timeline'
 
-/** Where a member that was considered stands, and where the one stands that considered it. */
+/** `lsn` and `timeline` belong to the candidate, and `ownLsn` to the member that judged it. */
 export type Position = {
   readonly lsn?: number
   readonly ownLsn?: number
@@ -221,7 +221,7 @@ type Step<K extends keyof JournalSteps> = {
   }
 }[keyof JournalSteps[K]]
 
-/** How far another member is, as it answered. */
+/** The WAL position that another member reported. */
 interface MemberAsked {
   readonly kind: 'asked'
   readonly what: `status of ${string}`
@@ -237,8 +237,8 @@ interface MemberConsidered {
   readonly detail: { readonly verdict: Verdict } & Position
 }
 
-/** One step as the decisions write it down. */
+/** One step, as the HA code records it. */
 export type JournalEvent = Step<'saw'> | Step<'asked'> | Step<'decided'> | Step<'did'> | MemberAsked | MemberConsidered
 
-/** The rest of a call that writes a step down: its details, or nothing where it has none. */
+/** The remaining arguments of a call that records a step: its details, or none if the step has no details. */
 export type Details<T> = T extends null ? readonly [] : readonly [detail: T]

@@ -1,6 +1,6 @@
 /**
- * What may run for long beside the cycle, with the words that the log has for it. The words are interface: tools outside
- * match lines such as `updated leader lock during restart`. Decisions look at the kind alone.
+ * These actions may run for long beside the cycle. Their log texts are part of the interface, because outside tools match lines such as
+ * `updated leader lock during restart`. Decisions use only the kind, and never the text.
  */
 const TEXTS = {
   bootstrap: () => 'bootstrap',
@@ -29,11 +29,11 @@ export type LongActionKind = keyof typeof TEXTS
 
 export interface LongAction {
   readonly kind: LongActionKind
-  /** For the log and for people. */
+  /** This text is only for display. */
   readonly text: string
 }
 
-/** @param facts what the words of this kind name: the source of a copy, the kind of a request */
+/** @param facts the arguments of this kind's text, such as the source of a copy or the kind of a request */
 export function longAction<K extends LongActionKind>(kind: K, ...facts: Parameters<(typeof TEXTS)[K]>): LongAction {
   const text: (...facts: readonly string[]) => string = TEXTS[kind]
   return { kind, text: text(...facts) }

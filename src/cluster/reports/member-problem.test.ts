@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemberProblems, PROBLEM_CODES, PROBLEMS, parseProblems, problemsJson } from './member-problem.ts'
 
-test('a problem is told once, replaced by a newer text, and gone when it is mended', () => {
+test('a problem is listed once, a newer text replaces it, and it disappears when it is resolved', () => {
   const problems = new MemberProblems()
   problems.report('cannot_rewind', 'pg_rewind is missing')
   problems.report('access_file_refused', 'line 3')
@@ -19,7 +19,7 @@ test('a problem is told once, replaced by a newer text, and gone when it is mend
   assert.deepEqual(problemsJson(problems.list), {})
 })
 
-test('what is published is read again', () => {
+test('published problems are parsed back unchanged', () => {
   const problems = new MemberProblems()
   problems.report('parameter_refused', 'work_mem\n= many')
   const published = problemsJson(problems.list)
@@ -27,7 +27,7 @@ test('what is published is read again', () => {
   assert.deepEqual(parseProblems(published['problems']), problems.list)
 })
 
-test('problems in the store are bounded, whatever stands there', () => {
+test('problems from the DCS are limited in number and length, and malformed ones are ignored', () => {
   for (const odd of [undefined, null, 'text', 5, {}, [null, 1, 'x', [], { code: 'x' }, { text: 7 }]])
     assert.deepEqual(parseProblems(odd), [])
   const many = Array.from({ length: 1000 }, () => ({ code: 'tomorrow', text: `\u001b[31m${'x'.repeat(10_000)}` }))

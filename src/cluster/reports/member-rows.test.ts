@@ -86,7 +86,7 @@ test('7.2 a cluster is shown as in the worked example', () => {
   })
 })
 
-test('7.2 nothing is paused or scheduled in a cluster at rest', () => {
+test('7.2 a cluster without a pause or a scheduled switchover shows neither field', () => {
   const shown = clusterDocument(cluster({ ...HEALTHY, failover: { leader: 'n1', member: 'n2' } }), settings(), 'demo')
   assert.deepEqual(Object.keys(shown), ['members', 'scope'])
 })
@@ -107,7 +107,7 @@ for (const [name, document, role] of ROLES)
     assert.equal(row(name, {}, SYNC, document)['role'], role)
   })
 
-test('7.2 the leader shows its state, all others their replication state first, the standby leader too', () => {
+test('7.2 a primary shows its state, and every other member, even a standby leader, prefers its replication state', () => {
   const member = { state: 'running', replication_state: 'in archive recovery' }
   assert.equal(row('n1', member)['state'], 'running')
   assert.equal(row('n2', member)['state'], 'in archive recovery')

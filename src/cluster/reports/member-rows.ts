@@ -8,7 +8,7 @@ import { parseTimestamp, printTimestamp } from '../text/timestamp.ts'
 import { type Lsn, parseLsn, printLsn } from '../wal/lsn.ts'
 import { problemsJson } from './member-problem.ts'
 
-/** What a member is to the cluster, as tables and `GET /cluster` say it. */
+/** A member's role, as tables and `GET /cluster` show it. */
 export type RowRole = 'leader' | 'standby_leader' | 'sync_standby' | 'quorum_standby' | 'replica'
 
 export interface WalPosition {
@@ -21,11 +21,11 @@ export interface WalPosition {
 export interface RowPositions {
   readonly receive: WalPosition | null
   readonly replay: WalPosition | null
-  /** The one position that members before 4.1 publish. */
+  /** Patroni before 4.1 publishes only this position. */
   readonly location: WalPosition | null
 }
 
-/** One member as people and tools see it: the source of `GET /cluster`, of every table and of the tool's JSON. */
+/** `GET /cluster`, every table of members and the JSON of `matriarchctl` are made from these rows. */
 export interface MemberRow {
   readonly name: string
   readonly role: RowRole
@@ -35,7 +35,7 @@ export interface MemberRow {
   readonly host: string | null
   /** `null` only where there is no host. */
   readonly port: number | null
-  /** Copied from the member key, where present there: see `COPIED_KEYS`; and `problems` and `unready_slots`. */
+  /** This holds those `COPIED_KEYS` that the member key has, and also `problems` and `unready_slots`. */
   readonly published: JsonObject
   /** `null` for the holder of the lock. */
   readonly positions: RowPositions | null
@@ -99,8 +99,8 @@ function text(value: Json | undefined): string {
 }
 
 /**
- * A member on another timeline that does not stream is as far behind as nobody can tell: its position may even be beyond the
- * leader's. One that streams is on its way through the older timelines.
+ * The lag of a member on another timeline is unknown, and its position may even be beyond the leader's. A member that streams is the
+ * exception, because it is catching up through the older timelines.
  */
 function isOnLeadersTimeline({ data }: Member, view: ClusterView): boolean {
   const leaders = leaderMember(view)?.data.timeline ?? null
@@ -109,7 +109,7 @@ function isOnLeadersTimeline({ data }: Member, view: ClusterView): boolean {
   )
 }
 
-/** @param leaderLsn `null`: it says nothing about this member */
+/** @param leaderLsn `null` if the leader's position cannot be compared with this member's */
 function position(value: Json | undefined, leaderLsn: Lsn | null): WalPosition | null {
   const lsn = parseLsn(value)
   return lsn ? { lsn, lag: leaderLsn === null ? null : Math.max(0, leaderLsn - lsn) } : null
@@ -128,7 +128,7 @@ export function memberAddress(member: Member): Pick<MemberRow, 'host' | 'port'> 
   return host === '' ? { host: null, port: null } : { host, port: url?.[3] ? Number(url[3]) : 5432 }
 }
 
-/** A row as `GET /cluster` and the tool's JSON show it. */
+/** Formats a row for `GET /cluster` and for the JSON of `matriarchctl`. */
 export function memberRowJson(row: MemberRow): JsonObject {
   return {
     name: row.name,
@@ -151,7 +151,7 @@ function positionJson(prefix: string, at: WalPosition | null): JsonObject {
   return { [`${prefix}lag`]: at?.lag ?? 'unknown', [`${prefix}lsn`]: at ? printLsn(at.lsn) : 'unknown' }
 }
 
-/** A switchover that waits for its time: `at` in ISO form with its offset. */
+/** `at` is in ISO 8601, with its UTC offset. */
 export interface ScheduledSwitchover {
   readonly at: string
   readonly from: string | null

@@ -43,12 +43,12 @@ export function reasonsOf({ code, text }: Pick<Problem, 'code' | 'text'>): reado
   return NEXT_SENTENCE.test(text) ? [...found, 'advice_in_text'] : found
 }
 
-/** The part of an agent's text that says what is wrong. */
+/** The first sentence of an agent's text says what is wrong. */
 export function firstSentence(text: string): string {
   return text.replace(NEXT_SENTENCE, '')
 }
 
-/** What a text of `shutdown_waits` names. It takes any text, because older journals have no codes. */
+/** Extracts what the shutdown waits for from a text of `shutdown_waits`. It accepts any text, because older journals have no codes. */
 export function awaitedByShutdown(text: string): string | null {
   return /^the shutdown of PostgreSQL waits for (.+)/.exec(text)?.[1] ?? null
 }

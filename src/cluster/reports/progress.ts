@@ -38,7 +38,7 @@ const FAILOVER_BLOCKERS = ['disabled', 'paused', 'rate_limit', 'no_candidate', '
 export type FailoverBlocker = (typeof FAILOVER_BLOCKERS)[number]
 
 export interface StallFailover {
-  /** Until the primary gives up the leader lock; `null`: that cannot be foreseen. */
+  /** The time until the primary gives up the leader lock, or `null` if that cannot be predicted. */
   readonly inMs: number | null
   readonly blockedBy: FailoverBlocker | null
 }
@@ -74,7 +74,7 @@ export function standbyStall({ stalls }: ProgressVerdict): Stall | null {
   return stalls.find(({ cause }) => BLOCK_REPLAY.includes(cause)) ?? null
 }
 
-/** The part of a status document; nothing for a healthy member. */
+/** Returns the field `progress` of a status document. A healthy member has no such field. */
 export function progressJson({ stalls, failover }: ProgressVerdict): JsonObject {
   if (stalls.length === 0) return {}
   return {

@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 
-/** How a member finds its own server when it looks into it. `away`: it does not answer, or there is none. */
+/** What a member finds when it queries its own server. `away` means that the server does not answer or does not exist. */
 export type ServerSeen = 'writable' | 'standby' | 'away'
 
 const SERVER_SEEN: readonly string[] = ['writable', 'standby', 'away'] satisfies ServerSeen[]
@@ -10,34 +10,34 @@ export type HandoverReason = 'switchover' | 'shutdown' | 'restart' | 'upgrade'
 
 const REASONS: readonly string[] = ['switchover', 'shutdown', 'restart', 'upgrade'] satisfies HandoverReason[]
 
-/** While there is one, the clients of this primary should wait: it stops as soon as the poolers have answered. */
+/** During a handover the poolers should hold this primary's clients, because it stops as soon as the routers have answered. */
 export interface Handover {
   readonly id: string
   readonly because: HandoverReason
   /** How long the primary waits for the poolers at most. */
   readonly limitMs: number
-  /** Since it was announced; older agents do not say. It does not change `seq`. */
+  /** The time since the handover was announced. Older agents leave it out, and its growth does not change `seq`. */
   readonly ageMs?: number
 }
 
-/** What one member tells those who lead clients to the primary: `GET /routing`. */
+/** The answer of `GET /routing`, from which routers learn where to send clients. */
 export interface RoutingPicture {
-  /** Another one whenever anything else here has changed; also after a restart of the agent. */
+  /** This changes whenever any other field changes, and when the agent restarts. */
   readonly seq: string
   readonly scope: string
   readonly member: string
   readonly systemIdentifier: string | null
-  /** Grows whenever clients move between the clusters of an upgrade; 0: there was none. The higher one is right. */
+  /** This grows whenever clients move between the clusters of an upgrade, and is 0 before the first move. The higher epoch wins. */
   readonly epoch: number
   /** `recovered_at` of its dynamic configuration. A member with a lower one was left behind by a disaster recovery. Absent before 5.1. */
   readonly recoveredAt?: number
   /** Its cluster is a standby cluster, or stays closed because its partner site was promoted. Absent before 5.3. */
   readonly yieldsToPartner?: true
-  /** Said by the member of its own server only. */
+  /** A member reports only on its own server. */
   readonly server: ServerSeen
-  /** Of a writable server; else `null`. */
+  /** `null` unless the server is writable. */
   readonly timeline: number | null
-  /** A standby that is good for clients who only read: near the primary, and not taken out by `noloadbalance`. */
+  /** The server is a standby that may serve read-only clients: its lag is small, and it has no `noloadbalance` tag. */
   readonly reads: boolean
   /** Where clients reach this server. */
   readonly host: string
@@ -47,7 +47,7 @@ export interface RoutingPicture {
   readonly handover: Handover | null
 }
 
-/** What came of holding the clients of one pooler. `busy`: some transactions have not ended in time. */
+/** The outcome of holding the clients of one pooler. `busy` means that some transactions did not end in time. */
 export type HoldOutcome = 'held' | 'busy' | 'failed'
 
 const OUTCOMES: readonly string[] = ['held', 'busy', 'failed'] satisfies HoldOutcome[]
@@ -55,14 +55,14 @@ const OUTCOMES: readonly string[] = ['held', 'busy', 'failed'] satisfies HoldOut
 /** What a router answers to a handover: `POST /routing`. */
 export interface HoldAnswer {
   readonly router: string
-  /** Its id. */
+  /** The `id` of the handover. */
   readonly handover: string
   readonly outcome: HoldOutcome
   /** Transactions that have not ended. */
   readonly open: number
 }
 
-/** A router leads its clients to the member that it tells so, in this epoch: `POST /routing`. */
+/** With this `POST /routing`, a router tells a member that it now sends its clients there, in this epoch. */
 export interface Arrival {
   readonly router: string
   readonly epoch: number
@@ -105,7 +105,7 @@ export function printRoutingPicture(picture: RoutingPicture): JsonObject {
 /** More members than any cluster has. */
 const MEMBERS_MAX = 200
 
-/** @returns `null`: it is not the answer of a member of ours, and nothing in it counts */
+/** @returns `null` if the value is not the answer of a Matriarch member, in which case none of it is used */
 export function parseRoutingPicture(value: Json | undefined): RoutingPicture | null {
   if (!isObject(value)) return null
   const { seq, scope, member, system_identifier: systemIdentifier, server, timeline, host, port } = value
@@ -132,7 +132,7 @@ export function parseRoutingPicture(value: Json | undefined): RoutingPicture | n
   }
 }
 
-/** @returns `undefined`: it is none */
+/** @returns `undefined` if the value is malformed */
 function parseHandover(value: Json | undefined): Handover | null | undefined {
   if (value === null) return null
   if (!isObject(value)) return undefined
@@ -146,7 +146,7 @@ export function printHoldAnswer(answer: HoldAnswer): JsonObject {
   return { ...answer }
 }
 
-/** @returns what is wrong with it, as text */
+/** @returns the answer, or a text that says what is wrong with it */
 export function parseHoldAnswer(value: JsonObject): HoldAnswer | string {
   const { router, handover, outcome, open } = value
   if (typeof router !== 'string' || !isRouterName(router)) return 'router: expected 1 to 64 letters, digits and . : _ -'
@@ -158,7 +158,7 @@ export function parseHoldAnswer(value: JsonObject): HoldAnswer | string {
 
 const isCount = (value: Json | undefined): value is number => Number.isInteger(value) && (value as number) > 0
 
-/** It is written into the configuration of a pooler: nothing in it may mean anything there. */
+/** The host is written into a pooler's configuration, so it must not contain a character with a special meaning there. */
 function isHost(host: string): boolean {
   return /^[A-Za-z0-9.:_-]{1,253}$/.test(host)
 }

@@ -29,7 +29,7 @@ for (const [before, next, after] of [
     assert.equal(server(before, next).state, after)
   })
 
-test('a server that nobody here started or ended has the state of its postmaster', () => {
+test('a server that this agent neither started nor stopped takes its state from whether its postmaster runs', () => {
   const found = server('running')
   found.settle('stopped')
   assert.equal(found.state, 'stopped')
@@ -38,7 +38,7 @@ test('a server that nobody here started or ended has the state of its postmaster
   assert.equal(found.state, 'running')
 })
 
-test('only a change is told, and counts as the beginning of the state', () => {
+test('only a real change calls the listener and restarts the time of the state', () => {
   let now = 0
   let told = 0
   const one = new Server(

@@ -4,8 +4,8 @@ import type { Instant } from '../time.ts'
 const STARTING: readonly InstanceState[] = ['starting', 'starting after custom bootstrap']
 
 /**
- * States that follow from certain others only. A server that was stopped while it restarted is no failed restart, and one
- * that did not run has not crashed: there the state stays what it is.
+ * These states can follow only the listed ones, and otherwise the state stays unchanged. For example, stopping a server during its restart
+ * is no failed restart, and a server that was not running cannot crash.
  */
 const ONLY_AFTER: Readonly<Partial<Record<InstanceState, readonly InstanceState[]>>> = {
   'start failed': STARTING,
@@ -14,8 +14,8 @@ const ONLY_AFTER: Readonly<Partial<Record<InstanceState, readonly InstanceState[
 }
 
 /**
- * The one place that keeps role and state of the server beside this agent. An agent knows nothing of its server when it
- * begins: it has none, and that one is stopped (spec postgres.md 1.2).
+ * Only this class keeps the role and the state of the local server. A new agent knows nothing about its server, so it begins with
+ * `uninitialized` and `stopped` (spec postgres.md 1.2).
  */
 export abstract class ServerStatus {
   readonly #now: () => Instant
@@ -51,7 +51,7 @@ export abstract class ServerStatus {
     this.#onChange?.()
   }
 
-  /** Something begins with the server, or has come to its end. */
+  /** Changes the state, unless `ONLY_AFTER` forbids that transition. */
   enters(state: InstanceState): void {
     if (state === this.#state || ONLY_AFTER[state]?.includes(this.#state) === false) return
     this.#state = state
@@ -59,7 +59,7 @@ export abstract class ServerStatus {
     this.#onChange?.()
   }
 
-  /** Takes the state from whether the server lives: nobody here has started or ended it. */
+  /** Derives the state from whether the postmaster runs, for a server that this agent has neither started nor stopped. */
   settle(ended: 'stopped' | 'crashed'): void {
     this.enters(this.isAlive() ? 'running' : ended)
   }

@@ -81,7 +81,7 @@ test('a replay point reaches the candidates, and only for the run of the server 
   assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })
 
-test('a vote passes on a timeline that the DCS lacks, and none otherwise', () => {
+test('a vote names a timeline only if the agent has heard of one that the DCS lacks', () => {
   const heard = (voter: Parameters<typeof voteOf>[1]) => parseVote(printVote(voteOf(RESTARTED, voter)))?.heardTimeline
   assert.deepEqual([heard({ ...VOTER, heardTimeline: timeline(3) }), heard(VOTER)], [3, undefined])
 })

@@ -11,9 +11,9 @@ import { memberAddress } from './member-rows.ts'
 export interface Vote {
   /** `null`: unknown. */
   readonly walEnd: WalEnd | null
-  /** Its data directory may lack WAL that it has confirmed, so waiting for its position is of no use. */
+  /** The standby's data directory may lack WAL that the standby has confirmed, so it is useless to wait for its position. */
   readonly isIncomplete: boolean
-  /** The holder of the lock, once this standby has stopped confirming the WAL of the primary before; else `null`. */
+  /** This names the holder of the lock once the standby has stopped confirming the previous primary's WAL. Until then it is `null`. */
   readonly follows: string | null
   readonly replayed?: ReplayPoint
   /** A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS. */

@@ -27,7 +27,7 @@ export interface WorkProgress {
 
 /** An operation that a member is running. */
 export interface RunningWork extends WorkProgress {
-  /** `reinitialization`, `full backup` */
+  /** A name such as `reinitialization` or `full backup`. */
   readonly operation: string
 }
 
@@ -127,7 +127,7 @@ export function progressDocument(progress: WorkProgress): JsonObject {
   }
 }
 
-/** @returns `null`: it is no result of `progressDocument` */
+/** @returns `null` unless the document has the form that `progressDocument` writes */
 export function parseWorkProgress(document: Json | undefined): WorkProgress | null {
   if (!isObject(document) || typeof document['step'] !== 'string') return null
   const files = parseAmount({
@@ -158,6 +158,6 @@ export function parseBaseBackupLine(line: string): Amount | null {
   const found = /^\s*(\d+)\/(\d+) kB \(\d+%\), \d+\/\d+ tablespaces?/.exec(line)
   if (!found) return null
   const [doneBytes, total] = found.slice(1).map((kilobytes) => Number(kilobytes) * 1024) as [number, number]
-  // The size is an estimate made before: the database may grow meanwhile. 0: none was made.
+  // The total is an estimate from before the copy, and the database may grow meanwhile. It is 0 if no estimate was made.
   return { doneBytes, totalBytes: total === 0 ? null : Math.max(total, doneBytes) }
 }

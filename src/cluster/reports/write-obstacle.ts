@@ -2,8 +2,9 @@ import type { Role } from '../instance.ts'
 import type { MemberProblem } from './member-problem.ts'
 
 /**
- * Why the holder of the leader lock takes no writes, by its member key. It has the lock from before its promotion begins.
- * @param role `null`: it has published none @returns `null`: nothing that it has published speaks against writes
+ * Says why the leader takes no writes, judging by its member key. A member holds the lock before its promotion begins.
+ * @param role `null` if the member has published none
+ * @returns `null` if nothing that the member has published speaks against writes
  */
 export function writeObstacle(role: Role | null, problems: readonly MemberProblem[]): string | null {
   const textOf = (wanted: MemberProblem['code']) => problems.find(({ code }) => code === wanted)?.text

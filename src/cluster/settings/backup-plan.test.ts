@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lastDueMs, nextDueMs, parseBackupPlan, parseSchedule } from './backup-plan.ts'
 
-test('a schedule has the same moments for everybody, whenever it is asked', () => {
+test('the due times of a schedule do not depend on when they are computed', () => {
   const cases = [
     ['daily 02:00', '2026-12-17T01:59:59Z', '2026-12-16T02:00:00Z'],
     ['daily 02:00', '2026-12-17T02:00:00Z', '2026-12-17T02:00:00Z'],
@@ -19,7 +19,7 @@ test('a schedule has the same moments for everybody, whenever it is asked', () =
   }
 })
 
-test('what is no schedule is none', () => {
+test('a malformed schedule is refused', () => {
   for (const text of [
     '',
     'daily',
@@ -49,7 +49,7 @@ test('a section with bad values still makes backups', () => {
   })
 })
 
-test('no backup is deleted by a retention that cannot be read as a whole', () => {
+test('a retention with one invalid value deletes no backup', () => {
   assert.deepEqual(parseBackupPlan({ keep_full: 3 })?.retention, { fullBackups: 3, days: 0 })
   assert.deepEqual(parseBackupPlan({ keep_days: '30' })?.retention, { fullBackups: 1, days: 30 })
   for (const keep_days of ['a month', 0, -1, []])

@@ -5,15 +5,15 @@ import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { BOOLEAN, type Kind, optional, setting, table } from './setting.ts'
 
 /**
- * When something is due again and again. All moments are on one grid in UTC, counted from 1970: whoever asks, on whatever host and
- * whatever happened meanwhile, finds the same ones. No change of summer time moves or doubles them.
+ * A recurring due time. All due times lie on one grid in UTC that starts in 1970, so every host computes the same ones, whatever has
+ * happened in between. Daylight saving time neither moves nor doubles them.
  */
 export type Schedule = { readonly everyMs: number; readonly offsetMs: number } | Cron
 
 export const BACKUP_TOOLS = ['pgbackrest', 'wal-g'] as const
 export type BackupToolName = (typeof BACKUP_TOOLS)[number]
 
-/** What is never deleted: the newest full backups, and all that restores a moment of the last days. */
+/** The agent never deletes the newest `fullBackups` full backups, nor anything that a restore to a moment of the last `days` needs. */
 export interface Retention {
   readonly fullBackups: number
   readonly days: number
@@ -24,7 +24,7 @@ export interface BackupPlan {
   readonly tool: BackupToolName
   /** Words of the command that starts the tool. */
   readonly command: readonly string[]
-  /** `null`: named as the cluster. */
+  /** `null` if the stanza has the cluster's name. */
   readonly stanza: string | null
   /** Which of pgBackRest's repositories gets the backups. */
   readonly repository?: number
@@ -34,7 +34,7 @@ export interface BackupPlan {
   readonly isExternal?: true
   /** A replica makes the scheduled backups. Only WAL-G can do that without access to the primary's files. */
   readonly isFromStandby?: true
-  /** Since then the former writer of the repository has been gone. */
+  /** The former writer of the repository has been gone since this time. */
   readonly takeOverMs?: number
   readonly full: Schedule
   readonly incremental: Schedule | null
@@ -56,7 +56,7 @@ const WEEKDAYS = ['thursday', 'friday', 'saturday', 'sunday', 'monday', 'tuesday
 
 export const SCHEDULE_FORMS = '`daily 02:00`, `sunday 02:00` (UTC), `every 6 hours`, or a cron expression'
 
-/** Reads `daily 02:00`, `sunday 02:00`, `every 6 hours`, `30 1 * * *`; `null`: it is none. */
+/** Parses `daily 02:00`, `sunday 02:00`, `every 6 hours` or `30 1 * * *`, and returns `null` for anything else. */
 export function parseSchedule(value: Json | undefined): Schedule | null {
   const text = typeof value === 'string' ? value.trim().toLowerCase().slice(0, 40) : ''
   const interval = /^every (?:(\d{1,4}) )?(minute|hour|day|week)s?$/.exec(text)
@@ -95,7 +95,10 @@ export function parseBackupTool(value: Json | undefined): BackupToolName | null 
 
 export const TAKE_OVER_FORM = 'a time with its zone, such as 2026-12-17T17:30:00Z'
 
-/** A time and not a switch: left in a manifest, it cannot give a later copy the repository of a cluster that has written since. */
+/**
+ * `take_over` is a time and not a switch. So if it stays in a manifest, a later clone cannot take over the repository of a cluster that has
+ * written to it since.
+ */
 export function parseTakeOver(value: Json | undefined): number | null {
   const at = typeof value === 'string' && /\d:\d\d/.test(value) ? parseTimestamp(value) : null
   return at && epochMs(at)
@@ -190,7 +193,7 @@ export const BACKUP_SETTINGS = /* @__PURE__ */ table(() => ({
   }),
 }))
 
-/** A typing error in one of the two must not delete what it was meant to keep. */
+/** If either setting is invalid, nothing is deleted, because a typing error must not delete the backups that the setting was meant to keep. */
 function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Retention | null {
   if (keep_full === null && keep_days === null) return null
   const fullBackups = keep_full === null ? 1 : BACKUP_SETTINGS.keep_full.parse(keep_full)
@@ -198,7 +201,7 @@ function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Ret
   return fullBackups === undefined || days === undefined ? null : { fullBackups, days }
 }
 
-/** @returns `null` where nothing is to be backed up. A value that cannot be read is as if it were not set. */
+/** @returns `null` if nothing is to be backed up. An invalid value counts as unset. */
 export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   if (!isObject(section)) return null
   const rows = BACKUP_SETTINGS

@@ -2,7 +2,7 @@ import { CronPattern } from 'croner'
 import { utcTimestamp } from '../text/timestamp.ts'
 
 export interface Cron {
-  /** Since midnight, ascending. */
+  /** The due times of a day, in milliseconds since midnight and in ascending order. */
   readonly timesMs: readonly number[]
   readonly dates: readonly number[]
   readonly months: readonly number[]
@@ -12,7 +12,7 @@ export interface Cron {
 }
 
 const DAY_MS = 86_400_000
-/** From one 29 February to the next. */
+/** Two leap days can be eight years apart. */
 const DAYS_MAX = 8 * 366
 /** Enough to list every value of every field. */
 const LENGTH_MAX = 1000
@@ -63,14 +63,17 @@ function parseFields(text: string): Cron | null {
   }
 }
 
-/** Released forms that the library refuses or reads otherwise: a step beyond its field; weekdays `1/2` (up to 7) and `0-sun` (Sunday only). */
+/**
+ * Rewrites forms that earlier releases accepted, and that the library refuses or reads differently: a step larger than its field, the
+ * weekdays `1/2` (which run up to 7), and `0-sun` (which is Sunday only).
+ */
 function forLibrary(field: string, index: number): string {
   const size = FIELD_SIZES[index] ?? 1
   const bounded = field.replace(/(?<=\/)\d+/g, (step) => String(Math.min(Number(step), size)))
   return index === 5 ? bounded.replace(/(?<=^|,)(\w+)\//g, '$1-7/').replace(/\b0+-sun/gi, '0-0') : bounded
 }
 
-/** Only the library's parser: its scheduler reads the clock. */
+/** Only the library's parser is used, because its scheduler reads the clock. */
 function patternOf(text: string): CronPattern | null {
   try {
     return new CronPattern(text, undefined, { mode: '5-or-6-parts', sloppyRanges: true })
@@ -83,7 +86,7 @@ function valuesOf(flags: readonly number[], lowest: number): readonly number[] {
   return flags.flatMap((flag, index) => (flag ? [lowest + index] : []))
 }
 
-/** @param day since 1970 */
+/** @param day the number of days since 1970 */
 function isDue({ dates, months, weekdays, needsBoth }: Cron, day: number): boolean {
   const at = utcTimestamp(day * DAY_MS)
   const fits = [dates.includes(at.day), weekdays.includes((day + THURSDAY) % 7)]

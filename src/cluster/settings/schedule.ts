@@ -1,7 +1,7 @@
 import type { Json } from '../text/json.ts'
 import { epochMs, localDate, parseTimestamp, type Timestamp } from '../text/timestamp.ts'
 
-/** What can be put off to a given time; the word stands in the texts. */
+/** These operations can be scheduled. The word appears in the error messages. */
 export type Schedulable = 'switchover' | 'restart'
 
 export type ScheduleCheck =
@@ -9,8 +9,8 @@ export type ScheduleCheck =
   | { readonly kind: 'refused'; readonly status: 400 | 422; readonly text: string }
 
 /**
- * Whether a time is one for which something may be planned: readable, with a zone, not in the past (spec rest-api.md
- * 11.1 and 13.1 row 5, with the texts that clients know).
+ * A scheduled time must be readable, have a time zone and not lie in the past. The refusals have the texts that clients know (spec
+ * rest-api.md 11.1 and 13.1 row 5).
  */
 export function checkSchedule(value: Json, what: Schedulable, nowWallMs: number): ScheduleCheck {
   const at = typeof value === 'string' ? parseTimestamp(value, localDate(nowWallMs)) : null

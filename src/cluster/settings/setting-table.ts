@@ -17,16 +17,16 @@ export const LEAST_SECONDS = { ttl: 20, loopWait: 1, retryTimeout: 3 } as const
 /** Seconds. Storage snapshots and migrations of virtual machines stall a healthy primary for several seconds. */
 export const MINIMUM_STALL_TIMEOUT = 20
 const MINIMUM_QUICK_STALL_TIMEOUT = 5
-/** 68 years. No lease is longer, and no store takes one. */
+/** This is 68 years. No DCS accepts a longer lease. */
 const SECONDS_MAX = 2 ** 31 - 1
-/** Longer than a minute no client waits. */
+/** No client waits for longer than a minute. */
 const HOLD_LIMIT_MAX_S = 60
 
 const SECONDS = whole('a whole number of seconds')
 const BYTES = whole('a whole number of bytes, without a unit')
 const NUMBER = whole('a whole number')
 
-/** Python's int(): whole numbers and their decimal text; a fraction is cut. */
+/** Parses like Python's int(): it accepts whole numbers and their decimal text, and truncates a fraction. */
 const TIMING: Kind<number> = {
   ...SECONDS,
   parse: (value) => {
@@ -52,7 +52,7 @@ const STALL_TIMEOUT = seconds(
   (given) => Number.isInteger(given) && (given === 0 || (given >= MINIMUM_QUICK_STALL_TIMEOUT && given <= SECONDS_MAX)),
 )
 
-/** `undefined`: it is not set, or not valid beside the other settings. */
+/** @returns `undefined` if the timeout is unset, or is invalid together with the other settings */
 export function stallTimeout(document: JsonObject): number | undefined {
   const given = STALL_TIMEOUT.parse(document['primary_stall_timeout'])
   if (!given || given >= MINIMUM_STALL_TIMEOUT) return given
@@ -65,7 +65,7 @@ const PEER_LEASE = seconds('a number of seconds from 1 to 10 (from 0.5 with sync
   isPeerLeaseMs(Math.round(given * 1000)),
 )
 
-/** `undefined`: it is not set, or not valid beside the other settings. */
+/** @returns `undefined` if the timeout is unset, or is invalid together with the other settings */
 export function peerLeaseTimeout(document: JsonObject): number | undefined {
   const given = PEER_LEASE.parse(document['fast_failover_timeout'])
   if (given === undefined || !isShortTimeout(Math.round(given * 1000))) return given
@@ -127,7 +127,7 @@ const MAPPINGS: Kind<readonly JsonObject[]> = {
   schema: { type: 'array', items: { type: 'object' } },
 }
 
-/** A name that is none is kept where it is a text: a router that cannot be there is missed, which says what is wrong. */
+/** A text that is no valid router name stays in the list. That router is then reported as missing, which shows the mistake. */
 const ROUTERS: Kind<readonly string[]> = {
   parse: (value) => items(value)?.filter((one) => typeof one === 'string'),
   fits: (value) => items(value)?.every((one) => typeof one === 'string' && isRouterName(one)) ?? false,
@@ -202,7 +202,7 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     {
       meaning:
         'Seconds that a running primary may make no progress before it fails over; at least 20, or 0 to only report. With `fast_failover` and `synchronous_mode`, a hung disk may get as little as 5. Default: the greater of `ttl` and 20, or of `ttl` and an explicit `primary_start_timeout`.',
-      // `off` must not pass for "not set": that leaves the failover on.
+      // `off` must not count as unset, because that would leave the failover on.
       validates: 'empty',
       isOurs: true,
     },
@@ -332,12 +332,12 @@ export const ROUTING_SETTINGS = /* @__PURE__ */ table(() => ({
   }),
 }))
 
-/** Its other keys are those of a member's file: see `src/config/sections/section-postgresql.ts`. */
+/** The other keys of this section are those of a member's file: see `src/config/sections/section-postgresql.ts`. */
 export const POSTGRESQL_SETTINGS = /* @__PURE__ */ table(() => ({
   use_slots: setting(BOOLEAN, true, { meaning: 'Standbys have replication slots.', inFile: { kind: 'boolean' } }),
 }))
 
-/** As much of a row as validation needs. */
+/** The part of a row that validation needs. */
 type SettingRule = Omit<Setting, 'meaning' | 'schema'>
 type Rules = readonly (readonly [dotted: string, rule: SettingRule])[]
 

@@ -7,7 +7,7 @@ import { parseBool, parseInteger } from '../text/values.ts'
 export interface Kind<T> {
   /** `undefined`: the value is missing or invalid. */
   readonly parse: (value: Json | undefined) => T | undefined
-  /** Stricter than `parse`, where that salvages the valid items of a list, or where a value needs other settings. */
+  /** Validation uses this instead of `parse` where `parse` salvages the valid items of a list, or where validity depends on other settings. */
   readonly fits?: (value: Json, document: JsonObject) => boolean
   /** Follows "expected: " in the message about an invalid value. */
   readonly expected: string
@@ -29,7 +29,7 @@ interface Notes {
   readonly otherwise?: string
   /** What is in force in place of an invalid value, where that is not the default. */
   readonly instead?: string
-  /** Usually `false`, `0` and empty values mean "not set". These rows validate them, and with `null` that too. */
+  /** Validation usually takes `false`, `0` and empty values as unset. With `empty` it checks them too, and with `null` it also checks `null`. */
   readonly validates?: 'empty' | 'null'
   readonly inFile?: FileRule
   /** Patroni 4.1 has no such key, so the REST API can refuse an invalid value without breaking a client of Patroni. */
@@ -38,7 +38,7 @@ interface Notes {
 
 /** One key of the dynamic configuration: its parser, default, validation and documentation. */
 export interface Setting<T = unknown> extends Kind<T>, Notes {
-  /** As a user would write it. */
+  /** The default, as a user would write it. */
   readonly default?: Json
 }
 

@@ -29,7 +29,7 @@ test('configuration 5.3 timings are adjusted as in the examples', () => {
     assert.deepEqual(adjustedTiming(document).timing, { ttl, loopWait, retryTimeout }, JSON.stringify(document))
 })
 
-test('configuration 5.3 every adjustment is told', () => {
+test('configuration 5.3 every adjustment of a timing gives a warning', () => {
   assert.deepEqual(adjustedTiming({ ttl: 30, loop_wait: 20 }).warnings, [
     'Violated the rule "loop_wait + 2*retry_timeout <= ttl", where ttl=30 and retry_timeout=10. Adjusting loop_wait from 20 to 10',
   ])
@@ -51,7 +51,7 @@ test('configuration 5.4 a timing that is no whole number leaves the last good on
       )
 })
 
-test('a standby cluster is not promoted because a text stands where its section was', () => {
+test('a standby cluster is not promoted when a text replaces its standby_cluster section', () => {
   const before = settings({ standby_cluster: { host: 'far' } })
   assert.equal(clusterSettings({ standby_cluster: 'far' }, DEFAULT_TIMING, before).standbyCluster?.host, 'far')
   assert.equal(clusterSettings({ standby_cluster: null }, DEFAULT_TIMING, before).standbyCluster, null)

@@ -49,12 +49,12 @@ export interface ClusterSettings {
   readonly quickStallTimeoutMs: number | null
   /** False where the stall timeout is taken from an explicit `primary_start_timeout`, which has no rate limit. */
   readonly limitsStallFailovers: boolean
-  /** As configured; in force only when positive and synchronous mode is on: see `primaryStopLimitMs`. */
+  /** This is the configured value. It applies only if it is positive and synchronous mode is on: see `primaryStopLimitMs`. */
   readonly primaryStopTimeoutMs: number
   readonly primaryRaceBackoffMs: number
-  /** What is configured. A standby cluster never is synchronous: see `syncMode`. */
+  /** This is the configured mode. `syncMode` gives the mode in force, because a standby cluster is never synchronous. */
   readonly synchronousMode: SyncMode
-  /** False while it is suspended. */
+  /** This is false while `strict_mode_suspended` is set. */
   readonly synchronousModeStrict: boolean
   readonly isStrictModeSuspended: boolean
   /** Seconds since 1970; 0: the cluster was never recovered. */
@@ -85,7 +85,7 @@ export interface ClusterSettings {
   readonly useSlots: boolean
   /** Permanent slots, name to attributes, as written. */
   readonly permanentSlots: JsonObject
-  /** `slots` is no mapping: any slot may be meant. */
+  /** `slots` is not a mapping, so the agent cannot tell which slots the user meant to keep. */
   readonly hasUnreadableSlots: boolean
   readonly ignoreSlots: readonly JsonObject[]
   /** By logical slot: gaps up to this position are accepted. */
@@ -94,9 +94,9 @@ export interface ClusterSettings {
   readonly managesStandbySlots: boolean
   /** How long a primary that is about to stop waits for the poolers to hold their clients. */
   readonly routingHoldLimitMs: number
-  /** Routers without which no primary is stopped as planned. */
+  /** A planned stop of the primary is refused without these routers. */
   readonly routingRequired: readonly string[]
-  /** A standby that is farther behind gets no clients that only read. */
+  /** A standby with a larger lag gets no read-only clients. */
   readonly routingMaxLagBytes: number
   /** `null`: this cluster does not look after its backups itself. */
   readonly backup: BackupPlan | null
@@ -114,7 +114,7 @@ export const DEFAULT_TIMING: Timing = /* @__PURE__ */ table(() => ({
   retryTimeout: SETTINGS.retry_timeout.read(undefined),
 }))
 export const MINIMUM_TIMING: Timing = LEAST_SECONDS
-/** With the lease guard a short lease is safe: what it saves is the time until another member may take over. */
+/** The lease guard makes a short lease safe, and a short lease lets another member take over sooner. */
 export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
 
 /** The keys of the timings in the document. */
@@ -123,7 +123,7 @@ export const TIMING_KEYS = { ttl: 'ttl', loop_wait: 'loopWait', retry_timeout: '
 /**
  * The three timings in seconds, adjusted to the rule loop_wait + 2 * retry_timeout <= ttl, with the warnings that
  * explain each change (spec configuration.md 5.3).
- * @param lastGood what counts where the document has something that is no whole number
+ * @param lastGood replaces a value in the document that is not a whole number
  */
 export function adjustedTiming(
   document: JsonObject,
@@ -160,10 +160,9 @@ export function adjustedTiming(
 }
 
 /**
- * Reads the settings out of the dynamic configuration document. A value that cannot be read is as if it were not
- * set: one bad key never stops a cluster.
+ * Reads the settings from the dynamic configuration. An invalid value counts as unset, so that one bad key never stops a cluster.
  * @param timing the adjusted timing in force
- * @param previous the settings in force until now: a standby cluster is not promoted because of a typing error
+ * @param previous the settings in force until now, so that a typing error does not promote a standby cluster
  */
 export function clusterSettings(
   document: JsonObject,
@@ -306,7 +305,7 @@ export function syncMode(settings: ClusterSettings): SyncMode {
   return settings.standbyCluster ? 'off' : settings.synchronousMode
 }
 
-/** At least so many synchronous standbys, or commits wait: 1 in strict mode. */
+/** Commits wait while there are fewer synchronous standbys than this. */
 export function minimumSync(settings: ClusterSettings): number {
   return settings.synchronousModeStrict ? 1 : 0
 }

@@ -15,7 +15,7 @@ for (const [text, host, port] of CASES)
     assert.deepEqual(splitHostPort(text, 5432), { host, port })
   })
 
-test('an address for others is that of one host', () => {
+test('an advertised address must name exactly one host', () => {
   for (const good of ['db1:5432', 'db1', '10.0.0.1:5432', '[::1]:5432', 'db_1.example.org:1'])
     assert.equal(isOneHost(good), true, good)
   for (const bad of ['10.0.0.1 10.0.0.2:5432', 'a,b:5432', 'http://a:8008', '', ' db1:5432', 'user@db1:5432'])

@@ -19,16 +19,16 @@ function withoutBrackets(address: string): string {
   return address.trim().replace(/^\[|\]$/g, '')
 }
 
-/** The opposite: brackets around an IPv6 address, the port left out where there is none (spec configuration.md 1.5). */
+/** Reverses `splitHostPort`. An IPv6 address gets brackets, and a missing port is left out (spec configuration.md 1.5). */
 export function joinHostPort(host: string, port: string | null): string {
   const shown = host.includes(':') ? `[${host}]` : host
   return port === null || port === '0' ? shown : `${shown}:${port}`
 }
 
-/** What an address that others are told must be. */
+/** Error messages use this text for an advertised address that fails `isOneHost`. */
 export const ONE_HOST = 'the address of one host is expected, such as db1:5432'
 
-/** Whether the text names a single host; a list of them, or words, is an address for nobody. */
+/** Checks that the text names a single host, because a client cannot connect to a list of hosts or to several words. */
 export function isOneHost(text: string): boolean {
   return /^(\[[\da-f:.]+\]|[^\s,/@]+)$/i.test(splitHostPort(text, null).host)
 }
@@ -50,7 +50,7 @@ export function hostOf(url: string): string | null {
   }
 }
 
-/** What is sent there does not leave this host. */
+/** Traffic to such a host does not leave this machine. */
 export function isLoopback(host: string | null): boolean {
   return /^(?:localhost|::1|127(?:\.\d{1,3}){3})$/.test(host ?? '')
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseJson } from './json.ts'
 
-test('what is nested deeper than anything of ours is no document: it could be parsed, but neither compared nor printed', () => {
+test('JSON that is nested more than 100 deep is refused like malformed JSON', () => {
   const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth)
   assert.equal(JSON.stringify(parseJson(nested(100))), nested(100))
   assert.equal(parseJson(nested(101)), undefined)

@@ -16,7 +16,7 @@ export function isTexts(json: Json | undefined): json is readonly string[] {
   return Array.isArray(json) && json.every((item) => typeof item === 'string')
 }
 
-/** Nothing of ours is nested so deep. What is nested thousands of times can be parsed, but neither compared nor printed. */
+/** No document of ours is nested this deep. JSON with thousands of levels can be parsed, but comparing or printing it overflows the stack. */
 const DEPTH_MAX = 100
 
 /** @returns the parsed document, or `undefined` when the text is not JSON (`null` is a document) or nested too deep. */

@@ -1,4 +1,4 @@
-/** `84 kB`, `1.2 MB`: decimal, as people say it. */
+/** Formats a size in decimal units, such as `84 kB` or `1.2 MB`. */
 export function bytesText(bytes: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB']
   let value = Math.max(0, bytes)
@@ -10,7 +10,7 @@ export function bytesText(bytes: number): string {
   return `${unit === 0 || value >= 9.95 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`
 }
 
-/** `13 s`, `2 min`, `3 h`, `4 days`: as much as somebody needs who asks how long it has been so. */
+/** Formats a duration roughly, in one unit: `13 s`, `2 min`, `3 h` or `4 days`. */
 export function spanText(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1000))
   if (seconds < 100) return `${seconds} s`

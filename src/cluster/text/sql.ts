@@ -2,7 +2,7 @@ export function quoteIdentifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`
 }
 
-/** Right whatever standard_conforming_strings says. The blank keeps the `E` apart from a keyword before it. */
+/** The result is correct with any value of standard_conforming_strings. The space separates the `E` from a keyword before it. */
 export function quoteLiteral(text: string): string {
   const quoted = `'${text.replaceAll("'", "''").replaceAll('\\', '\\\\')}'`
   return text.includes('\\') ? ` E${quoted}` : quoted

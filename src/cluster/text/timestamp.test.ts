@@ -73,7 +73,7 @@ for (const text of REFUSED)
     assert.equal(parseTimestamp(text, TODAY), null)
   })
 
-test('a time without a date is refused where nobody says what today is', () => {
+test('a time without a full date is refused unless the caller gives the date of today', () => {
   assert.equal(parseTimestamp('10:00'), null)
   assert.equal(parseTimestamp('Wed 10:00'), null)
   assert.equal(parseTimestamp('May 1 10:00'), null)
@@ -149,7 +149,7 @@ test('epochMs counts the offset and the microseconds', () => {
   assert.equal(epochMs({ ...at, offsetMinutes: null }), null)
 })
 
-test('the local zone is that of the date, and a given zone is kept', () => {
+test('a time without a zone gets the local offset of its date, and a given zone is kept', () => {
   const given = parseTimestamp('2030-05-01T10:00+03:00')
   assert.ok(given)
   assert.equal(withLocalZone(given).offsetMinutes, 180)

@@ -1,14 +1,14 @@
 // oxlint-disable no-restricted-globals -- Date serves calendar arithmetic and the machine's zone here; nothing reads the clock.
 /**
- * Moments as people write them: calendar fields with the offset they were given. The fields are kept as written, so
- * that a time is shown back in the zone of whoever asked (spec ctl.md 6, rest-api.md 2.5).
+ * A date and time with the UTC offset that it was given. The fields are kept as written, so that the time is shown back in the user's own
+ * zone (spec ctl.md 6, rest-api.md 2.5).
  */
 export interface Timestamp extends CalendarDate {
   readonly hour: number
   readonly minute: number
   readonly second: number
   readonly microsecond: number
-  /** Minutes east of Greenwich; `null`: no zone was given, or one that nobody can know for sure (`EST`). */
+  /** Minutes east of UTC. `null` if no zone was given, or an ambiguous abbreviation such as `EST`. */
   readonly offsetMinutes: number | null
 }
 
@@ -86,7 +86,7 @@ function hourOf(time: TimeParts): number | null {
   return (hour % 12) + (half === 'pm' ? 12 : 0)
 }
 
-/** @returns minutes, `null` for none or one that is not known, `undefined` for what is not a zone at all */
+/** @returns the offset in minutes, `null` for a missing or ambiguous zone, and `undefined` for text that is no zone */
 function parseZone(text: string): number | null | undefined {
   if (text === '') return null
   const zone = ZONE.exec(text)
@@ -213,7 +213,7 @@ export function printSeconds(wallMs: number): string {
   return printTimestamp({ ...localTimestamp(wallMs), microsecond: 0, offsetMinutes: null }, ' ')
 }
 
-/** `YYYY-MM-DD HH:MM:SS UTC`: for people on hosts in different zones. */
+/** Prints `YYYY-MM-DD HH:MM:SS UTC`, for readers on hosts in different time zones. */
 export function printUtcSeconds(wallMs: number): string {
   return `${printTimestamp(utcTimestamp(wallMs), ' ').slice(0, 19)} UTC`
 }

@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import type { Json } from './json.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, roundHalfEven, textForm } from './values.ts'
 
-test('configuration 1.2 truthiness: not empty, not zero, not null, not false; the text "false" is truthy', () => {
+test('configuration 1.2 every value but an empty one, zero, null and false is truthy, even the text "false"', () => {
   const truthy: readonly Json[] = ['false', 'off', '0', ' ', 1, -1, true, [0], { a: null }]
   const falsy: readonly (Json | undefined)[] = ['', 0, false, null, undefined, [], {}]
   for (const value of truthy) assert.equal(isTruthy(value), true, JSON.stringify(value))
   for (const value of falsy) assert.equal(isTruthy(value), false, JSON.stringify(value))
 })
 
-test('configuration 1.2 the text form is the one that logs have always had', () => {
+test('configuration 1.2 values are printed as Python prints them', () => {
   const table: readonly (readonly [Json, string])[] = [
     [true, 'True'],
     [false, 'False'],
@@ -30,7 +30,7 @@ test('configuration 1.3 booleans are parsed in any case, everything else is unde
   for (const value of ['y', 'n', '', 'enabled', 2, null, [], undefined]) assert.equal(parseBool(value), undefined)
 })
 
-test('configuration 1.4 integers: bases, fractions rounded half to even, units', () => {
+test('configuration 1.4 integers may be octal or hexadecimal and have a unit, and fractions round half to even', () => {
   const table: readonly (readonly [Json | undefined, string | undefined, number | undefined])[] = [
     ['010', undefined, 8],
     ['08', undefined, undefined],
@@ -66,7 +66,7 @@ test('configuration 1.4 integers: bases, fractions rounded half to even, units',
     assert.equal(parseInteger(value, unit), expected, `${JSON.stringify(value)} ${unit}`)
 })
 
-test('configuration 1.4 reals: no octal, units, no final rounding', () => {
+test('configuration 1.4 real numbers may have a unit, are never octal, and are not rounded at the end', () => {
   const table: readonly (readonly [Json, string | undefined, number | undefined])[] = [
     ['010', undefined, 10],
     ['0x10', undefined, undefined],
@@ -88,7 +88,7 @@ test('configuration 1.4 half is rounded to the even neighbour', () => {
   )
 })
 
-test('configuration 1.4 what is no number that can be used is none: names of methods as units, digits without end', () => {
+test('configuration 1.4 a unit that is the name of a JavaScript method, and a huge number, are refused', () => {
   for (const text of [
     '5 constructor',
     '5 toString',

@@ -1,6 +1,6 @@
 import type { Json } from './json.ts'
 
-/** The text form of a value as operators know it from logs: `True`, `False`, `None`, plain numbers and strings (spec configuration.md 1.2). */
+/** Prints a value as Python does, which operators know from Patroni's logs: `True`, `False`, `None` (spec configuration.md 1.2). */
 export function textForm(value: Json | undefined): string {
   if (value === null || value === undefined) return 'None'
   if (value === true) return 'True'
@@ -13,7 +13,7 @@ export function textForm(value: Json | undefined): string {
     .join(', ')}}`
 }
 
-/** The items of a list as texts. An item with nothing in it, or only a comment, is none. */
+/** Converts the items of a list to texts. It drops `null`, which YAML gives for an item that is empty or has only a comment. */
 export function textItems(list: readonly Json[]): readonly string[] {
   return list.filter((item) => item !== null).map(textForm)
 }
@@ -24,10 +24,10 @@ function quotedForm(value: Json): string {
   return quote + value.replaceAll('\\', '\\\\').replaceAll(quote, `\\${quote}`) + quote
 }
 
-/** As much of a text as a message shows. */
+/** A message shows at most this many characters of a value. */
 const SHOWN_MAX = 100
 
-/** The text form as messages show it: in one line and of a length that can be read, whatever the value is. */
+/** Prints any value for a message, in one line of limited length. */
 export function shortForm(value: Json | undefined): string {
   return inOneLine(textForm(value), SHOWN_MAX)
 }
@@ -43,7 +43,7 @@ export function printNames(names: Iterable<string>): string {
   return textForm([...names])
 }
 
-/** Not empty, not zero, not null, not false. The string `"false"` is truthy (spec configuration.md 1.2). */
+/** Every value is truthy except an empty one, zero, null and false. So the string `"false"` is truthy (spec configuration.md 1.2). */
 export function isTruthy(value: Json | undefined): boolean {
   if (Array.isArray(value)) return value.length > 0
   if (typeof value === 'object' && value !== null) return Object.keys(value).length > 0
@@ -119,7 +119,7 @@ function convert(value: number, from: string, to: string): number | undefined {
   return exact / (target * base.times)
 }
 
-/** No number that anybody means is longer. */
+/** No real setting has a number with more characters than this. */
 const NUMBER_MAX = 400
 
 function parseNumber(

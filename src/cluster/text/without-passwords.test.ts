@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withoutPasswords } from './without-passwords.ts'
 
-test('what is a password by its name is not shown, and the rest is', () => {
+test('passwords in SQL and in connection strings are masked, and the rest of the query is kept', () => {
   const cases = [
     ["ALTER ROLE web PASSWORD 'a''b' VALID UNTIL 'x'", "ALTER ROLE web PASSWORD '***' VALID UNTIL 'x'"],
     ["CREATE USER web WITH ENCRYPTED PASSWORD 'cut of", "CREATE USER web WITH ENCRYPTED PASSWORD '***'"],

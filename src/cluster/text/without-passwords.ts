@@ -1,4 +1,4 @@
-/** `ALTER ROLE web PASSWORD '***'`, and connection strings: what is a password by its name. */
+/** Masks the values that are marked as passwords, as in `ALTER ROLE web PASSWORD '***'` and in connection strings. */
 export function withoutPasswords(query: string): string {
   return query
     .replaceAll(/(\bpassword\s*=?\s*(?:E|U&)?)'(?:[^']|'')*'?/gi, "$1'***'")

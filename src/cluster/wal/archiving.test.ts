@@ -9,7 +9,7 @@ const name = (id: number, number: number): string =>
   [id, number >> 8, number & 255].map((part) => part.toString(16).toUpperCase().padStart(8, '0')).join('')
 const inSegment = (number: number) => lsn(number * segmentBytes + 100)
 
-test('the oldest unarchived segment is on the own timeline, whatever the archiver had last', () => {
+test('the oldest unarchived segment is on the timeline of the primary, whichever file the archiver handled last', () => {
   const oldest = (archived: string | null, failed: string | null, before?: string): string => {
     const lastArchived = archived === null ? null : { file: archived, atMs: 1 }
     const lastFailed = failed === null ? null : { file: failed, atMs: 2 }

@@ -3,7 +3,7 @@ import type { Lsn } from './lsn.ts'
 import { type Timeline, timelineHex } from './timeline.ts'
 import { SEGMENT_NAME, segmentName, segmentNumber } from './wal-segment.ts'
 
-/** What a server tells of its archiver (`pg_stat_archiver`). The server's own clock, milliseconds since 1970. */
+/** The server's `pg_stat_archiver`. Times come from the server's own clock, in milliseconds since 1970. */
 export interface ArchiverFacts {
   /** Whether this server archives in the role that it has now. */
   readonly isOn: boolean
@@ -20,14 +20,14 @@ export interface ArchiveAttempt {
 }
 
 /**
- * How archiving goes. `failing`: the last attempt was refused. `standing still`: nothing is refused, and nothing archived although WAL
- * waits for long: `archive_command` hangs, or is empty.
+ * `failing` means that the last attempt to archive failed. `standing still` means that no attempt fails, but WAL has long been waiting and
+ * none is archived, so `archive_command` hangs or is empty.
  */
 export interface Archiving {
   readonly state: 'working' | 'failing' | 'standing still'
-  /** Since when it has been so, as far as this agent knows; milliseconds since 1970. */
+  /** The state began at this time, as far as this agent knows, in milliseconds since 1970. */
   readonly sinceMs: number
-  /** The file that is refused. */
+  /** `archive_command` fails for this file. */
   readonly file: string | null
   /** `null`: nothing was archived since this server became the primary, or its statistics were reset. */
   readonly lastArchivedMs: number | null
@@ -41,8 +41,8 @@ export function isArchiverFailing({ lastArchived, lastFailed }: ArchiverFacts): 
 }
 
 /**
- * How many full segments are not archived yet. PostgreSQL takes the oldest first: the one that is refused is the first of those that
- * wait. Its directory is not counted, which takes long when there are many.
+ * Counts the complete segments that are not archived yet. PostgreSQL archives the oldest first, so a failing segment is the first of those
+ * that wait. The count is computed, because listing `archive_status` takes long when many segments wait.
  * @param position where the server writes now
  */
 function waitingSegments(facts: ArchiverFacts, position: Lsn): number | null {
@@ -98,7 +98,7 @@ export function backlogAt(
 
 /**
  * @param files what the successor has in `pg_wal`, with the recycled segments beyond its end
- * @returns its part of the backlog, and the first and last of the segments before that, which it has recycled
+ * @returns the segments of the backlog that the successor has, and the first and last of the older ones that it has recycled
  */
 export function inheritedSegments(
   { oldest, unfinished, segmentBytes }: WalBacklog,
@@ -115,7 +115,10 @@ function isOfEarlierTerm({ file }: ArchiveAttempt, timeline: Timeline | null): b
   return timeline !== null && file < timelineHex(timeline) && !file.endsWith('.partial')
 }
 
-/** What the server says by itself, without knowing since when. @param timeline of a primary */
+/**
+ * Returns the facts that need no earlier observation.
+ * @param timeline the server's timeline, if it is a primary
+ */
 export function archivingOf(
   facts: ArchiverFacts,
   position: Lsn,
@@ -132,7 +135,7 @@ export function archivingOf(
 }
 
 /**
- * For a person; `null`: all is well. The same text as long as the same thing is wrong.
+ * Returns the problem text, or `null` if archiving works. The text stays the same for as long as the fault does.
  * @param error what `archive_command` has printed
  */
 export function archivingProblem(archiving: Archiving | null, error: string | null): string | null {

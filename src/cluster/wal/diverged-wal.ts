@@ -4,9 +4,9 @@ import { printUtcSeconds } from '../text/timestamp.ts'
 import { inOneLine } from '../text/values.ts'
 
 /**
- * What a member had beyond the point where its leader's timeline forked off, when it was rewound or copied anew. It is stored as
- * it is in `report.json` and in the journal, and sent to other members: add fields, and do not change the meaning of old ones.
- * Times are milliseconds since 1970.
+ * Reports the WAL that a member had beyond the fork point of its leader's timeline, when it was rewound or copied anew. The report is
+ * stored in `report.json` and in the journal, and is sent to other members. So you may add fields, but must not change the meaning of old
+ * ones. Times are milliseconds since 1970.
  */
 export type DivergedWal = {
   readonly found_at: number
@@ -17,7 +17,7 @@ export type DivergedWal = {
   /** As PostgreSQL prints an LSN; `null`: not known. */
   readonly fork_lsn: string | null
   readonly commits: number
-  /** Prepared after the fork point, and neither committed nor rolled back. */
+  /** This many transactions were prepared after the fork point, and neither committed nor rolled back. */
   readonly prepared: number
   readonly first_commit_at: number | null
   readonly last_commit_at: number | null
@@ -44,7 +44,7 @@ const TABLES_SHOWN = 5
 /** A later time cannot be printed as a date. */
 const NUMBER_MAX = 8.64e15
 
-/** @returns `null`: it is no such report */
+/** @returns `null` if the value is not a report */
 export function parseDivergedWal(value: Json | undefined): DivergedWal | null {
   if (!isObject(value)) return null
   const [foundAt, commits] = [count(value['found_at']), count(value['commits'])]
@@ -85,7 +85,7 @@ function text(value: Json | undefined): string | null {
   return typeof value === 'string' && value !== '' ? inOneLine(value, TEXT_MAX) : null
 }
 
-/** Small enough for the journal and for a status document. */
+/** Shortens the list of tables, so that the report fits into the journal and a status document. */
 export function abridged(report: DivergedWal, most = TABLES_SENT): DivergedWal {
   const tables = report.tables.slice(0, most)
   return { ...report, tables, more_tables: report.more_tables + report.tables.length - tables.length }

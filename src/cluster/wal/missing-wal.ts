@@ -1,7 +1,7 @@
 import type { Lsn } from './lsn.ts'
 import type { Timeline } from './timeline.ts'
 
-/** What came of asking for the WAL that a standby needs next. Only `removed` means that WAL may be missing. */
+/** The outcome of a search for the WAL that a standby needs next. Only `removed` means that WAL may be missing. */
 export type WalSearch =
   /** A refused login, no answer, or an error of another kind. */
   | { readonly kind: 'unknown'; readonly reason: string }

@@ -6,14 +6,14 @@ const IN_SERVICE = '; in service since '
 /** What PostgreSQL writes when a recovery has stopped before the end of the WAL. */
 const TAKEN_BACK = /^(?:reached consistency|at restore point .*|(?:before|after) (.*))$/
 
-/** The history file of restored data that become the cluster's at `nowMs`. */
+/** Adds `nowMs` to the last line of a history file, as the time at which the restored data went into service. */
 export function withInService(history: string, nowMs: number): string {
   return history.trim() === '' ? history : `${history.trimEnd()}${IN_SERVICE}${printTimestamp(utcTimestamp(nowMs))}\n`
 }
 
 /**
- * @param reason of a line of a history file
- * @returns a PITR: the time of the first commit that it left behind, and when it took effect, where known; `null`: a failover
+ * @param reason the reason in a line of a history file
+ * @returns `null` for a failover. For a PITR, the time of the first commit that it discarded and the time at which it took effect, if known.
  */
 export function readPitr(reason: string): { readonly forkMs: number | null; readonly sinceMs: number | null } | null {
   const [own = '', since] = reason.split(IN_SERVICE)

@@ -4,7 +4,7 @@ export const LSN_FORM = {
   expected: 'an LSN such as 16/B374D848',
 } as const
 
-/** The same for `recovery_target_name`, which pgBackRest writes into a file without escaping it. */
+/** What a user may give for `recovery_target_name`. The form is narrow, because pgBackRest writes the name into a file without escaping it. */
 export const RESTORE_POINT_FORM = {
   form: /^\w[\w .:+-]{0,62}$/,
   expected: 'the name of a restore point: at most 63 letters, digits, blanks and . _ : + -',

@@ -5,9 +5,9 @@ import { inOneLine, textForm } from '../text/values.ts'
 /** Moments that can be restored, in milliseconds since 1970. */
 export interface WindowInterval {
   readonly fromMs: number
-  /** `null`: it is open, or its last commit could not be read. */
+  /** `null` if the interval is open, or if its last commit could not be read. */
   readonly untilMs: number | null
-  /** It grows with each segment that is archived. */
+  /** An open interval grows with each segment that is archived. */
   readonly isOpen: boolean
 }
 

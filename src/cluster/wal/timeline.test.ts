@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { asWritten, highestCredible, MOST_PASSED_OVER, parseTimelineHistory, timeline } from './timeline.ts'
 
-test('a promotion can always begin the timeline after the highest that is believed', () => {
+test('a promotion can always begin the timeline after the highest credible one', () => {
   const own = timeline(7)
   for (const told of [8, 7 + MOST_PASSED_OVER - 1, 7 + MOST_PASSED_OVER, 3000, 4_294_967_295]) {
     const begins = highestCredible(own, [timeline(told)]) + 1
@@ -11,7 +11,7 @@ test('a promotion can always begin the timeline after the highest that is believ
   assert.equal(highestCredible(own, [null, timeline(9), undefined, timeline(8)]), 9)
 })
 
-test('a timeline ends no later than those after it, and the positions of the file stay known', () => {
+test('a timeline ends no later than its successors, and the positions as written are kept too', () => {
   for (const [written, real] of [
     [[], []],
     [

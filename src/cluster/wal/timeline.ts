@@ -18,31 +18,30 @@ export function parseTimeline(value: unknown): Timeline | null {
 }
 
 /**
- * A promotion begins a timeline at most this far from its own. A number that is further away was never reached by promotions: it is
- * a mistake in the store, and believing it would leave a number that no member can ever begin.
+ * A promotion begins a timeline at most this far above the server's own. A higher number cannot come from promotions, so it is a mistake in
+ * the DCS. Believing it would require a timeline that no member can ever begin.
  */
 export const MOST_PASSED_OVER = 1000
 
 /**
- * A promotion begins the first timeline after its own for which PostgreSQL finds no history file. A number that some
- * lost member has used already is passed over by a file that only says so: a comment, which PostgreSQL reads as a
- * timeline without ancestors, so that no standby takes it for one to follow. It stays, because standbys fetch the
- * files of all numbers up to the one they follow.
+ * A promotion begins the first timeline after the server's own for which PostgreSQL finds no history file. To skip a number that a lost
+ * member has already used, the agent writes a history file with only this comment. PostgreSQL reads that as a timeline without ancestors,
+ * so no standby follows it. The file is kept, because standbys fetch the files of all numbers up to the one that they follow.
  */
 export const MARK = '# passed over: this number may be in use elsewhere\n'
 
 /** Says that the data began as a copy of another cluster (src/backup/core/writers.ts). */
 export interface CopyMark {
   readonly id: string
-  /** All timelines of the copy are higher; 0: it goes on with the timeline of its source, or has been upgraded. */
+  /** All timelines of the copy are above this one. It is 0 if the copy continues the timeline of its source, or has been upgraded. */
   readonly forkedAbove: number
-  /** It began as a standby cluster, whose promotion says that its source is gone. */
+  /** The copy began as a standby cluster, so its promotion implies that its source is gone. */
   readonly isStandby?: true
-  /** When it was upgraded while its repository refused it. */
+  /** The copy had a major upgrade at this time, while it was not allowed to write to its repository. */
   readonly upgradedRefusedMs?: number
 }
 
-/** The highest of these that a cluster on timeline `own` may have come to: the one after it can still be begun. */
+/** Returns the highest of `told` that is credible for a cluster on timeline `own`, which means that a promotion can still begin the next one. */
 export function highestCredible(own: Timeline, told: readonly (Timeline | null | undefined)[]): Timeline {
   return told.reduce<Timeline>((most, one) => (one && one > most && one - own < MOST_PASSED_OVER ? one : most), own)
 }
@@ -65,7 +64,7 @@ export interface TimelineSwitch {
   readonly written?: Lsn
 }
 
-/** A server's timeline and how it came to it. */
+/** A server's timeline, with the history that led to it. */
 export interface Ancestry {
   readonly timeline: Timeline
   readonly history: readonly TimelineSwitch[]
@@ -94,7 +93,7 @@ export function asWritten(switches: readonly TimelineSwitch[]): TimelineSwitch[]
 
 /**
  * Reads the text of a timeline history file (PostgreSQL: "parentTLI <TAB> switchpoint <TAB> reason").
- * Lines that do not have exactly these three fields are passed over, as PostgreSQL passes over comments.
+ * Lines without exactly these three fields are skipped, as PostgreSQL skips comments.
  */
 export function parseTimelineHistory(text: string): TimelineSwitch[] {
   const switches: TimelineSwitch[] = []
@@ -108,7 +107,7 @@ export function parseTimelineHistory(text: string): TimelineSwitch[] {
   return withRealEnds(switches)
 }
 
-/** The lines of a history that an operator wants to see: the last few, and the one that decides. */
+/** Selects the lines of a history that an operator needs: those around the timeline `local`, and the last one. */
 export function historyExcerpt(switches: readonly TimelineSwitch[], local: Timeline): string {
   const history = asWritten(switches)
   const at = history.findIndex((line) => line.timeline >= local)

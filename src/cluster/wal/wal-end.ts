@@ -8,7 +8,7 @@ import type { Timeline } from './timeline.ts'
  */
 export type WalEnd = Lsn & { readonly __proven: 'WalEnd' }
 
-/** The caller has the proof: it has read the WAL up to here, or has the word of the member that did. */
+/** The caller must have proof: it has read the WAL up to this position, or the member that read it has reported so. */
 export function walEnd(position: number): WalEnd {
   return position as WalEnd
 }
@@ -44,16 +44,16 @@ export function runOf({ postmasterStartTime, activity }: Standby): string {
 const WAITS_FOR_WAL: readonly string[] = ['RecoveryRetrieveRetryInterval', 'RecoveryWalStream']
 
 /**
- * The end of a standby's WAL by its own word. PostgreSQL sets the received position when it first asks for a WAL receiver, and
- * does so only after it has replayed all of `pg_wal`.
- * @returns `null`: there may be more on the disk
+ * Derives the end of a standby's WAL from what its PostgreSQL reports. PostgreSQL sets the received position when it first asks for a WAL
+ * receiver, and does so only after it has replayed all of `pg_wal`.
+ * @returns `null` if there may be more WAL on the disk
  */
 export function observedWalEnd(seen: Standby): WalEnd | null {
   const hasReplayedAll = seen.receivedLsn > 0 || WAITS_FOR_WAL.includes(seen.activity?.startupWait ?? '')
   return hasReplayedAll ? walEnd(maxLsn(seen.receivedLsn, seen.replayedLsn)) : null
 }
 
-/** @returns `null`: unknown, and possibly more than any other member has */
+/** @returns `null` if the end is unknown, in which case the standby may have more WAL than any other member */
 export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | null {
   if (proof?.run === runOf(seen)) return walEnd(maxLsn(proof.end, seen.receivedLsn, seen.replayedLsn))
   return seen.walReceiver?.status === 'streaming' ? observedWalEnd(seen) : null

@@ -1,15 +1,18 @@
 /** A segment's name has eight hexadecimal digits each for its timeline, and for the upper and the lower part of its number. */
 export const SEGMENT_NAME = /^[0-9A-F]{24}$/
 
-/** Every size of a segment is a multiple of it. */
+/** Every WAL segment size is a multiple of this. */
 export const LEAST_SEGMENT_BYTES = 2 ** 20
 
-/** The position at which a segment begins. @param file begins with the name of a segment */
+/**
+ * Returns the position at which a segment begins.
+ * @param file a name that begins with the name of a segment
+ */
 export function segmentStart(file: string, segmentBytes: number): number {
   return Number.parseInt(file.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(file.slice(16, 24), 16) * segmentBytes
 }
 
-/** The number of a segment from the beginning of the WAL; `null`: the file is none. */
+/** Returns the number of a segment, counted from the beginning of the WAL, or `null` if the file is no segment. */
 export function segmentNumber(file: string | undefined, segmentBytes: number): number | null {
   return file && SEGMENT_NAME.test(file.slice(0, 24)) ? segmentStart(file, segmentBytes) / segmentBytes : null
 }
