@@ -2,7 +2,7 @@ export interface Answer {
   readonly kind: 'answer'
   readonly status: number
   readonly body: string
-  /** The connection can carry another request: the server keeps it, and has sent nothing but this answer. */
+  /** The connection can carry another request, because the server keeps it open and has sent nothing but this answer. */
   readonly isReusable: boolean
 }
 
@@ -38,7 +38,7 @@ export function parseAnswer(text: string, isEnd: boolean): Parsed {
   return rest.length < Number(length) ? INCOMPLETE : answer(rest.slice(0, Number(length)), Number(length))
 }
 
-/** The values of a repeated field are joined, so that two lengths are no length. */
+/** The values of a repeated field are joined, so that two Content-Length fields make the answer malformed. */
 function field(head: string, name: string): string | null {
   const at = head.indexOf(name)
   if (at < 0) return null

@@ -5,7 +5,7 @@ import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { divide, isCancelled, leastTryMs, Pauses } from './budget.ts'
 
-test('each endpoint gets an equal attempt, and a single one leaves time for two more', () => {
+test('each endpoint gets an equal share of the time, and a single endpoint leaves time for two more attempts', () => {
   assert.deepEqual(divide(12_000, 1, 1000), { endpoints: 1, perTryMs: 4000, connectMs: 2000 })
   assert.deepEqual(divide(12_000, 2, 1000), { endpoints: 2, perTryMs: 4000, connectMs: 2000 })
   assert.deepEqual(divide(17_500, 7, 1000), { endpoints: 7, perTryMs: 2500, connectMs: 1500 })
@@ -16,12 +16,12 @@ test('where time is short there are fewer attempts, not shorter ones', () => {
   assert.deepEqual(divide(1600, 1, 1000), { endpoints: 1, perTryMs: 1600, connectMs: 1200 })
 })
 
-test('1.6 there is no try where less than a second is left', () => {
+test('1.6 no attempt is made when less than a second is left', () => {
   assert.equal(divide(900, 1, 1000), null)
   assert.equal(divide(0, 3, 1000), null)
 })
 
-test('a budget of which preparing the request has used a little is divided as if it were whole', () => {
+test('a budget is divided as if it were whole when preparing the request has used a little of it', () => {
   assert.equal(divide(2990, 3, 1000)?.endpoints, 3)
   assert.equal(divide(2990, 1, 1000)?.perTryMs, 2990 / 3)
 })

@@ -1,7 +1,7 @@
 import { backoff, elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 
-/** How the time left is divided: the first `endpoints` of the list, each with one attempt of `perTryMs`. */
+/** Each of the first `endpoints` in the list gets one attempt of `perTryMs`. */
 export interface Division {
   readonly endpoints: number
   readonly perTryMs: number
@@ -28,7 +28,7 @@ export function divide(timeMs: number, endpoints: number, leastMs: number): Divi
   const attempts = Math.min(Math.max(endpoints, ATTEMPTS_MIN), Math.floor(timeMs / (leastMs * 0.95)))
   if (attempts < 1) return null
   const perTryMs = timeMs / attempts
-  // A host that is gone shows in the connection already, and needs only a third of the time beyond the minimum.
+  // A dead host already fails to connect, so connecting gets the minimum and only a third of the remaining time.
   return {
     endpoints: Math.min(endpoints, attempts),
     perTryMs,
@@ -43,17 +43,17 @@ export function timeLeftMs(clock: Clock, budget: Budget): number {
 /** Timers count whole milliseconds, so the abort for a deadline can come before it. */
 const EARLY_TIMER_MS = 3
 
-/** The caller no longer wants to know. How an attempt ends then says nothing about the server. */
+/** Whether the caller has cancelled before the deadline. The end of an attempt then says nothing about the server. */
 export function isCancelled(clock: Clock, budget: Budget): boolean {
   return budget.signal.aborted && elapsedMs(clock.now(), budget.deadline) > EARLY_TIMER_MS
 }
 
-/** The earlier of a budget's end and `ms` from now; same signal. */
+/** Shortens a budget to at most `ms` from now, and keeps its signal. */
 export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }
 }
 
-/** Pauses between passes over the endpoints: each is stretched by a random factor, so that the agents do not return to a recovering DCS together. */
+/** The backoff between passes over the endpoints. It has jitter, so that the agents do not all return to a recovering DCS at once. */
 export class Pauses {
   readonly #random: Random
   #passes = 0

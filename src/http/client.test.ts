@@ -32,7 +32,7 @@ async function server(handle: http.RequestListener): Promise<string> {
   return `http://127.0.0.1:${(made.address() as AddressInfo).port}`
 }
 
-/** A bare TCP server, for what no HTTP server does. */
+/** A bare TCP server, for behaviour that an HTTP server cannot produce. */
 async function tcp(handle: (socket: net.Socket) => void): Promise<string> {
   const sockets: net.Socket[] = []
   const made = net.createServer((socket) => {
@@ -58,7 +58,7 @@ test('every status is a response, with its headers and its body', async () => {
   assert.equal(answer.headers['set-cookie'], 'a, b')
 })
 
-test('user agent and length go with every request, credentials only where something may be changed, or is told to those alone who may', async () => {
+test('every request has the user agent and its length, but only writes and reads that need them have credentials', async () => {
   const seen: http.IncomingHttpHeaders[] = []
   const url = await server((request, response) => {
     seen.push(request.headers)
@@ -88,7 +88,7 @@ test('connections are kept and used again', async () => {
   assert.equal(ports.size, 1)
 })
 
-test('a server that takes the request and does not answer: timed out, and it may have been carried out', {
+test('a request that the server accepts and never answers times out, and counts as possibly carried out', {
   timeout: 60_000,
 }, async () => {
   const manual = new ManualClock()
@@ -110,7 +110,7 @@ test('the deadline holds for the body as well', async () => {
   assert.ok(answer.kind === 'failed' && answer.reason === 'timed out' && answer.sent)
 })
 
-test('a refused connection was certainly not carried out', async () => {
+test('a request whose connection is refused counts as not sent', async () => {
   const url = await server(() => {})
   cleanups.splice(0).forEach((cleanup) => cleanup())
   const answer = await client().request({ method: 'POST', url, body: '{}' }, limits())
@@ -120,17 +120,17 @@ test('a refused connection was certainly not carried out', async () => {
 })
 
 test('connecting has a limit of its own', async () => {
-  // The backlog of a listener that accepts nothing fills up; then connecting hangs, as with a host that is gone.
+  // A name lookup that hangs makes connecting hang, as a dead host does.
   const answer = await client({
     lookup: () => {
-      // A name server that never answers.
+      // This name server never answers.
     },
   }).request({ method: 'GET', url: 'http://nowhere.example:1/' }, limits(5000, { connectMs: 60 }))
   assert.ok(answer.kind === 'failed')
   assert.deepEqual([answer.reason, answer.sent], ['connecting timed out', false])
 })
 
-test('an abort ends the request at once and is told from a time-out', async () => {
+test('an abort ends the request at once, and is reported as cancelled rather than timed out', async () => {
   const url = await server(() => {})
   const stop = new AbortController()
   setTimeout(() => stop.abort(new Error('shutdown')), 30)
@@ -155,7 +155,7 @@ test('a body that ends too early fails the request', async () => {
   assert.ok(answer.kind === 'failed' && answer.sent, JSON.stringify(answer))
 })
 
-test('what does not speak HTTP is a failure, not an exception', async () => {
+test('a server that does not speak HTTP and an invalid URL give a failure, not an exception', async () => {
   const url = await tcp((socket) => {
     socket.once('data', () => socket.end('SSH-2.0-OpenSSH_9.2\r\n'))
   })
@@ -166,7 +166,7 @@ test('what does not speak HTTP is a failure, not an exception', async () => {
   }
 })
 
-test('a kept connection that the server has closed is told from a server that fails', async () => {
+test('a keep-alive connection that the server has closed is marked as stale, but a failing new connection is not', async () => {
   let requests = 0
   const url = await tcp((socket) => {
     socket.on('data', () => {
@@ -195,7 +195,7 @@ test('credentials in a URL are neither sent nor shown', async () => {
   assert.ok(answer.kind === 'failed' && !answer.reason.includes('secret'))
 })
 
-test('a stream hands over its pieces as they come, characters whole', async () => {
+test('a stream yields its chunks as they arrive, and never splits a character', async () => {
   const bytes = Buffer.from('{"ü":"€"}\n')
   const url = await server((_request, response) => {
     response.writeHead(200)
@@ -214,7 +214,7 @@ test('a stream hands over its pieces as they come, characters whole', async () =
   assert.equal(text, '{"ü":"€"}\n')
 })
 
-test('the deadline of a stream is for its head; after that only the signal ends it', async () => {
+test('the deadline of a stream covers only its headers, and after them only the signal ends it', async () => {
   let closed = false
   const url = await server((_request, response) => {
     response.write('begun')
@@ -255,7 +255,7 @@ test('leaving a stream early closes its connection', async () => {
   assert.ok(closed)
 })
 
-test('closing the client fails what is under way', async () => {
+test('closing the client fails the requests in flight', async () => {
   const url = await server(() => {})
   const made = client()
   const answer = made.request({ method: 'GET', url }, limits(60_000))

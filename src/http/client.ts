@@ -10,43 +10,43 @@ import type { Lookup } from './lookup.ts'
 import { RenewingAgent } from './renewing-agent.ts'
 import type { TlsOutcome } from './tls.ts'
 
-/** One request. Headers of the client (credentials, user agent) are added. */
+/** The client adds its own headers, which are the credentials and the user agent. */
 export interface HttpRequest {
   readonly method: 'GET' | 'HEAD' | 'OPTIONS' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   readonly url: string | URL
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
-  /** Of a read: whoever is asked tells it only those who may act. */
+  /** A read normally carries no credentials. This one does, because the server answers it only to authenticated callers. */
   readonly needsCredentials?: true
 }
 
-/** What a request may take. There is no hidden default: who asks says how long. */
+/** The limits of one request. There is no default timeout, so each caller states its deadline. */
 export interface HttpLimits {
-  /** When the whole answer must be there; for a stream, when its head must be. */
+  /** The whole answer must have arrived by then. For a stream, only the headers must. */
   readonly deadline: Instant
-  /** Time to connect, TLS included; `deadline` alone where absent. */
+  /** The time to connect, including the TLS handshake. Without it only `deadline` applies. */
   readonly connectMs?: number
   readonly signal: AbortSignal
-  /** A longer body fails the request. 8 MiB where absent. */
+  /** A longer body fails the request. The default is 8 MiB. */
   readonly maxBodyBytes?: number
 }
 
 export type HttpHeaders = Readonly<Record<string, string | undefined>>
 
 /**
- * No usable answer. `sent` is false only where it is certain that no byte of the request reached a server, so that it
- * cannot have had an effect. `stale` marks a kept connection that the server had closed: worth one try on a new one.
+ * The request got no usable answer. `sent` is false only if no byte of it can have reached a server, so that it cannot have had an effect.
+ * `stale` marks a keep-alive connection that the server had closed, so a retry on a new one is worthwhile.
  */
 export interface HttpFailure {
   readonly kind: 'failed'
   readonly reason: string
   readonly sent: boolean
   readonly stale: boolean
-  /** The deadline of a `request` has passed, so another try within it is in vain. */
+  /** The deadline of a `request` has passed, so a retry with the same deadline is useless. */
   readonly timedOut?: true
 }
 
-/** Every status is a response; who asks judges it. */
+/** Any HTTP status counts as a response. The caller decides what it means. */
 export interface HttpResponse {
   readonly kind: 'response'
   readonly status: number
@@ -59,28 +59,28 @@ export interface HttpStream {
   readonly kind: 'stream'
   readonly status: number
   readonly headers: HttpHeaders
-  /** Pieces of text as they arrive, cut anywhere but inside a character. Ends silently when the connection does. */
+  /** Yields text as it arrives, and never splits a character. The iteration ends without an error when the connection ends. */
   readonly chunks: AsyncIterable<string>
   close(): void
 }
 
 export interface HttpClient {
-  /** Never throws: a refused connection, a time-out, a broken answer are values. */
+  /** Never throws. A refused connection, a timeout and a broken answer are returned as an `HttpFailure`. */
   request(request: HttpRequest, limits: HttpLimits): Promise<HttpResponse | HttpFailure>
-  /** As `request`, but hands the body over while it comes, for as long as `limits.signal` allows. */
+  /** Works like `request`, but yields the body as it arrives, until `limits.signal` aborts. */
   stream(request: HttpRequest, limits: HttpLimits): Promise<HttpStream | HttpFailure>
-  /** Closes kept connections; requests under way fail. */
+  /** Closes all connections, which fails the requests in flight. */
   close(): void
 }
 
 export interface HttpClientOptions {
   /** Called for each new connection. */
   readonly tls?: () => TlsOutcome
-  /** Sent as basic authentication with requests that change something; whoever is only read from does not need them. */
+  /** These are sent as basic authentication with requests that change something. Plain reads do not need them. */
   readonly credentials?: { readonly username: string; readonly password: string } | null
   readonly userAgent: string
   readonly lookup?: Lookup
-  /** Idle time after which the kernel probes a connection (TCP keep-alive, ten probes 1 s apart). 20 s where absent. */
+  /** The idle time before TCP keep-alive sends its ten probes, 1 s apart. The default is 20 s. */
   readonly probeAfterMs?: number
 }
 
@@ -90,7 +90,7 @@ const DEFAULT_MAX_BODY_BYTES = 8 * 1024 * 1024
 /** Node gives each address of a name 250 ms, too little for a distant or busy server. */
 export const ADDRESS_ATTEMPT_MS = 1000
 
-/** An HTTP client with a pool of kept connections of its own: one for each group of peers. */
+/** Creates an HTTP client with its own pool of keep-alive connections. Each group of peers has one. */
 export function createHttpClient(options: HttpClientOptions, clock: Clock): HttpClient {
   return new PooledHttpClient(options, clock)
 }
@@ -141,7 +141,7 @@ class PooledHttpClient implements HttpClient {
     this.#secure?.destroy()
   }
 
-  /** Sends the request and waits for the head of the answer. `signal` ends both and nothing that comes after. */
+  /** Sends the request and waits for the headers of the answer. `signal` can abort both steps. */
   async #open(request: HttpRequest, limits: HttpLimits, signal: AbortSignal): Promise<Opened | HttpFailure> {
     const url = typeof request.url === 'string' ? parseUrl(request.url) : request.url
     if (!url) return notSent('not a URL')
@@ -188,7 +188,7 @@ class PooledHttpClient implements HttpClient {
         settle({ kind: 'failed', reason: failureReason(error, signal), sent: connected, stale })
       })
       outgoing.on('response', (message) => {
-        // The body's own deadline: whoever reads it destroys the message when the signal aborts.
+        // The signal also covers the body: an abort destroys the message while it is being read.
         const cut = (): void => {
           message.destroy(signal.reason instanceof Error ? signal.reason : new Error('cancelled'))
         }
@@ -281,7 +281,7 @@ type Body =
   | { readonly kind: 'text'; readonly text: string }
   | (Omit<HttpFailure, 'reason'> & { readonly error: unknown })
 
-/** By events: an async iterator costs a tenth of the CPU time of a heartbeat. */
+/** This uses events, because an async iterator costs a tenth of the CPU time of a heartbeat. */
 function readBody(message: http.IncomingMessage, maxBytes: number): Promise<Body> {
   return new Promise((resolve) => {
     const pieces: Buffer[] = []
@@ -312,6 +312,6 @@ async function* textChunks(message: http.IncomingMessage): AsyncGenerator<string
       if (text !== '') yield text
     }
   } catch {
-    // A stream ends when its connection does; why makes no difference to who reads it.
+    // A stream ends when its connection does. The reason makes no difference to the reader.
   }
 }

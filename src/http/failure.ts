@@ -17,7 +17,7 @@ export function isTimeout(reason: unknown): boolean {
   return reason instanceof Error && reason.name === 'TimeoutError'
 }
 
-/** The caller no longer needs the answer: the agent stops, or others have answered. That is no failure and no warning. */
+/** Whether the caller no longer needs the answer, because the agent stops or others have answered. That deserves no warning. */
 export function isGivenUp(signal: AbortSignal): boolean {
   return signal.aborted && !isTimeout(signal.reason)
 }

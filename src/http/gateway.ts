@@ -5,7 +5,7 @@ import type { Log } from '../ports/log.ts'
 import { atMost, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from './budget.ts'
 import type { HttpClient, HttpHeaders, HttpRequest, HttpStream } from './client.ts'
 
-/** One request to whichever server answers. The path begins with a slash. */
+/** A request that any of the servers may answer. The path begins with a slash. */
 export interface Request {
   readonly method: HttpRequest['method']
   readonly path: string
@@ -21,7 +21,7 @@ export type Answer =
       readonly status: number
       readonly headers: HttpHeaders
       readonly body: string
-      /** Before the request that was answered left. */
+      /** This was read from the clock before the answered attempt was sent. */
       readonly sentAt: Instant
       readonly doubtful: boolean
     }
@@ -37,12 +37,14 @@ export interface Access {
 }
 
 /**
- * What an answer says about its request. `settled`: this is the answer. `not-now`: nothing was looked at, and another attempt may be
- * successful. `unclear`: the request may have been carried out, or may still be.
+ * What an answer says about its request.
+ * - `settled`: the answer is final.
+ * - `not-now`: the server did not process the request, and another attempt may succeed.
+ * - `unclear`: the request may have been carried out, or may still be.
  */
 export type Meaning = 'settled' | 'not-now' | 'unclear'
 
-/** Where the store has no rules of its own. */
+/** This is the default for a DCS without rules of its own. */
 export function usualMeaning({ status }: Pick<HttpAnswer, 'status'>): Meaning {
   if (status === 429) return 'not-now'
   return status >= 500 ? 'unclear' : 'settled'
@@ -60,17 +62,20 @@ interface Deps {
   readonly log: Log
   readonly timing: () => DcsTiming
   readonly meaning?: (answer: HttpAnswer) => Meaning
-  /** Brings `access` up to date before each round of attempts, for a store whose credentials are replaced while we run. @returns why it cannot */
+  /**
+   * Updates `access` before each round of attempts, for a DCS whose credentials rotate.
+   * @returns the reason for a failure, or `null` on success
+   */
   readonly refresh?: (budget: Budget) => Promise<string | null>
-  /** No server has answered a call: what is believed about the store may be outdated. */
+  /** This is called when no server has answered a call, because cached facts about the DCS may then be stale. */
   readonly failedHard?: () => void
-  /** A call was answered by another server than the last one that was asked before. */
+  /** This is called when a call has had to switch to another server for its answer. */
   readonly movedOn?: () => void
 }
 
 const NOWHERE_TO_GO = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
 
-/** Before it is known where the servers are. */
+/** This stands in until the addresses of the servers are known. */
 export const NOWHERE: Access = {
   http: { request: async () => NOWHERE_TO_GO, stream: async () => NOWHERE_TO_GO, close() {} },
   endpoints: [],
@@ -78,17 +83,15 @@ export const NOWHERE: Access = {
   query: {},
 }
 
-/** `waitMs`: for so long the server wants to be left alone. */
+/** `waitMs` comes from the server's Retry-After header. */
 type Lost = Extract<Answer, { readonly kind: 'unreachable' }> & { readonly waitMs: number }
 type Attempt = Extract<Answer, { readonly kind: 'answer' }> | Lost
 
-/** All keys of a cluster and whatever lies beside them. */
+/** One answer may hold all keys of a cluster, and any other keys beside them. */
 const LONGEST_ANSWER = 64 * 1024 * 1024
 const REPEAT_COMPLAINT_MS = 10_000
 
-/**
- * Requests to a store that speaks HTTP: the next of its servers when one fails, again after a pause, within one budget.
- */
+/** Sends requests to a DCS that speaks HTTP. Within one budget it tries the next server when one fails, and all again after a pause. */
 export class Gateway {
   /** Replaced when the configuration is read again. */
   access: Access
@@ -101,7 +104,7 @@ export class Gateway {
     this.#deps = deps
   }
 
-  /** The servers are these now; the one in use stays so while it is among them, else chance chooses. */
+  /** Replaces the list of servers. The current server stays in use if it is in the list, and otherwise a random one is chosen. */
   setEndpoints(endpoints: readonly string[]): void {
     const at = endpoints.indexOf(this.#endpoint)
     this.#current = at >= 0 ? at : Math.floor(this.#deps.random.next() * endpoints.length)
@@ -137,7 +140,7 @@ export class Gateway {
         if (budget.signal.aborted) break
         this.#current += 1
       }
-      // A server that names a time wants to be left alone for so long.
+      // The pause is at least as long as a server has asked for with Retry-After.
       const pauseMs = Math.max(waitMs, pauses.next())
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       await clock.sleep(pauseMs, budget.signal)
@@ -146,7 +149,7 @@ export class Gateway {
     return { kind: 'unreachable', reason: reason ?? 'no time left', doubtful }
   }
 
-  /** A request that may wait at the server for as long as the budget says; one attempt. */
+  /** Makes one attempt at a long poll, which may wait at the server for the whole budget. */
   async wait(request: Request, budget: Budget): Promise<Answer> {
     const limits = { ...budget, connectMs: this.#deps.timing().retryTimeoutMs }
     const attempt = await this.#try(request, limits)
@@ -154,7 +157,10 @@ export class Gateway {
     return attempt
   }
 
-  /** An answer that goes on until the signal ends it; one attempt. @returns why there is none */
+  /**
+   * Makes one attempt to open a stream, which lasts until the signal aborts.
+   * @returns the stream, or the reason for a failure
+   */
   async stream(request: Request, signal: AbortSignal): Promise<HttpStream | string> {
     const { clock, timing, refresh } = this.#deps
     const { retryTimeoutMs } = timing()
@@ -175,7 +181,7 @@ export class Gateway {
     const { clock, meaning = usualMeaning } = this.#deps
     const endpoint = this.#endpoint
     const sent = this.#sent(request)
-    // A kept connection that breaks may have brought the request to the server all the same.
+    // A keep-alive connection that breaks may still have delivered the request.
     let doubtful = false
     for (;;) {
       const sentAt = clock.now()
@@ -206,7 +212,7 @@ export class Gateway {
     }
   }
 
-  /** While a server stays away it is mentioned now and then, not with each attempt. */
+  /** A server that keeps failing is logged as a warning only now and then, and not for each attempt. */
   #lost(endpoint: string, cause: string, more: Pick<Lost, 'doubtful' | 'waitMs'>): Lost {
     const { clock, log } = this.#deps
     const reason = `${endpoint}: ${cause}`

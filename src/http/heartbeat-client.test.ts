@@ -39,7 +39,7 @@ async function listen(t: TestContext, server: net.Server, scheme = 'http') {
   return { sockets, url: `${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}/patroni` }
 }
 
-/** It answers in chunks, as a proxy may. */
+/** This server uses chunked encoding, as a proxy may. */
 const echo: http.RequestListener = (request, response) => {
   response.write(`${request.method} ${request.url} ${request.headers.authorization} `)
   request.pipe(response)
@@ -65,7 +65,7 @@ test('an answer is read only when it is whole, wherever it is cut', () => {
   assert.deepEqual(parseAnswer(untilClosed, true), { kind: 'answer', status: 501, body: 'abc', isReusable: false })
 })
 
-test('an answer whose length is in doubt is malformed', () => {
+test('an answer with an ambiguous or invalid length is malformed', () => {
   for (const rest of [
     'Content-Length: 1\r\nContent-Length: 2\r\n\r\nab',
     'Content-Length: -1\r\n\r\n',
@@ -78,7 +78,7 @@ test('an answer whose length is in doubt is malformed', () => {
   assert.equal(parseAnswer('SSH-2.0\r\n\r\n', false).kind, 'malformed')
 })
 
-test('requests in turn share a connection, and those side by side have one each', async (t) => {
+test('consecutive requests share a connection, and concurrent ones have one each', async (t) => {
   const { url, sockets } = await listen(t, http.createServer(echo))
   const { post } = clientOf(t)
   for (const body of ['ä', 'x'.repeat(10_000), '']) assert.equal(await post(url, body), ECHO + body)
@@ -147,7 +147,7 @@ test('the next request ends an overdue one, an overdue answer does not count, an
   assert.deepEqual([sockets.length, getEventListeners(signal, 'abort').length], [3, 0])
 })
 
-test('TLS checks the server, and shows the client certificate that the files hold now', async (t) => {
+test('the client verifies the server, and presents the certificate that its files hold now', async (t) => {
   const certificates = makeCertificates()
   t.after(() => certificates.remove())
   const { ca, server, client, stranger } = certificates

@@ -10,7 +10,7 @@ import { failureReason } from './failure.ts'
 import { type Material, materialOf } from './renewing-agent.ts'
 
 /*
- * Small POSTs that go out several times a second for as long as the agent runs. With node:http they took most of an idle leader's CPU.
+ * This client sends the small POSTs that go out several times a second. With node:http they took most of an idle leader's CPU.
  *
  * Invariant: a request is written once, and gets no other request's answer. A connection carries one request at a time, and is used
  * again only after exactly one whole answer. A timeout, an abort or a byte that no request waits for destroys it.
@@ -29,12 +29,12 @@ interface Connection {
   readonly socket: Socket
   /** The `apiUrl` of its server. */
   readonly base: string
-  /** Of each request, up to the value of Content-Length. */
+  /** Every request begins with this text, which ends before the value of Content-Length. */
   readonly head: string
   received: string
   /** The deadline of its request, or the end of its idle time. */
   expiresAt: Instant
-  /** Of its last request. The listener stays, because heartbeats share one signal. */
+  /** The signal of the last request. Its listener stays attached, because heartbeats share one signal. */
   signal: AbortSignal | null
   readonly cancel: () => void
   /** Ends the request that is under way; `null`: the connection is idle. */
@@ -46,7 +46,7 @@ export class HeartbeatClient {
   readonly #options: Options
   readonly #clock: Clock
   readonly #connections = new Set<Connection>()
-  /** All connections share it, because each read is copied at once. */
+  /** All connections can share this buffer, because each read is copied out of it at once. */
   readonly #buffer = Buffer.allocUnsafe(4096)
   #material: Material | null = null
 
@@ -56,7 +56,10 @@ export class HeartbeatClient {
     this.#clock = clock
   }
 
-  /** Never rejects. @param base any URL of the server */
+  /**
+   * Never rejects.
+   * @param base any URL of the server
+   */
   post(base: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
     const now = this.#clock.now()
     if (signal.aborted || deadline <= now)
@@ -74,18 +77,18 @@ export class HeartbeatClient {
     const request = `${head}${Buffer.byteLength(body)}\r\n\r\n${body}`
     return new Promise((resolve) => {
       connection.settle = resolve
-      // The password leaves only after the server's certificate has been checked.
+      // The request holds the password, so it is sent only after the server's certificate has been checked.
       if (kept) socket.write(request)
       else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => socket.write(request))
     })
   }
 
-  /** Requests under way fail. */
+  /** Closing fails the requests in flight. */
   close(): void {
     for (const connection of this.#connections) this.#drop(connection, 'cancelled')
   }
 
-  /** @returns a text: why it cannot */
+  /** @returns the connection, or the reason for a failure */
   #open(base: string): Connection | string {
     const url = URL.canParse(base) ? new URL(base) : null
     if (url?.protocol !== 'http:' && url?.protocol !== 'https:') return 'its REST address is not an HTTP URL'

@@ -16,7 +16,7 @@ function statusOf(url: string, headers: Record<string, string>): Promise<number>
   })
 }
 
-test('only the page, under its secret address, is answered', async (t) => {
+test('the server answers only requests from its own page, under the secret path', async (t) => {
   const end = new AbortController()
   t.after(() => end.abort())
   const asked: string[] = []

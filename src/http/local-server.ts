@@ -5,21 +5,24 @@ import { dirname, join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 
 export interface LocalService {
-  /** 0: any that is free. */
+  /** With 0 the system chooses a free port. */
   readonly port: number
-  /** The name of the compressed page at this path, beside the program; `null`: the path is for `answer`. */
+  /** Returns the name of the compressed page for this path, which lies beside the program. With `null`, `answer` handles the path. */
   readonly pageAt: (path: string) => string | null
-  /** Told once, when browsers can come. @param url ends with a slash */
+  /**
+   * This is called once, when the server listens.
+   * @param url ends with a slash
+   */
   readonly opened: (url: string) => void
   readonly answer: (request: LocalRequest) => Promise<LocalAnswer>
 }
 
-/** What the page asks for. */
+/** A request from the page. */
 export interface LocalRequest {
   readonly method: string
-  /** Without a slash before it, decoded. */
+  /** The decoded path, without a leading slash. */
   readonly path: string
-  /** With its question mark; empty: there is none. */
+  /** The query with its question mark, or an empty string. */
   readonly query: string
   readonly body: string
 }
@@ -37,8 +40,8 @@ const HEADERS = {
 }
 
 /**
- * Serves the page to browsers of this machine, and what it asks for. Other users of the machine reach the port too, and this tool
- * has a password: who does not know the secret part of the address gets nothing.
+ * Serves the page and its requests to browsers on this machine. Other users of the machine can reach the port too, and this tool acts with
+ * its user's password. So the URL has a secret part, and a request without it gets nothing.
  * @throws {Error} when the port cannot be used
  */
 export async function serveLocally(service: LocalService, signal: AbortSignal): Promise<void> {
@@ -75,7 +78,7 @@ async function respond(
   { pageAt, answer }: LocalService,
 ): Promise<void> {
   const { method = '', url = '', headers } = request
-  // A page of another site may have its name lead here for a moment; it does not know the secret either.
+  // The check of the Host header stops DNS rebinding. A page of another site does not know the secret either.
   if (!url.startsWith(secret) || !/^(127\.0\.0\.1|localhost)(:\d+)?$/.test(headers.host ?? '')) {
     response.writeHead(404, HEADERS).end()
     return

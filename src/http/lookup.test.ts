@@ -20,7 +20,7 @@ function setUp() {
   return { time, answers, asked, cache, names }
 }
 
-test('3.1 an answer serves for 600 s, a failure for 30 s', async () => {
+test('3.1 an answer is cached for 600 s, and a failure for 30 s', async () => {
   const { time, answers, asked, names } = setUp()
   answers.push(['10.0.0.1'])
   assert.deepEqual(await names('a'), ['10.0.0.1'])
@@ -37,7 +37,7 @@ test('3.1 an answer serves for 600 s, a failure for 30 s', async () => {
   assert.deepEqual(await names('b'), ['10.0.0.2'])
 })
 
-test('3.1 an old answer is served while a new one is asked for, and when that fails', async () => {
+test('3.1 a stale answer is served during its refresh, and also after the refresh fails', async () => {
   const { time, answers, asked, names } = setUp()
   answers.push(['10.0.0.1'])
   await names('a')
@@ -63,7 +63,7 @@ test('an expired name is asked for again', async () => {
   assert.deepEqual(await names('a'), ['10.0.0.2'])
 })
 
-test('as a look-up for sockets it gives one address or all, of the family that is wanted', async () => {
+test('the lookup for sockets returns one address or all, of the requested family', async () => {
   const { answers, cache } = setUp()
   answers.push(['10.0.0.1', 'fe80::1'])
   const ask = (options: { all?: boolean; family?: number }) =>

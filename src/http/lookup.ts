@@ -5,7 +5,7 @@ import type { Instant } from '../cluster/time.ts'
 import { later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
-/** How host names become addresses; Node's own way where none is given. */
+/** Resolves host names. Without one, Node.js uses its own lookup. */
 export type Lookup = LookupFunction
 
 /** All addresses of a name, as the system's resolver gives them (hosts file included); throws when there are none. */
@@ -20,8 +20,8 @@ interface Known {
 }
 
 /**
- * Remembers addresses for 600 s and failures for 30 s. A remembered answer that has grown old is still served while,
- * and as long as, a new one cannot be had: a name server that is down must not take the store down (spec dcs.md 3.1).
+ * Caches addresses for 600 s and failures for 30 s. A stale answer is served until a new one arrives, because a DNS outage must not become
+ * a DCS outage (spec dcs.md 3.1).
  */
 export class NameCache {
   readonly #clock: Clock
@@ -35,7 +35,10 @@ export class NameCache {
     this.#resolve = resolve
   }
 
-  /** @returns at least one address; throws the resolver's error where nothing was ever known */
+  /**
+   * @returns at least one address
+   * @throws the resolver's error if the name has never been resolved
+   */
   async addresses(name: string): Promise<readonly LookupAddress[]> {
     const known = this.#known.get(name)
     const now = this.#clock.now()
@@ -51,7 +54,7 @@ export class NameCache {
     return known.addresses
   }
 
-  /** The next look-up of these names asks again; what is known serves meanwhile only if that fails. */
+  /** The next lookup of these names starts a refresh. The cached addresses are served until that succeeds. */
   expire(names: Iterable<string>): void {
     for (const name of names) {
       const known = this.#known.get(name)

@@ -10,7 +10,7 @@ export interface Material {
   readonly secureContext: SecureContext
 }
 
-/** A pool whose new connections use the TLS files as they are now: certificates are renewed under the same path. */
+/** Each new connection of this pool reads the TLS files again, because certificates are renewed under the same path. */
 export class RenewingAgent extends https.Agent {
   readonly #read: () => TlsOutcome
   #material: Material
@@ -22,7 +22,7 @@ export class RenewingAgent extends https.Agent {
     this.#material = material
   }
 
-  /** @returns text: why the files cannot be used */
+  /** @returns the agent, or the reason why the files cannot be used */
   static open(options: https.AgentOptions, read: () => TlsOutcome): RenewingAgent | string {
     const material = materialOf(read(), null)
     return typeof material === 'string' ? material : new RenewingAgent(options, read, material)

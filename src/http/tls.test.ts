@@ -44,7 +44,7 @@ async function ask(url: string, files: Partial<TlsClientFiles>, verification: Ve
   return answer.kind === 'response' ? answer.body : answer.reason
 }
 
-test('full verification wants a known authority and the right name', async () => {
+test('full verification requires a trusted CA and the right host name', async () => {
   const { ca, stranger } = certificates
   assert.equal(await ask(urls.good, { cacert: ca }, 'full'), 'secure')
   assert.match(await ask(urls.good, { cacert: stranger.cert }, 'full'), /certificate|issuer|self/)
@@ -52,13 +52,13 @@ test('full verification wants a known authority and the right name', async () =>
   assert.match(await ask(urls.misnamed, { cacert: ca }, 'full'), /does not match|altnames/)
 })
 
-test('without the host name the authority is still wanted', async () => {
+test('chain verification ignores the host name, but still requires a trusted CA', async () => {
   const { ca, stranger } = certificates
   assert.equal(await ask(urls.misnamed, { cacert: ca }, 'chain'), 'secure')
   assert.match(await ask(urls.misnamed, { cacert: stranger.cert }, 'chain'), /certificate|issuer|self/)
 })
 
-test('no verification takes any certificate', async () => {
+test('without verification any certificate is accepted', async () => {
   assert.equal(await ask(urls.misnamed, {}, 'none'), 'secure')
 })
 
@@ -87,7 +87,7 @@ test('a file that cannot be read is named, with the cause', async () => {
   )
 })
 
-test('each new connection uses the files as they are now, and the former ones while these do not fit', async (t) => {
+test('each new connection uses the current files, or the former ones while certificate and key do not match', async (t) => {
   const { ca, stranger, client: renewed } = certificates
   const files = { ...NO_TLS_FILES, cacert: ca, cert: `${ca}.live-cert`, key: `${ca}.live-key` }
   const client = createHttpClient({ tls: () => loadTls(files, 'full'), userAgent: 't' }, clock)

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { SecureContextOptions } from 'node:tls'
 import { errorText } from '../cluster/text/error-text.ts'
 
-/** Files for TLS as a client. Paths as configured. */
+/** The paths of a client's TLS files, as configured. */
 export interface TlsClientFiles {
   /** Trust anchors; `null`: those of the system. */
   readonly cacert: string | null
@@ -14,7 +14,7 @@ export interface TlsClientFiles {
 
 export const NO_TLS_FILES: TlsClientFiles = { cacert: null, cert: null, key: null, keyPassword: null }
 
-/** What of a server's certificate is checked: everything, all but the host name, nothing. */
+/** `full` verifies the server's certificate chain and host name, `chain` only the chain, and `none` nothing. */
 export type Verification = 'full' | 'chain' | 'none'
 
 export type TlsSettings = SecureContextOptions & {
@@ -58,7 +58,7 @@ function read(path: string): Buffer {
   }
 }
 
-/** Where Debian, Red Hat, SUSE and Alpine keep the anchors that the administrator added his own to. */
+/** Debian, Red Hat, SUSE and Alpine keep their CA bundles here, including the CAs that an administrator has added. */
 const SYSTEM_BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -73,7 +73,7 @@ function systemTrust(): Buffer | undefined {
     try {
       return readFileSync(path)
     } catch {
-      // Not this distribution; without any, Node's own list is used.
+      // This distribution has no such file. If none is found, Node.js uses its own list.
     }
   }
   return undefined
