@@ -14,7 +14,7 @@ before(async () => {
 })
 after(() => rm(root, { recursive: true, force: true }))
 
-test('a file of ours is read, changed, appended to and made', async () => {
+test('a file that this user owns can be created, appended to, updated and read', async () => {
   const path = join(root, 'ours')
   assert.equal(await readOwn(path, 10), null)
   for (const [purpose, text] of [
@@ -31,7 +31,7 @@ test('a file of ours is read, changed, appended to and made', async () => {
   await assert.rejects(openOwn(path, 'create'), { code: 'EEXIST' })
 })
 
-test('a link, a pipe, a directory, a second name and a file that others may write are refused, and hold nobody up', async () => {
+test('a symbolic link, a pipe, a directory, a hard link and a file that others may write are refused without blocking', async () => {
   const path = (name: string): string => join(root, name)
   await writeFile(path('real'), 'x', { mode: 0o600 })
   await symlink(path('real'), path('link'))

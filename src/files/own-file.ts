@@ -5,17 +5,17 @@ const { O_APPEND, O_CREAT, O_EXCL, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_RDWR, O_W
 const FLAGS = {
   read: O_RDONLY,
   update: O_RDWR,
-  /** Made where it is missing. */
+  /** A missing file is created. */
   append: O_WRONLY | O_APPEND | O_CREAT,
-  /** Must not be there yet. */
+  /** The file must not exist yet. */
   create: O_RDWR | O_CREAT | O_EXCL,
 } as const
 
-/** What other users may do with a file or a folder of ours; the rights that they must not have then. */
+/** What other users may do with our file or folder. `FORBIDDEN` has the permission bits that must then be clear. */
 export type OthersMay = 'do nothing' | 'read' | 'write'
 export const FORBIDDEN: Readonly<Record<OthersMay, number>> = { 'do nothing': 0o077, read: 0o022, write: 0 }
 
-/** Another user made a file or a folder, or could change it: what lies there is neither believed nor written to. */
+/** Another user created the file or folder, or could change it. Its content is therefore neither trusted nor written to. */
 export class ForeignFileError extends Error {
   readonly path: string
 
@@ -26,16 +26,16 @@ export class ForeignFileError extends Error {
 }
 
 export interface OwnFileOptions {
-  /** Of a new file; default: only we may read and write it. */
+  /** The mode of a new file. By default only the owner may read and write it. */
   readonly mode?: number
-  /** Default: read it. Secrets want `do nothing`; `write` is for what nobody reads back. */
+  /** The default is `read`. Secrets need `do nothing`, and `write` suits only a file that the program never reads back. */
   readonly othersMay?: OthersMay
 }
 
 /**
- * Opens a file that nobody else made or can change: a regular file of ours, with one name, that only we may write. No
- * link is followed at its name, and no pipe or device can hold the caller up.
- * @throws ForeignFileError for any other file; the system's own errors, such as ENOENT, as they are
+ * Opens a file that no other user created or can change: a regular file that this user owns, that has no other hard link, and that only
+ * this user may write. A symbolic link at the path is not followed, and a pipe or device cannot block the caller.
+ * @throws ForeignFileError for any other file. System errors such as ENOENT pass through unchanged.
  */
 export async function openOwn(
   path: string,
@@ -44,7 +44,7 @@ export async function openOwn(
 ): Promise<FileHandle> {
   const handle = await open(path, FLAGS[purpose] | O_NOFOLLOW | O_NONBLOCK, mode).catch(async (error: unknown) => {
     const { code } = error as NodeJS.ErrnoException
-    // Linux itself refuses to write to such a file where all users may make files (fs.protected_regular).
+    // Linux itself refuses to write to another user's file in a world-writable folder (fs.protected_regular).
     const found = code === 'EACCES' ? await lstat(path).catch(() => null) : null
     if (found && !isOurs(found)) throw new ForeignFileError(path, `belongs to another user (uid ${found.uid})`)
     if (code === 'ELOOP') throw new ForeignFileError(path, 'is a symbolic link')
@@ -62,7 +62,7 @@ export async function openOwn(
 }
 
 /**
- * The text of such a file; `null` where there is none.
+ * Reads a file with the checks of `openOwn`, and returns `null` if it does not exist.
  * @throws ForeignFileError also for one that is longer than `maxBytes`
  */
 export async function readOwn(path: string, maxBytes: number, options: OwnFileOptions = {}): Promise<string | null> {
@@ -90,7 +90,7 @@ export async function readOwn(path: string, maxBytes: number, options: OwnFileOp
 function foreignness(found: Stats, forbidden: number): string | null {
   if (!found.isFile()) return 'is not a regular file'
   if (!isOurs(found)) return `belongs to another user (uid ${found.uid})`
-  // A second name keeps an old file of ours alive, and can bring it back where it was removed.
+  // With a hard link, another user can keep an old file of ours, and put it back after we have removed it.
   if (found.nlink > 1) return 'has a second name (a hard link)'
   if ((found.mode & forbidden) !== 0) return `is open to other users (mode ${modeText(found)})`
   return null

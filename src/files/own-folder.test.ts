@@ -7,7 +7,7 @@ import { asServerUser, asStranger, needsRoot } from '../../test/support/other-us
 import { isPrivateFolder, ownFolder } from './own-folder.ts'
 import { ownPlace } from './own-place.ts'
 
-/** As `/tmp` is. */
+/** This folder is world-writable and sticky, like `/tmp`. */
 let shared = ''
 const made: string[] = []
 beforeEach(async () => {
@@ -17,7 +17,7 @@ beforeEach(async () => {
 })
 after(() => Promise.all(made.map((path) => rm(path, { recursive: true, force: true }))))
 
-test('our folder is open to nobody else; one that is, or is none, is refused', async () => {
+test('a new folder has mode 0700, and one that is open to others or is a symbolic link is refused', async () => {
   const path = join(shared, 'own')
   assert.equal(await ownFolder(path), path)
   assert.equal((await stat(path)).mode & 0o777, 0o700)
@@ -28,7 +28,7 @@ test('our folder is open to nobody else; one that is, or is none, is refused', a
   await assert.rejects(ownFolder(join(shared, 'link')), /is not a directory/)
 })
 
-test('a folder is private where only we and root can change what lies in it', async () => {
+test('a folder is private if only this user and root can change its content', async () => {
   const inner = join(shared, 'inner')
   await mkdir(inner)
   assert.equal(await isPrivateFolder(inner), true, 'others cannot rename it in a sticky folder')
@@ -49,13 +49,13 @@ test("another user's folder is not private", { skip: needsRoot }, async () => {
   assert.equal(await isPrivateFolder(path), false)
 })
 
-test('a file has its place in a folder that is found again', async () => {
+test('a second call finds the same place for a file', async () => {
   const place = await ownPlace(shared, 'a')
   assert.deepEqual(place, { path: join(shared, `matriarch-${process.geteuid?.()}`, 'a'), obstacle: null })
   assert.deepEqual(await ownPlace(shared, 'a'), place)
 })
 
-test('another user who takes the name gains nothing: the folder has another one, and is found again', {
+test('if another user takes the name of the folder, it gets a random suffix and is still found again', {
   skip: needsRoot,
 }, async () => {
   const usual = join(shared, 'matriarch-65533')

@@ -5,10 +5,10 @@ import { FORBIDDEN, ForeignFileError, isOurs, modeText, type OthersMay } from '.
 const STICKY = 0o1000
 
 /**
- * Makes a folder that only we can enter, where it is missing. In it a file may have a name that others can guess.
- * @param othersMay `read`: one that was there before may be open to readers
+ * Creates a folder that only this user can enter, unless it exists. Files in it may safely have predictable names.
+ * @param othersMay with `read`, an existing folder may be readable by others
  * @returns the path
- * @throws ForeignFileError where another user has made something of that name, or has more rights
+ * @throws ForeignFileError if another user has created something of that name, or has more permissions than allowed
  */
 export async function ownFolder(path: string, othersMay: OthersMay = 'do nothing'): Promise<string> {
   await mkdir(path, { mode: 0o700 }).catch((error: NodeJS.ErrnoException) => {
@@ -17,7 +17,7 @@ export async function ownFolder(path: string, othersMay: OthersMay = 'do nothing
   return checkOwnFolder(path, othersMay)
 }
 
-/** As `ownFolder`, but makes nothing. */
+/** Makes the checks of `ownFolder`, but creates nothing. */
 export async function checkOwnFolder(path: string, othersMay: OthersMay = 'do nothing'): Promise<string> {
   const found = await lstat(path)
   if (!found.isDirectory()) throw new ForeignFileError(path, 'is not a directory')
@@ -28,8 +28,8 @@ export async function checkOwnFolder(path: string, othersMay: OthersMay = 'do no
 }
 
 /**
- * Whether nobody but we and root can put anything into a folder, or another folder in its place. What lies in such a
- * folder is the operator's, links included. `/tmp` is none, and a folder that a group may write is none.
+ * Whether only this user and root can put anything into a folder, or replace the folder. Everything in such a folder is the operator's,
+ * including links. Neither `/tmp` nor a group-writable folder is private.
  */
 export async function isPrivateFolder(path: string): Promise<boolean> {
   try {
@@ -41,7 +41,7 @@ export async function isPrivateFolder(path: string): Promise<boolean> {
       if ((found.mode & forbidden) !== 0) return false
       if (at === '/') return true
       at = dirname(at)
-      // Further up a group may write: volumes of containers are made so. In a sticky folder others cannot rename ours.
+      // A parent may be group-writable, as container volumes are. In a sticky parent, other users cannot rename our folder.
       forbidden = ((await lstat(at)).mode & STICKY) === 0 ? 0o002 : 0
     }
   } catch {

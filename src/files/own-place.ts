@@ -3,19 +3,19 @@ import { basename, dirname, join } from 'node:path'
 import { ForeignFileError } from './own-file.ts'
 import { checkOwnFolder, ownFolder } from './own-folder.ts'
 
-/** Another user may make as many folders as he likes; so many are looked at. */
+/** Another user can create any number of folders with a matching name, so the search is limited. */
 const LOOKED_AT_MAX = 1000
 
 export interface OwnPlace {
   readonly path: string
-  /** Why the usual folder cannot be used; `null`: it can. Another user who takes that name has no honest reason to. */
+  /** Why the usual folder cannot be used, or `null` if it can. Another user has no honest reason to take that name. */
   readonly obstacle: string | null
 }
 
 /**
- * Where a file lies that has to be found again, below a folder where everybody may write (`/dev/shm`, `/tmp`): in a folder
- * of our own, `matriarch-UID`. If another user has taken that name, the folder gets a random end that he cannot guess;
- * the next process finds it by the file in it.
+ * Chooses the path of a file that a later process must find again, below a world-writable folder such as `/dev/shm` or `/tmp`. The file
+ * goes into the private folder `matriarch-UID`. If another user has taken that name, the folder gets an unpredictable suffix, and the next
+ * process recognizes it by the file in it.
  */
 export async function ownPlace(base: string, file: string): Promise<OwnPlace> {
   const usual = usualFolder(base)
@@ -31,12 +31,12 @@ export async function ownPlace(base: string, file: string): Promise<OwnPlace> {
   return { path: join(folder, file), obstacle }
 }
 
-/** @param uid whose; default: ours */
+/** @param uid the owner, which is this process's user by default */
 export function usualFolder(base: string, uid = process.geteuid?.() ?? 0): string {
   return join(base, `matriarch-${uid}`)
 }
 
-/** Those of ours that were made because the usual name was taken. */
+/** Lists our folders with a random suffix, which were created because the usual name was taken. */
 async function randomFolders(usual: string): Promise<readonly string[]> {
   const names = (await readdir(dirname(usual)).catch(() => [])).filter((name) => name.startsWith(`${basename(usual)}-`))
   const folders: string[] = []

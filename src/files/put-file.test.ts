@@ -15,7 +15,7 @@ beforeEach(async () => {
 })
 after(() => Promise.all(made.map((path) => rm(path, { recursive: true, force: true }))))
 
-test('a file is put in place of a link or of a second name, and what these led to stays as it was', async () => {
+test('a new file replaces a symbolic or hard link, and the target of the link stays unchanged', async () => {
   const precious = join(shared, 'precious')
   await writeFile(precious, 'precious')
   await symlink(precious, join(shared, 'link'))
@@ -30,7 +30,7 @@ test('a file is put in place of a link or of a second name, and what these led t
   assert.deepEqual((await readdir(shared)).sort(), ['link', 'new', 'precious', 'second'])
 })
 
-test("another user's file that cannot be replaced gets nothing of what was to be written", {
+test('nothing is written to a file of another user that cannot be replaced', {
   skip: needsRoot,
 }, async () => {
   const path = join(shared, 'pgpass')

@@ -3,13 +3,13 @@ import { lstat, open, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { ForeignFileError, isOurs } from './own-file.ts'
 
-/** How the system refuses to put a file in the place of another user's file, or of his folder. */
+/** A rename over another user's file or folder fails with one of these codes. */
 const IN_THE_WAY = new Set(['EACCES', 'EPERM', 'EISDIR'])
 
 /**
- * Puts a new file in place of whatever has the name: a reader, or a machine that loses power, sees the old file or the new
- * one. What was there is not written to, and a link is replaced, not followed: fit for secrets in any folder.
- * @param owner who gets it, where root puts it for somebody
+ * Replaces a file atomically, so that a reader, or a machine after a power failure, sees either the old file or the new one. The old file
+ * is never written to, and a link is replaced instead of followed. That makes it safe for secrets in any folder.
+ * @param owner the file's owner, when root writes it for another user
  * @throws ForeignFileError where another user's file is in the way and cannot be replaced, as in `/tmp`
  */
 export async function putFile(
@@ -22,7 +22,7 @@ export async function putFile(
   try {
     const file = await open(temporary, 'wx', mode)
     try {
-      // The umask may have taken rights away.
+      // The umask may have cleared some bits of the mode.
       await file.chmod(mode)
       if (owner) await file.chown(owner.uid, owner.gid)
       await file.writeFile(text)
