@@ -2,11 +2,11 @@ import { LEVELS } from './levels.ts'
 import { type LogRecord, threadOf } from './record.ts'
 import { defaultTime, strftime } from './strftime.ts'
 
-/** What a format may say about a record (spec configuration.md 13.1). */
+/** The attributes of a log format need these facts besides the record (spec configuration.md 13.1). */
 export interface AttributeContext {
   readonly pid: number
   readonly startedAtMs: number
-  /** strftime pattern; `null`: the default with milliseconds. */
+  /** A strftime pattern, or `null` for the default format with milliseconds. */
   readonly dateFormat: string | null
 }
 
@@ -36,5 +36,5 @@ export const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
   threadName: (record) => threadOf(record.name),
 }
 
-/** Attributes that need to know who called: finding that out is slow, so it is done only when asked for. */
+/** These attributes need the caller's source location. Finding it is slow, so that is done only if the format uses one of them. */
 export const PLACE_ATTRIBUTES: ReadonlySet<string> = new Set(['filename', 'funcName', 'lineno', 'pathname'])

@@ -8,7 +8,7 @@ import { convert, parseTemplate } from './template.ts'
 export interface Formatter {
   /** One record as text, without the newline at its end. */
   format(record: LogRecord): string
-  /** Whether records need their place in the program. */
+  /** Whether the format needs the source location of each record. */
   readonly needsPlace: boolean
 }
 
@@ -93,7 +93,7 @@ function templateFields(template: string): Field[] {
   return Array.from(template.matchAll(/%\((\w+)\)/g), ([, name = '']) => ({ attribute: name, key: name }))
 }
 
-/** Type names as messages of this kind have always had them. */
+/** Returns Python's name for the type, which these warnings have always used. */
 function typeName(value: Json): string {
   if (value === null) return 'NoneType'
   if (Array.isArray(value)) return 'list'

@@ -10,7 +10,7 @@ const isHeartbeat = (message: string): boolean =>
  * heartbeat, and, if wanted, a heartbeat that equals the one before.
  */
 export class HeartbeatFilter {
-  /** A `Lock owner` record of each line of work that waits for what comes after it. */
+  /** Holds back each thread's `Lock owner` record until the next record shows whether to print it. */
   readonly #held = new Map<string, LogRecord>()
   #lastHeartbeat: string | null = null
 
@@ -32,7 +32,7 @@ export class HeartbeatFilter {
     return held ? [held, record] : [record]
   }
 
-  /** What is still held back: printed before the program ends or the level changes. */
+  /** Returns the records that are held back, so that they are printed before the program exits or the level changes. */
   release(): readonly LogRecord[] {
     const held = [...this.#held.values()]
     this.#held.clear()

@@ -1,16 +1,16 @@
-/** Levels by the numbers that configurations may give instead of names (spec configuration.md 3.2). */
+/** A configuration may give these numbers instead of the names of the levels (spec configuration.md 3.2). */
 export const LEVELS = { DEBUG: 10, INFO: 20, WARNING: 30, ERROR: 40, CRITICAL: 50 } as const
 export type LevelName = keyof typeof LEVELS
 
 const SPELLINGS: Readonly<Record<string, number>> = { ...LEVELS, WARN: 30, FATAL: 50, NOTSET: 0 }
 
-/** @returns `undefined` for what is no level */
+/** @returns `undefined` if the text is not a level */
 export function levelNumber(text: string): number | undefined {
   if (Object.hasOwn(SPELLINGS, text)) return SPELLINGS[text]
   return /^\d+$/.test(text) ? Number(text) : undefined
 }
 
-/** Names under which existing configurations know what is one of our components (spec configuration.md 13.6). */
+/** Existing configurations may set the level of a component under the name of a Python library (spec configuration.md 13.6). */
 const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
   'patroni.request': ['urllib3.connectionpool', 'urllib3'],
   'patroni.dcs.etcd': ['etcd.client', 'etcd'],
@@ -26,7 +26,7 @@ export class LevelTable {
   constructor(root: string, loggers: Readonly<Record<string, string>>) {
     this.root = levelNumber(root) ?? LEVELS.INFO
     const named = Object.entries(loggers).map(([name, level]) => [name, levelNumber(level) ?? 0] as const)
-    // Level 0 means "as the parent".
+    // Level 0 (NOTSET) inherits the parent's level.
     this.#loggers = new Map(named.filter(([, level]) => level > 0))
   }
 

@@ -43,7 +43,7 @@ test('13.1 the default line has the time of 23 characters and the level at colum
   assert.deepEqual(lines, ['2026-01-02 03:04:05,067 INFO: no action'])
 })
 
-test('13.1 flags, widths and every attribute of a template', async () => {
+test('13.1 a template supports flags, widths and the attributes of a record', async () => {
   const table: readonly (readonly [string, string])[] = [
     ['%(levelname)-8s|', 'INFO    |'],
     ['%(levelname)8s|', '    INFO|'],
@@ -58,7 +58,7 @@ test('13.1 flags, widths and every attribute of a template', async () => {
   }
 })
 
-test('13.1 the place in the program is told when the format asks for it', async () => {
+test('13.1 the source location is printed when the format asks for it', async () => {
   const format = '[%(pathname)s:%(lineno)d - %(funcName)s %(filename)s]: %(message)s'
   const lines = await printed({ format }, function told(system) {
     system.log('ha').info('x')
@@ -83,7 +83,7 @@ test('13.1 a template without attributes or with an unknown one is refused, and 
   assert.deepEqual(out.lines, ['INFO: still here'])
 })
 
-test('13.1 a list as plain format is told and the default used', async () => {
+test('13.1 a list as the plain format gives a warning, and the default is used', async () => {
   const { system, out } = logging()
   assert.equal((await system.reconfigure({ ...INFO, format: ['message'] })).kind, 'ok')
   await system.flush()
@@ -93,7 +93,7 @@ test('13.1 a list as plain format is told and the default used', async () => {
   )
 })
 
-test('13.2 json: attributes, renamed attributes, static fields, traceback, no character beyond ASCII', async () => {
+test('13.2 a JSON record has plain and renamed attributes, static fields and the traceback, all in ASCII', async () => {
   const config: Partial<LogConfig> = {
     type: 'json',
     format: ['message', 'module', { asctime: '@timestamp' }, { levelname: 'level' }, 'levelno'],
@@ -113,7 +113,7 @@ test('13.2 json: attributes, renamed attributes, static fields, traceback, no ch
   })
 })
 
-test('13.2 json: names of a template are the fields; odd items are told and left out', async () => {
+test('13.2 the attributes of a template become the JSON fields, and an invalid item is left out with a warning', async () => {
   assert.deepEqual(
     await printed({ type: 'json', format: '%(levelname)-8s: %(message)s' }, (system) => system.log('ha').info('x')),
     ['{"levelname":"INFO","message":"x"}'],
@@ -129,7 +129,7 @@ test('13.2 json: names of a template are the fields; odd items are told and left
   ])
 })
 
-test('13.4 causes: a trace always, or with traceback_level DEBUG only at level DEBUG and else in one line', async () => {
+test('13.4 an error has a stack trace, but with traceback_level DEBUG it has one only at level DEBUG', async () => {
   const tell = (system: Logging): void => system.log('ha').error('it failed', new Error('boom'))
   assert.match((await printed({}, tell))[0] ?? '', /^ERROR: it failed\nError: boom\n {4}at /)
   assert.deepEqual(await printed({ tracebackLevel: 'DEBUG' }, tell), ["ERROR: it failed, DETAIL: 'boom'"])
@@ -137,7 +137,7 @@ test('13.4 causes: a trace always, or with traceback_level DEBUG only at level D
   assert.match(debug[0] ?? '', /^DEBUG: it failed\nError: boom\n/)
 })
 
-test('13.6 who asks is told whether debug lines go anywhere', async () => {
+test('13.6 isDebug says whether the debug lines of a component are printed', async () => {
   const asked: (boolean | undefined)[] = []
   await printed({ loggers: { 'patroni.postgresql': 'DEBUG' } }, (system) => {
     for (const name of ['postgresql', 'postgresql.config', 'api']) asked.push(system.log(name).isDebug)
@@ -197,7 +197,7 @@ test('13.5 at level INFO "Lock owner" is printed only before something else than
   assert.equal((await printed({ level: 'DEBUG' }, story)).length, 10)
 })
 
-test('13.5 repeated heartbeats are left out only if that is asked for, and only until something else happens', async () => {
+test('13.5 repeated heartbeats are dropped only with deduplication, and only until another line is logged', async () => {
   const story = (system: Logging): void => {
     for (const text of ['no action. 1', 'no action. 1', 'no action. 2', 'other', 'no action. 2'])
       system.log('ha').info(text)
@@ -211,7 +211,7 @@ test('13.5 repeated heartbeats are left out only if that is asked for, and only 
   ])
 })
 
-test('13.5 a destination that hangs loses records and never blocks; the loss is told afterwards', async () => {
+test('13.5 a destination that hangs loses records and never blocks, and the loss is reported afterwards', async () => {
   const { system, out } = logging({ maxQueueSize: 3 })
   let open = (): void => undefined
   out.gate = new Promise((resolve) => {
@@ -239,7 +239,7 @@ test('13.5 a destination that hangs loses records and never blocks; the loss is 
   ])
 })
 
-test('13.5 records that cannot be written are counted and told after the next success', async () => {
+test('13.5 records that cannot be written are counted, and reported after the next successful write', async () => {
   const { system, out } = logging()
   out.fails = true
   system.log('ha').info('lost')
@@ -268,7 +268,7 @@ test('13.3 a file is rotated before it would reach its size, with the wanted per
   }
 })
 
-test("where others may write in the folder of the log, a link of theirs is not followed; else it is the operator's", async () => {
+test('a symbolic link as the log file is followed only if other users cannot write to its folder', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'config-log-'))
   const elsewhere = join(dir, 'elsewhere')
   try {

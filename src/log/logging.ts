@@ -16,7 +16,7 @@ export interface LoggingDeps {
   /** Wall clock in milliseconds. */
   readonly wallMs: () => number
   readonly pid: number
-  /** Permission bits of log files where the configuration has none: 0666 without the umask the agent was started with. */
+  /** Log files get this mode if the configuration has none. It is 0666 minus the umask that the agent was started with. */
   readonly fileMode: number
   /** Standard error, unless a test wants to see it. */
   readonly stderr?: Sink
@@ -24,16 +24,19 @@ export interface LoggingDeps {
 
 export type ReconfigureOutcome =
   | { readonly kind: 'ok' }
-  /** Nothing was changed. At start: exit 1; at a reload: the reload is given up (spec configuration.md 3.2). */
+  /** Nothing was changed. At startup the agent then exits with 1, and during a reload it abandons the reload (spec configuration.md 3.2). */
   | { readonly kind: 'broken'; readonly reason: string }
 
-/** `full`: the log hangs and its queue is full, exit code 5 (spec configuration.md 11.4). `late`: not all was written. */
+/**
+ * `late` means that some records were not written in time. `full` means that the log hangs and its queue is full, which gives exit code 5
+ * (spec configuration.md 11.4).
+ */
 export type FlushOutcome = 'written' | 'late' | 'full'
 
 export interface Logging {
   /** The log of a component: `ha`, `api`, `dcs.etcd3`, `postgresql.config`, … named `patroni.<component>` in records. */
   log(component: string): Log
-  /** Applies a changed section `log` while running. Odd formats are told as warnings in the log itself. */
+  /** Applies a changed section `log` at run time. Invalid parts of a format are reported as warnings in the log itself. */
   reconfigure(config: LogConfig): Promise<ReconfigureOutcome>
   /** Writes what is queued, for at most `limitMs`. */
   flush(limitMs?: number): Promise<FlushOutcome>
@@ -60,7 +63,7 @@ class LoggingSystem implements Logging {
   readonly #logs = new Map<string, Log>()
   #settings: Settings
   #writer: QueueWriter
-  /** Earlier destinations that still write what was meant for them. */
+  /** Resolves when the replaced destinations have written their remaining records. */
   #finishing: Promise<void> = Promise.resolve()
   #lostBefore = 0
 

@@ -1,6 +1,6 @@
-/** Longer messages are output of programs, or answers of peers that are no longer ours. */
+/** Only the output of a program, or the answer of a server that is not a member, is longer than this. */
 const LENGTH_MAX = 8_000
-/** What went wrong is often said at the end. */
+/** The end is kept, because an error is often stated there. */
 const END_LENGTH = 2_000
 
 /** Cuts out the middle of what is too long for a log. */
@@ -12,9 +12,8 @@ export function shortened(text: string): string {
 }
 
 /**
- * A text as it may stand in a log for people. Messages repeat what requests and peers say: an escape sequence must not
- * reach the terminal, and a line end in a name must not make a line that looks like a record. So control characters are
- * written as `\x1b`, and every line but the first is indented.
+ * Prevents log injection. Messages repeat text from requests and peers, but an escape sequence must not reach the terminal, and a newline
+ * in a name must not forge a record. So control characters are written as `\x1b`, and every line but the first is indented.
  */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (c) => {
@@ -24,5 +23,5 @@ export function printable(text: string): string {
   })
 }
 
-/** Control characters but the tab, line separators, marks that turn the direction of writing; a line end before no blank. */
+/** Matches control characters except the tab, Unicode line separators, bidirectional controls, and a newline that no space follows. */
 const UNPRINTABLE = /(?![\t\n])[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]|\n(?! )/gu

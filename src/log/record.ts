@@ -1,6 +1,5 @@
 import type { LevelName } from './levels.ts'
 
-/** One thing that was told. */
 export interface LogRecord {
   readonly wallMs: number
   readonly level: LevelName
@@ -9,7 +8,7 @@ export interface LogRecord {
   readonly message: string
   /** Stack trace to print below the message. */
   readonly trace: string | null
-  /** Where in the program; known only when the format asks for it. */
+  /** The caller's source location, which is known only if the format asks for it. */
   readonly place: Place | null
 }
 
@@ -19,7 +18,7 @@ export interface Place {
   readonly functionName: string
 }
 
-/** Records of one line of work keep their order to each other: heartbeat suppression looks at neighbours (13.5). */
+/** Groups the components into threads, because heartbeat suppression compares consecutive records of one thread (13.5). */
 export function threadOf(name: string): string {
   return /^patroni\.(api|dcs)(\.|$)/.exec(name)?.[1] ?? 'MainThread'
 }

@@ -39,12 +39,12 @@ async function runChild(stderr: 'pipe' | number): Promise<void> {
   assert.equal(code, 5, 'the process ended by itself')
 }
 
-test('13.5 nobody reads the socket at standard error: the agent goes on, says that its log is full, and can end', async () => {
-  // Node connects its children by socket pairs; nobody reads from this one.
+test('13.5 if the socket at standard error is never read, the agent goes on, reports a full log, and can exit', async () => {
+  // Node.js connects its children by socket pairs, and the test never reads from this one.
   await runChild('pipe')
 })
 
-test('13.5 nobody reads the pipe at standard error: the agent goes on, says that its log is full, and can end', async () => {
+test('13.5 if the pipe at standard error is never read, the agent goes on, reports a full log, and can exit', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'config-pipe-'))
   try {
     const path = join(directory, 'pipe')

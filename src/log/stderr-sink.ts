@@ -6,10 +6,9 @@ import type { Sink } from './sink.ts'
 const RETRY_MS = 20
 
 /**
- * Standard error that never holds up anything. `process.stderr` may write synchronously; a write to a full pipe in the
- * thread pool would leave a thread that keeps the process from ever ending. So a pipe or terminal is opened anew without
- * blocking (which leaves the descriptor that children inherit as it is), and a socket, such as the journal's, is left to
- * the event loop.
+ * Writes to standard error without ever blocking. `process.stderr` may write synchronously, and a write to a full pipe in the thread pool
+ * would leave a thread that keeps the process from exiting. So a pipe or terminal is reopened with O_NONBLOCK, which leaves the descriptor
+ * that children inherit unchanged. A socket, such as journald's, is left to the event loop.
  */
 export function stderrSink(fd = 2): Sink {
   let writer: Promise<Writer> | null = null
@@ -33,7 +32,7 @@ async function writerFor(fd: number): Promise<Writer> {
       await promisify(open)(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY),
     )
   } catch {
-    // Not permitted after a change of user, or there is no /proc.
+    // Reopening is not permitted after a change of user, and is impossible without /proc.
     return kind.isFIFO() ? socketWriter(fd) : fileWriter(fd)
   }
 }
@@ -43,7 +42,7 @@ function socketWriter(fd: number): Writer {
   try {
     socket = new Socket({ fd, readable: false, writable: true })
   } catch {
-    // A kind of socket that the event loop cannot handle.
+    // The event loop cannot handle this kind of socket.
     return fileWriter(fd)
   }
   socket.unref()
@@ -71,7 +70,7 @@ async function writeSome(fd: number, data: Buffer): Promise<number> {
     })
   })
   if (outcome !== 'full') return outcome
-  // No event tells when there is room again in a pipe that is written by the thread pool.
+  // This has to poll, because no event signals free room in a pipe that the thread pool writes to.
   await new Promise((resolve) => {
     setTimeout(resolve, RETRY_MS)
   })

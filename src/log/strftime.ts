@@ -9,8 +9,8 @@ export function defaultTime(wallMs: number): string {
 }
 
 /**
- * C's strftime in the C locale and local time. Without Intl, which would cost the daemon 8 MB. A pattern that is not
- * known stays as it is.
+ * Implements C's strftime for the C locale and local time, and leaves an unknown pattern unchanged. It avoids Intl, which would cost the
+ * agent 8 MB.
  */
 export function strftime(format: string, wallMs: number): string {
   const date = new Date(wallMs)

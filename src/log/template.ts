@@ -42,7 +42,7 @@ function broken(text: string): Template {
   return { kind: 'broken', reason: `Invalid log format: "${text}" is not a template with %(attribute)s` }
 }
 
-/** One value as its conversion wants it. */
+/** Formats one value as its conversion specifies. */
 export function convert(value: string | number, { flags, width, precision, type }: Conversion): string {
   const body = converted(value, flags, precision, type)
   if (body.length >= width) return body

@@ -1,8 +1,8 @@
 import type { Sink } from './sink.ts'
 
 /**
- * A bounded queue of lines and the one who writes them. Adding never waits: when the queue is full, because the disk
- * or the reader hangs, lines are lost and counted, and the rest of the program goes on (spec configuration.md 13.5).
+ * Queues lines up to a limit, and writes them in the background. Adding never waits. If the queue is full because the disk or the reader
+ * hangs, lines are dropped and counted, and the program goes on (spec configuration.md 13.5).
  */
 export class QueueWriter {
   readonly #sink: Sink
@@ -63,7 +63,7 @@ export class QueueWriter {
   }
 
   async #writeAll(): Promise<void> {
-    // The lines of one moment are written together.
+    // This yields once, so that lines which are logged together are written together.
     await Promise.resolve()
     while (this.#queue.length > 0) {
       const lines = this.#queue
@@ -74,7 +74,7 @@ export class QueueWriter {
         await this.#sink.write(lost > 0 ? [...lines, this.#printLost(lost)] : lines)
         this.#lost -= lost
       } catch {
-        // The disk is full or gone: nobody can be told by this way, the count is kept for later.
+        // The disk is full or gone, so the loss cannot be logged now. It is counted and reported later.
         this.#lose(lines.length)
       }
       this.#inFlight = 0
