@@ -23,7 +23,7 @@ test('a sleep lasts as long as asked and ends early when its signal aborts', asy
   assert.equal(getEventListeners(stop.signal, 'abort').length, 0)
 })
 
-test('a deadline aborts with a TimeoutError, its parent with the reason given there', async () => {
+test('a deadline aborts with a TimeoutError, or with the reason of its parent signal', async () => {
   const time = clock.deadline(later(clock.now(), 15))
   await clock.sleep(1000, time.signal)
   assert.equal((time.signal.reason as Error).name, 'TimeoutError')
@@ -57,7 +57,7 @@ test('a deadline beyond what a timer can count does not fire at once', async () 
   assert.equal(time.signal.aborted, false)
 })
 
-test('twenty who wait under one signal are no leak', async () => {
+test('twenty waits under one signal cause no warning of a listener leak', async () => {
   const warnings: string[] = []
   const note = (warning: Error): void => void warnings.push(warning.name)
   process.on('warning', note)

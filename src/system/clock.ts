@@ -14,10 +14,7 @@ export const systemClock: Clock = {
   deadline,
 }
 
-/**
- * A cycle asks all members at once under one signal: that there are more than ten listeners is no leak, of which Node
- * would warn in the log.
- */
+/** Lifts the listener limit. A cycle asks all members at once under one signal, and above ten listeners Node.js would warn of a leak. */
 function shared(signal: AbortSignal): void {
   setMaxListeners(0, signal)
 }
@@ -56,7 +53,7 @@ function deadline(at: Instant, parent?: AbortSignal): { readonly signal: AbortSi
   if (parent?.aborted) followParent()
   else if (leftMs <= 0) expire()
   else {
-    // A deadline further away than a timer can count is never reached by anybody who waits for it.
+    // A deadline beyond the range of a timer (about 25 days) gets no timer, because no caller waits that long.
     if (leftMs <= LONGEST_TIMER_MS) timer = setTimeout(expire, leftMs)
     parent?.addEventListener('abort', followParent, { once: true })
   }

@@ -20,14 +20,14 @@ exitAfterOutput(7)`
 test('a reader that begins late gets all that was written, and the exit code after it', async () => {
   const child = writer()
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve))
-  // The pipe is full long before that: the program is at its end, and waits.
+  // The pipe is full long before the reader begins, so the program has finished and waits to exit.
   await new Promise((resolve) => child.stdout.once('readable', resolve))
   let length = 0
   for await (const chunk of child.stdout) length += chunk.length
   assert.deepEqual([length, await ended], [MIB, 7])
 })
 
-test('a tool whose reader has gone before it wrote ends without a word', async () => {
+test('a tool whose reader has closed the pipe exits with 1 and prints no error', async () => {
   const program = `import { endWithReaders } from ${JSON.stringify(EXIT)}
 endWithReaders()
 setTimeout(() => process.stdout.write('x'.repeat(${MIB})), 200)`

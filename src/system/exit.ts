@@ -1,12 +1,12 @@
-/** For tools: a reader that goes away, as `head` does, ends the program. An agent goes on without readers. */
+/** Makes a command-line tool exit when its reader closes the pipe, as `head` does. The agent instead goes on without a reader. */
 export function endWithReaders(): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => process.exit(1))
 }
 
 /**
- * Ends the process once everything that it has written is with its readers: a pipe takes 64 KiB at once, and what still
- * waits for a slow reader is lost by a plain `process.exit`. A reader that has gone ends the process as well.
- * @param limitMs for a program that must end even where its output is never read; without it the reader may take his time
+ * Exits once all output has been flushed. A pipe holds 64 KiB, and a plain `process.exit` loses whatever still waits for a slow reader. The
+ * process also exits if the reader has closed the pipe.
+ * @param limitMs for a program that must exit even if its output is never read. Without it the wait has no limit.
  */
 export function exitAfterOutput(code: number, limitMs?: number): void {
   const exit = (): never => process.exit(code)
@@ -14,7 +14,7 @@ export function exitAfterOutput(code: number, limitMs?: number): void {
   let left = 2
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', exit)
-    // Nothing is written by it, but it is done only after all that came before.
+    // The callback of this empty write runs only after all earlier writes have finished.
     stream.write('', () => {
       left -= 1
       if (left === 0) exit()

@@ -17,7 +17,7 @@ const other = new CompanyCa(parent, 'ec')
 const good = company.server('IP:192.0.2.11')
 const take = (directory: string) => hostCertificate(directory, HOST, Date.now(), 3650)
 
-/** As a client that has only the root. */
+/** Verifies the certificate as a client that trusts only the root CA would. */
 function verify({ root }: CompanyCa, { certificate }: KeyPair): void {
   writeFileSync(join(parent, 'root'), root.certificate)
   writeFileSync(join(parent, 'server'), certificate)

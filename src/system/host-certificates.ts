@@ -10,7 +10,7 @@ import type { KeyPair } from './x509.ts'
 
 /* The directory of `--ca`: a CA that signs for each host, or the hosts' finished certificates. Each refusal is an Error with the reason. */
 
-/** Its `certificate` is followed by the CAs above it, up to the root. */
+/** Its `certificate` is followed by the rest of the chain, up to the root CA. */
 export interface Signer extends KeyPair {
   readonly root: X509Certificate
 }
@@ -42,7 +42,10 @@ export function readAuthorities(directory: string): string {
   return readCertificates(join(directory, TLS_FILES.ca)).join('')
 }
 
-/** Takes `NAME.crt` and `NAME.key` if the directory has them, and signs a new certificate otherwise. @param trusted the members' CAs */
+/**
+ * Uses `NAME.crt` and `NAME.key` if the directory has them, and signs a new certificate otherwise.
+ * @param trusted the CAs that the members trust
+ */
 export async function hostCertificate(
   directory: string,
   host: Host,
@@ -86,7 +89,7 @@ function readyCertificate(directory: string, { name, address }: Host, nowMs: num
     )
   const { chain } = chainOf(own, [...rest, ...readCertificates(join(directory, TLS_FILES.ca))], file, nowMs)
   if (chain.length === 1) throw new Error(`${file} is self-signed: expected a certificate from a CA in ${TLS_FILES.ca}`)
-  // The same limit of SCRAM as in `readSigner`. An RSA-PSS signature names its hash.
+  // SCRAM's channel binding needs a signature that names its hash, as in `readSigner`. An RSA-PSS signature does name it.
   const signedWith = chain[1]?.publicKey.asymmetricKeyType ?? ''
   if (['ed25519', 'ed448'].includes(signedWith))
     throw new Error(
@@ -122,7 +125,7 @@ function chainOf(
   }
 }
 
-/** The caller has compared the dates with its own clock. */
+/** These errors are ignored, because the caller has compared the dates with its own clock. */
 const OF_DATES = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
 const REMEDIES: Readonly<Record<string, string>> = {
   INVALID_PURPOSE: 'it needs the extended key usages serverAuth and clientAuth',
@@ -131,8 +134,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Connects the certificate to itself, in memory, as two Raft members do. That finds what only OpenSSL judges: purposes, name
- * constraints, path lengths and weak keys. @returns `null`: both sides accept it
+ * Runs a TLS handshake in memory with the certificate on both sides, as between two Raft members. That finds the faults that only OpenSSL
+ * checks: purposes, name constraints, path lengths and weak keys.
+ * @returns `null` if both sides accept the certificate
  */
 async function handshakeRefusal({ certificate: cert, key }: KeyPair, ca: string): Promise<string | null> {
   const ends: readonly Duplex[] = duplexPair()

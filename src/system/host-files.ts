@@ -20,12 +20,12 @@ export const NAME = /^[A-Za-z0-9][\w.-]{0,59}$/
 export const NAME_FORM = 'up to 60 letters, digits, dots, dashes and underscores, beginning with a letter or digit'
 
 const DAY_MS = 86_400_000
-/** Nothing renews these certificates unasked, and an expired one stops the DCS. */
+/** The validity is long, because nothing renews these certificates automatically, and an expired one stops the DCS. */
 export const VALID_DAYS = 3650
 export const DAYS_HELP = `days for which a new certificate is valid, up to the default of ${VALID_DAYS}; Safari and iOS accept at most 820`
 const PURPOSES = ['serverAuth', 'clientAuth'] as const
 
-/** @returns what was expected, for a word that names no host */
+/** @returns the host, or for an invalid word a description of what was expected */
 export function parseHost(word: string): Host | string {
   const [name = '', typed = '', ...rest] = word.split('=')
   if (isIP(typed) === 0 || rest.length > 0) return 'NAME=ADDRESS with an IP address and no port, such as db1=192.0.2.11'
@@ -41,7 +41,7 @@ export function canonicalAddress(text: string): string {
   return isIP(text) === 6 ? new SocketAddress({ address: text, family: 'ipv6' }).address : text
 }
 
-/** Every majority of the hosts, which Raft needs anyway, then includes one that has each commit. */
+/** With this many synchronous standbys, every majority of the hosts includes one that has each commit. Raft needs a majority anyway. */
 export function synchronousCount(hosts: number): number {
   return Math.floor(hosts / 2)
 }
@@ -63,13 +63,13 @@ export function witnessFile({ scope = null, namespace, name = null, ctl, raft }:
   }
 }
 
-/** Valid since yesterday: the clocks of the other hosts may be behind. No certificate outlasts its CA. */
+/** The validity begins a day ago, because the clocks of other hosts may be behind. It never ends after that of the CA. */
 export function validityFrom(nowMs: number, authority?: KeyPair, days = VALID_DAYS): Validity {
   const ends = certificatesIn(authority?.certificate ?? '').map(({ validTo }) => Date.parse(validTo))
   return { fromMs: nowMs - DAY_MS, untilMs: Math.min(...ends, nowMs + days * DAY_MS) }
 }
 
-/** The agent verifies its own server too, by a loopback address. */
+/** The loopback names are included, because the agent also verifies its own server, which it reaches by a loopback address. */
 function namesOf({ name, address }: Host): readonly string[] {
   return [name, address, 'localhost', '127.0.0.1', '::1']
 }
@@ -84,12 +84,12 @@ export function newHostCertificate(authority: KeyPair, host: Host, nowMs: number
   return { certificate: certificate + intermediatesOf(authority), key }
 }
 
-/** A server presents them, so that a client needs only the root, which is the last of the authority's certificates. */
+/** Returns the chain without the root, which comes last. A server presents these CAs, so that a client needs only the root. */
 function intermediatesOf({ certificate }: KeyPair): string {
   return certificatesIn(certificate).slice(0, -1).join('')
 }
 
-/** For the same key. Names that were added by hand stay. */
+/** Signs a new certificate for the same key, and keeps the names that were added by hand. */
 export function renewedHostCertificate(
   authority: KeyPair,
   host: Host,
@@ -104,7 +104,10 @@ export function renewedHostCertificate(
   )
 }
 
-/** All files or none, also if this process is killed. @param files content by relative path */
+/**
+ * Writes all files or none, even if this process is killed.
+ * @param files the content of each file, by relative path
+ */
 export function writeNewDirectory(directory: string, files: ReadonlyMap<string, string>): void {
   if (existsSync(directory))
     throw new Error(`${directory} exists, and nothing is overwritten: pass --out with a new directory`)

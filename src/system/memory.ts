@@ -12,7 +12,7 @@ export function readKernelFile(path: string): string | null {
   }
 }
 
-/** In bytes. */
+/** All figures are in bytes. */
 export interface ControlGroup {
   readonly limit: number
   readonly used: number
@@ -32,7 +32,7 @@ const VERSIONS = [
   },
 ]
 
-/** Those around this process that have a limit, from the root down. In a container the root is the container's own group. */
+/** Lists the cgroups around this process that have a memory limit, from the root down. In a container the root is the container's own. */
 export function controlGroups(read: Read): readonly ControlGroup[] {
   const own = read('/proc/self/cgroup') ?? ''
   return VERSIONS.flatMap(({ line, root, limit, usage, prefix }) => {
@@ -57,7 +57,7 @@ export function smallestControlGroup(read: Read): ControlGroup | undefined {
 
 /** The host's memory, or the limit of a cgroup around this process if that is lower. */
 export function usableMemoryBytes(): number {
-  // Node.js knows only the process's own group, but also its soft limit.
+  // Node.js sees only the process's own cgroup, but unlike `controlGroups` it also reads the soft limit.
   const limits = [smallestControlGroup(readKernelFile)?.limit ?? 0, process.constrainedMemory()]
   return Math.min(totalmem(), ...limits.filter((limit) => limit > 0))
 }

@@ -27,7 +27,7 @@ const OID = {
   clientAuth: '2b06010505070302',
 } as const
 
-/** Tags of DER. The last five have their meaning from the place in a certificate. */
+/** These are DER tags. The last five are context-specific, so their meaning depends on their place in a certificate. */
 const TAG = {
   boolean: 0x01,
   integer: 0x02,
@@ -48,10 +48,10 @@ const TAG = {
 } as const
 
 const TRUE = der('boolean', Buffer.of(0xff))
-/** The first byte counts the unused bits. */
+/** In a DER bit string, the first byte counts the unused bits. */
 const USAGE = { signsCertificates: Buffer.of(2, 0x04), signsData: Buffer.of(7, 0x80) }
 
-/** A certificate authority that signs itself. */
+/** Creates a self-signed CA. */
 export function newAuthority(name: string, validity: Validity): KeyPair {
   const key = newKey()
   const certificate = issue({ name, key }, { subject: distinguishedName(name), key }, validity, [
@@ -63,7 +63,10 @@ export function newAuthority(name: string, validity: Validity): KeyPair {
 
 type Purpose = 'serverAuth' | 'clientAuth'
 
-/** @param authority with an RSA or ECDSA key @param hosts names by which clients reach the server */
+/**
+ * @param authority a CA with an RSA or ECDSA key
+ * @param hosts the names by which clients reach the server
+ */
 export function newServerCertificate(
   authority: KeyPair,
   hosts: readonly string[],
@@ -74,7 +77,10 @@ export function newServerCertificate(
   return { certificate: certify(key, authority, hosts, validity, purposes), key }
 }
 
-/** As `newServerCertificate`, for a key that exists. @param key in PEM format; a certificate of it is enough */
+/**
+ * Works like `newServerCertificate`, for an existing key.
+ * @param key in PEM format. A certificate for that key is enough.
+ */
 export function certify(
   key: string,
   authority: KeyPair,
@@ -91,7 +97,7 @@ export function certify(
   ])
 }
 
-/** Verifiers find the issuer by these two, so they are copied as the CA's certificate has them. */
+/** Verifiers find the issuer by its subject and key identifier, so both are copied byte for byte from the CA's certificate. */
 function issuerOf(certificate: string): { readonly subject: Buffer; readonly identifier: Buffer | null } {
   const [signed] = partsOf(new X509Certificate(certificate).raw)
   const fields = partsOf(signed).filter((field) => field[0] !== TAG.version)
@@ -104,7 +110,7 @@ function issuerOf(certificate: string): { readonly subject: Buffer; readonly ide
   return { subject: fields[4] ?? Buffer.of(), identifier: identifier ? split(identifier).value : null }
 }
 
-/** The elements inside a DER element that OpenSSL has accepted. */
+/** Splits a DER element into its children. It checks nothing, because OpenSSL has already accepted the element. */
 function partsOf(element: Buffer | undefined): readonly Buffer[] {
   const parts: Buffer[] = []
   for (let rest = element ? split(element).value : Buffer.of(); rest.length > 0; ) {
@@ -196,7 +202,7 @@ function oid(name: keyof typeof OID): Buffer {
   return der('oid', Buffer.from(OID[name], 'hex'))
 }
 
-/** For values of less than 64 KiB. */
+/** Encodes one DER element, whose value must be shorter than 64 KiB. */
 function der(tag: keyof typeof TAG, ...parts: readonly Buffer[]): Buffer {
   const value = Buffer.concat(parts)
   const { length } = value
