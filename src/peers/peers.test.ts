@@ -47,7 +47,7 @@ async function server(handle: http.RequestListener): Promise<string> {
 const REPLICA =
   '{"state":"running","role":"replica","timeline":3,"tags":{"nofailover":true},"xlog":{"received_location":200,"replayed_location":150,"replayed_timestamp":null,"paused":false}}'
 
-test('a replica: the larger of what it has received and replayed', () => {
+test('the position of a replica is the larger of what it has received and replayed', () => {
   assert.deepEqual(readPeerStatus('b', REPLICA), {
     kind: 'reachable',
     name: 'b',
@@ -60,7 +60,7 @@ test('a replica: the larger of what it has received and replayed', () => {
   })
 })
 
-test('a primary by its location or by its role, also by the old word', () => {
+test('a primary is recognized by its location or by its role, also by the old role master', () => {
   const primaries = [
     '{"role":"primary","xlog":{"location":500}}',
     '{"role":"master","xlog":{"received_location":5}}',
@@ -93,7 +93,7 @@ test('a member without a position may say that its server is stopped, and one wi
   assert.ok(active.kind === 'reachable' && active.failsafeActive)
 })
 
-test('without a position, or without sense, a member is not reachable', () => {
+test('a member whose answer is malformed or has no position counts as unreachable', () => {
   for (const body of [
     '',
     'null',
@@ -109,7 +109,7 @@ test('without a position, or without sense, a member is not reachable', () => {
   }
 })
 
-test('what a member says wrongly counts as not said', () => {
+test('an invalid field of a status counts as absent', () => {
   const odd =
     '{"role":"king","timeline":"x","tags":[],"watchdog_failed":true,"xlog":{"received_location":"-5","replayed_location":1e99}}'
   assert.deepEqual(readPeerStatus('b', odd), {
@@ -124,8 +124,8 @@ test('what a member says wrongly counts as not said', () => {
   })
 })
 
-test('all are asked at once; the HTTP status does not matter; who is late is unreachable', async () => {
-  // It answers only while both of the others are being waited for.
+test('all members are asked at once, the HTTP status is ignored, and a late member counts as unreachable', async () => {
+  // This server answers only while the requests to both hanging members are open.
   let waiting = 0
   const good = await server((_request, response) => {
     const timer = setInterval(() => waiting === 2 && !response.headersSent && response.writeHead(503).end(REPLICA), 5)
@@ -159,7 +159,7 @@ test('all are asked at once; the HTTP status does not matter; who is late is unr
   assert.ok(log.has('warning: Request failed to refused: GET http://127.0.0.1:1/patroni (connect ECONNREFUSED'))
 })
 
-test('rest-api.md 14.1 the password goes with what needs it, not to every address that a member key names', async () => {
+test('rest-api.md 14.1 the password is sent with a failsafe request, but not with a status or liveness request', async () => {
   const seen: (string | undefined)[] = []
   const url = await server((request, response) => {
     seen.push(request.headers.authorization)
@@ -177,7 +177,7 @@ test('rest-api.md 14.1 the password goes with what needs it, not to every addres
   assert.ok(!log.lines.some((line) => line.includes('secret')))
 })
 
-test('failsafe: accepted is status 200 with exactly that word; the position comes with it', async () => {
+test('a failsafe consent needs status 200 and exactly the body Accepted, and may carry a position', async () => {
   const bodies: string[] = []
   const answering = (status: number, body: string, lsnHeader?: string) =>
     server((request, response) => {
@@ -231,7 +231,7 @@ test('rest-api.md 14.2 failsafe is asked a second time when the first request is
   assert.ok(status >= 1 && status <= 2, 'once, and once more if the kept connection was closed')
 })
 
-test('rest-api.md 14.2 alive is whoever answers anything at /liveness', async () => {
+test('rest-api.md 14.2 a member is alive if it gives any answer at /liveness', async () => {
   let path: string | undefined
   const url = await server((request, response) => {
     path = request.url
@@ -244,7 +244,7 @@ test('rest-api.md 14.2 alive is whoever answers anything at /liveness', async ()
   assert.equal(await peers.isAlive('nonsense', within(3000)), false)
 })
 
-test('that a member which ended in good order does not answer is no warning', async () => {
+test('no warning is logged when a member that shut down cleanly does not answer', async () => {
   const { peers, log } = setUp()
   const apiUrl = 'http://127.0.0.1:1/patroni'
   assert.deepEqual(await peers.statuses([{ name: 'gone', apiUrl, stopped: true }], within(1000)), [
@@ -253,7 +253,7 @@ test('that a member which ended in good order does not answer is no warning', as
   assert.ok(log.has('info: Request failed to gone: GET http://127.0.0.1:1/patroni'))
 })
 
-test('that an answer was not waited for, because others were enough, is no warning', async () => {
+test('no warning is logged when the caller cancels a request whose answer it no longer needs', async () => {
   const hung = await server(() => {})
   const { peers, log } = setUp()
   const given = new AbortController()
@@ -263,7 +263,7 @@ test('that an answer was not waited for, because others were enough, is no warni
   assert.deepEqual(log.lines, [`info: Request failed to late: GET ${hung} (cancelled)`])
 })
 
-test('a member whose server is about to start says how far its data go', () => {
+test('a member whose server is about to start reports where its WAL ends', () => {
   const stopped = (more: string) => readPeerStatus('b', `{"state":"stopped","wal_on_disk":${more}}`)
   const unreachable = { kind: 'unreachable', name: 'b' } as const
   const startsFrom = { lsn: 700, timeline: 3 }

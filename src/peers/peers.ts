@@ -44,9 +44,8 @@ export interface PeersDeps {
   readonly log: Log
 }
 
-/** Status documents are a few kilobytes; more is not from one of us. */
+/** A member's status document has a few kilobytes, so a larger answer does not come from a member. */
 const MAX_BODY_BYTES = 1024 * 1024
-/** Attempts after the first that a liveness probe makes. */
 const LIVENESS_RETRIES = 3
 const FAILSAFE_RETRIES = 1
 
@@ -56,8 +55,8 @@ export function createPeers(
 ): Peers & Pick<Insight, 'ask'> & { heartbeat: HeartbeatClient['post']; close(): void } {
   const { client, cacert, credentials, userAgent } = options
   const files = { cacert, cert: client.certfile, key: client.keyfile, keyPassword: client.keyfilePassword }
-  // Members are often reached by addresses that no certificate names. Without `ctl.cacert` or `ctl.certfile` nothing is
-  // verified at all, as existing clusters rely on.
+  // The host name is not verified, because members are often reached by addresses that no certificate names. Without `ctl.cacert` or
+  // `ctl.certfile` nothing is verified at all, because existing clusters rely on that.
   const tls = () => loadTls(files, client.certfile || options.mustVerify ? 'chain' : 'none')
   const shared = { tls, credentials, userAgent }
   return new HttpPeers(
@@ -101,7 +100,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return answer.kind === 'response'
   }
 
-  /** For those who look on: no line in the log. What changes something is sent once. */
+  /** Unlike the requests of the HA cycle, these are not logged. A request that changes something is never retried. */
   async ask(apiUrl: string, { endpoint, maxBodyBytes, ...asked }: MemberRequest, budget: Budget): Promise<MemberReply> {
     const url = withPath(apiUrl, `/${endpoint}`)
     if (url === null) return { kind: 'silent', reason: 'its REST address is not a URL' }
@@ -151,7 +150,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return { name, accepted, lsn: accepted ? parseLsn(answer.headers['lsn']) : null }
   }
 
-  /** Repeats what failed, and once more what failed only because the other side had closed a kept connection. */
+  /** Retries a failed request up to `retries` times. A failure on a stale keep-alive connection is retried without counting. */
   async #request(
     request: HttpRequest,
     retries: number,

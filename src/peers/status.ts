@@ -28,7 +28,7 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   const tags = document['tags']
   const vote = inRecovery ? parseVote(document['vote']) : null
   if (vote?.walEnd === null) {
-    // It counts as possibly ahead, like a server that is about to start.
+    // The end of this standby's WAL is unproven, so it counts as possibly ahead, like a server that is about to start.
     const start = vote.isIncomplete ? {} : startOf({ ...document, wal_on_disk: null })
     return { ...unreachable, unproven: true, ...(failsafeActive ? {} : { stopped: true }), ...start }
   }
@@ -50,7 +50,7 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   }
 }
 
-/** What a member says of a server that it is about to start. One that must not take over is not waited for. */
+/** Reads where a server that is about to start has its WAL. A member that may not take over gets no position, so no candidate waits for it. */
 function startOf(document: JsonObject): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom'> {
   const { wal_on_disk: onDisk, tags, watchdog_failed: watchdogFailed } = document
   if (onDisk === undefined || isTruthy(watchdogFailed) || (isObject(tags) && isNofailover(tags))) return {}
@@ -59,14 +59,14 @@ function startOf(document: JsonObject): Pick<Extract<PeerStatus, { kind: 'unreac
   return isObject(onDisk) && lsn !== null ? { startsFrom: { lsn, timeline: parseTimeline(onDisk['timeline']) } } : {}
 }
 
-/** A server that is not there, and is not about to come up as a primary either. */
+/** Whether the server is down, and is not about to come up as a primary either. */
 function isStopped({ state, role }: JsonObject): boolean {
-  // Demoted, and still archiving: its shutdown checkpoint is written.
+  // A demoted server that is still stopping only archives, because its shutdown checkpoint is already written.
   if (state === 'stopping') return role === 'demoted'
   return state === 'stopped' || state === 'crashed' || state === 'creating replica'
 }
 
-/** All that Patroni and older releases tell. After a restart it may be less than they have. */
+/** Patroni and older releases report only these positions. After a restart they may have more WAL than that. */
 function receivedOrReplayed(wal: JsonObject) {
   return maxLsn(parseLsn(wal['received_location']), parseLsn(wal['replayed_location']))
 }
