@@ -3,13 +3,13 @@ import { allowedMethods, type AuthenticationMethod as Method } from '../cluster/
 /** libpq's `channel_binding` and `require_auth`. */
 export interface AuthenticationPolicy {
   readonly channelBinding: 'disable' | 'prefer' | 'require'
-  /** `null`: any. */
+  /** `null` allows any method. */
   readonly methods: readonly Method[] | null
 }
 
 export const ANY_AUTHENTICATION: AuthenticationPolicy = { channelBinding: 'prefer', methods: null }
 
-/** @param keywords they have passed `invalidKeyword` */
+/** @param keywords must have passed `invalidKeyword` */
 export function authenticationPolicy(keywords: Readonly<Record<string, string>>): AuthenticationPolicy {
   const { channel_binding: binding, require_auth: required } = keywords
   return {
@@ -35,7 +35,7 @@ export class AuthenticationCheck {
     this.#isTls = isTls
   }
 
-  /** @returns why the connection must end here; `null`: it goes on */
+  /** @returns why the connection must end here, or `null` if the login may go on */
   refusal({ name, mechanisms = [] }: ServerMessage): string | null {
     switch (name) {
       case 'authenticationCleartextPassword':

@@ -11,21 +11,21 @@ import {
 import { checkServerName } from './server-name.ts'
 
 export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {
-  /** Required: the driver would otherwise read PGSSLMODE, with other meanings than libpq's. */
+  /** This is required, because the driver would otherwise read PGSSLMODE, and give its values other meanings than libpq does. */
   readonly ssl: ConnectionOptions | false
   readonly isDirectTls?: boolean
   readonly authentication?: AuthenticationPolicy
-  /** The most that the server may send in the whole session. */
+  /** The server may send at most this many bytes in the whole session. */
   readonly maxBytes?: number
 }
 
 /**
- * The driver stops at 100,000, which sites with a high `scram_iterations` pass. Some limit must stay: the server chooses the count, and
- * hashing cannot be cancelled. This one takes seconds.
+ * The driver's own limit is 100,000 iterations, which a site's `scram_iterations` may exceed. Some limit must remain, because the server
+ * chooses the count and the hashing cannot be cancelled. At this limit the hashing takes seconds.
  */
 const SCRAM_LIMIT = { scramMaxIterations: 10_000_000 }
 
-/** The client has refused to log in. It has the SQLSTATE with which a server would. */
+/** The client has refused to log in. The error has the SQLSTATE of a login that the server refuses. */
 export class LoginRefused extends Error {
   readonly code = '28P01'
 }
@@ -42,12 +42,12 @@ export function createClient(options: ClientOptions): pg.Client {
   const client = new pg.Client({
     ...config,
     ...SCRAM_LIMIT,
-    // A copy: the driver hides `key` in the object that it is given.
+    // The driver gets a copy, because it makes `key` non-enumerable in the object that it is given.
     ssl: ssl && { host: config.host, checkServerIdentity: checkServerName, ...ssl },
     sslnegotiation: ssl && isDirectTls ? 'direct' : 'postgres',
     enableChannelBinding: ssl !== false && authentication.channelBinding !== 'disable',
   })
-  // An idle connection that is lost would otherwise end the program. `end` tells of it.
+  // Without a listener, the loss of an idle connection would crash the program. Callers learn of the loss from `end`.
   client.on('error', () => {})
   const connection = client.connection as Connection
   const check = new AuthenticationCheck(authentication, ssl !== false)
@@ -61,7 +61,7 @@ export function createClient(options: ClientOptions): pg.Client {
   return client
 }
 
-/** The driver throws out of its event handlers at a message that it does not know, such as a request for GSSAPI. */
+/** Ends only the connection when the driver throws in an event handler, as it does at an unknown message such as a request for GSSAPI. */
 function endOnException(connection: Connection, maxBytes: number): void {
   const attach = connection.attachListeners.bind(connection)
   let bytes = 0
@@ -85,7 +85,7 @@ function endOnException(connection: Connection, maxBytes: number): void {
   }
 }
 
-/** `sslsni=0`. The driver sends SNI unless it is given an IP address; the certificate is checked against `ssl.host` either way. */
+/** Implements `sslsni=0`. The driver sends SNI unless it is given an IP address, and checks the certificate against `ssl.host` either way. */
 function omitServerName(connection: Connection): void {
   const upgrade = connection.upgradeToSSL.bind(connection)
   connection.upgradeToSSL = (_, onError) => upgrade('0.0.0.0', onError)

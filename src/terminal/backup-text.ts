@@ -2,7 +2,7 @@ import type { Json } from '../cluster/text/json.ts'
 import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 
-/** A moment of `GET /backups` for people: `2026-12-17 02:00:11 UTC`. */
+/** Formats a time from `GET /backups` as `2026-12-17 02:00:11 UTC`. */
 export function shownMoment(value: Json | undefined): string {
   return typeof value === 'string' && /^[\d-]{10}T[\d:]{8}Z$/.test(value)
     ? value.replace('T', ' ').replace('Z', ' UTC')

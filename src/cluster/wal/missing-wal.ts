@@ -15,7 +15,7 @@ export interface RemovedWal {
   readonly kind: 'removed'
   /** The member's name, and PostgreSQL's own error. */
   readonly said: string
-  /** Why the archive may have it all the same; `null`: there is no archive, or it delivers other segments. */
+  /** Why the archive may have the segment after all. `null` if there is no archive, or if it delivers other segments. */
   readonly archiveDoubt: string | null
   /** `recovery_min_apply_delay` is set. */
   readonly isDelayed: boolean
