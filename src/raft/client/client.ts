@@ -11,10 +11,10 @@ import type { TlsFiles } from '../transport/tls-files.ts'
 import type { Trust } from '../transport/trust.ts'
 
 export interface ClientOptions {
-  /** Of members; any of them will do. */
+  /** The addresses of members, any one of which is enough. */
   readonly addresses: readonly string[]
   readonly password: string | null
-  /** Absent: connections are not in TLS. */
+  /** Without this, connections do not use TLS. */
   readonly tls?: TlsFiles | null
 }
 
@@ -25,7 +25,7 @@ export type AskOutcome =
 const ATTEMPT_MS = 2500
 const AGAIN_PAUSE_MS = 100
 
-/** The keys of a group seen from outside: asks one member after the other, keeps to the one that answers. */
+/** Reads and writes a group's keys from outside the group. It tries the members in turn, and stays with the one that answers. */
 export class RaftClient implements KeyAccess {
   readonly #addresses: readonly string[]
   readonly #deps: NodeDeps
@@ -95,7 +95,6 @@ export class RaftClient implements KeyAccess {
     return { kind: 'nobody', reason: [...reasons].join('; ') || 'no time left' }
   }
 
-  /** Asks this member. */
   async askAt(address: string, request: Request | HostRequest, budget: Budget): Promise<AskOutcome> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)

@@ -3,18 +3,18 @@ import type { Transaction } from '../kv/command.ts'
 import type { KeyAccess } from '../node/access.ts'
 
 export type TransactOutcome =
-  /** `branch`: the one whose conditions held; `null`: none. */
+  /** `branch` is the index of the branch whose conditions held, or `null` if none did. */
   | { readonly kind: 'carried-out'; readonly branch: number | null; readonly version: number }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** A client's session: numbers its requests, so that trying again is harmless. */
+/** A session numbers its requests, which makes a retry idempotent. */
 export class Session {
   readonly #access: KeyAccess
   #opening: Promise<number | string> | null = null
   #id: number | null = null
   #nextRequest = 1
   readonly #open = new Set<number>()
-  /** Ids that this client has had: what they did is its own doing. */
+  /** All session IDs that this client has had, so that it recognizes its own changes. */
   readonly #ids = new Set<number>()
 
   constructor(access: KeyAccess) {
@@ -45,7 +45,7 @@ export class Session {
     }
   }
 
-  /** @returns the session, or why there is none */
+  /** @returns the session ID, or the reason why no session could be opened */
   async #ensure(budget: Budget): Promise<number | string> {
     if (this.#id !== null) return this.#id
     this.#opening ??= this.#openNew(budget).finally(() => {

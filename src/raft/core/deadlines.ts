@@ -5,7 +5,7 @@
  * Deadlines decide only when something is tried. No commit and no read depends on them for its safety.
  */
 
-/** In the order in which they are done when several are due. */
+/** If several duties are due, they run in this order. */
 const DUTIES = ['campaign', 'end-transfer', 'check-majority', 'heartbeat'] as const
 
 export type Duty = (typeof DUTIES)[number]
@@ -17,7 +17,7 @@ export function dueDuties(deadlines: Deadlines, now: number, grace: number): Dut
   return DUTIES.filter((duty) => (deadlines[duty] ?? Infinity) + (duty === 'campaign' ? grace : 0) <= now)
 }
 
-/** The deadlines after a tick in which no follower could answer: those that wait for followers move by that tick. */
+/** Postpones the deadlines that wait for followers by one tick, because no follower could answer during that tick. */
 export function excusingFollowers(deadlines: Deadlines): Deadlines {
   const moved = { ...deadlines }
   for (const duty of ['end-transfer', 'check-majority'] as const) if (moved[duty] !== undefined) moved[duty] += 1

@@ -23,7 +23,7 @@ const ACTIONS: Readonly<Record<Duty, (state: State) => void>> = {
 export function passTick(state: State): void {
   state.now += 1
   if (isLeaderMuted(state)) {
-    // The followers cannot answer heartbeats that have not left. One waits for the end of the sync.
+    // The followers cannot answer heartbeats that were never sent. One heartbeat is queued for the end of the sync.
     state.deadlines = excusingFollowers(state.deadlines)
     if (!state.outbox.some(({ body }) => body.kind === 'heartbeat')) broadcastHeartbeat(state)
     return

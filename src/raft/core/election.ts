@@ -53,11 +53,11 @@ function becomeLeader(state: State): void {
   const { now, options } = state
   state.deadlines = { 'check-majority': now + options.electionTicks, heartbeat: now + options.heartbeatTicks }
   state.round = 0
-  // What earlier terms left is committed together with this entry: an entry of an older term alone never is.
+  // Entries of earlier terms are committed together with this no-op entry, because Raft never commits them by themselves.
   state.firstOwnIndex = publish(state, { kind: 'nothing' })
 }
 
-/** Such a member helps no candidate. A leader that has lost its majority steps down by itself. */
+/** A member with a live leader helps no candidate. A leader that has lost its majority steps down by itself. */
 function hasLiveLeader({ role, leader, now, loyalUntil }: State): boolean {
   return role === 'leader' || (leader !== null && now < loyalUntil)
 }
@@ -65,7 +65,7 @@ function hasLiveLeader({ role, leader, now, loyalUntil }: State): boolean {
 export function onPreVote(state: State, { from, term, body }: Message<'pre-vote'>): void {
   const ours = state.hardState.term
   const granted = term > ours && !hasLiveLeader(state) && state.log.isUpToDate(body.lastIndex, body.lastTerm)
-  // The answer would leave together with this member's vote, and start a campaign against the winner.
+  // The answer would be sent together with this member's unsynced vote, and would start a campaign against the winner.
   if (term >= ours && isInSlowSync(state) && ours > state.savedHardState.term) return
   send(state, from, { kind: 'pre-vote-answer', granted }, granted ? term : ours)
 }

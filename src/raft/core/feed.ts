@@ -10,7 +10,7 @@ import type { Body, RaftOptions } from './types.ts'
 /** The size of the window, in full appends. */
 const WINDOW_APPENDS = 8
 
-/** A snapshot that is not acknowledged within so many election timeouts counts as lost. */
+/** A snapshot that is not acknowledged within this many election timeouts counts as lost. */
 const SNAPSHOT_TIMEOUTS = 20
 
 /** What the leader knows about one follower, and what it sends there next. */
@@ -53,15 +53,15 @@ export class Feed {
     if (this.#snapshotTicksLeft > 0) this.#snapshotTicksLeft -= 1
   }
 
-  /** A snapshot is sent again. For entries, the answer to the next append shows what has arrived. */
+  /** A snapshot must then be sent again. For entries, the answer to the next append shows what has arrived. */
   connectionLost(): void {
     this.#hasGoneBack = false
     this.#snapshotTicksLeft = 0
   }
 
   /**
-   * The next message, which counts as sent.
-   * @param evenEmpty an append without entries is wanted too: it carries the commit index, and its answer reveals a loss
+   * Returns the next message, which then counts as sent.
+   * @param evenEmpty also return an append without entries, because it carries the commit index and its answer reveals a loss
    */
   take(evenEmpty: boolean): Body | null {
     if (!this.isActive || this.#snapshotTicksLeft > 0) return null
@@ -101,7 +101,7 @@ export class Feed {
     if (index >= this.#snapshotIndex) this.#snapshotTicksLeft = 0
   }
 
-  /** @returns whether the rejection was news, so that the follower needs another message */
+  /** @returns whether the rejection moved the window, so that the follower needs another message */
   goBack({ index, hint, hintTerm }: Body & { kind: 'append-rejected' }): boolean {
     if (this.#snapshotTicksLeft > 0 || index < this.#start) return false
     if (index > this.#start && this.#hasGoneBack) return false

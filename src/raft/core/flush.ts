@@ -32,7 +32,7 @@ export function* flush(state: State, send: (message: Message) => void): Generato
   state.outbox = []
   state.reads = []
 
-  // A term that is not on the disk yet might be lived through twice, so nothing leaves before it is.
+  // After a crash, a term that is not on the disk yet could be used twice, so nothing is sent before it is synced.
   const isEarly = ({ body }: Message): boolean => isTermSaved && EARLY.has(body.kind)
   for (const message of outbox) if (isEarly(message)) send(message)
   if (needsDisk) yield { snapshot, entries, hardState: isTermSaved ? null : hardState }

@@ -28,7 +28,7 @@ function agreeUpTo(log: RaftLog, index: number, commit: number): Body {
 }
 
 export function onHeartbeat(log: RaftLog, { term, body: { commit, round } }: Message<'heartbeat'>): Body {
-  // A reverted disk may have brought back entries that the leader has replaced. One of its own term rules that out.
+  // A reverted disk may have brought back entries that the leader has replaced. An entry of the leader's own term rules that out.
   if (log.matches(commit, term)) log.committed = Math.max(log.committed, commit)
   return { kind: 'heartbeat-answer', round }
 }

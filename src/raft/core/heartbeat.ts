@@ -1,6 +1,6 @@
 import { type State, schedule, send } from './state.ts'
 
-/** Everybody learns that this member leads, and says that he is there. */
+/** Tells every follower that this member leads. The answers show which followers are alive. */
 export function broadcastHeartbeat(state: State): void {
   schedule(state, 'heartbeat', state.options.heartbeatTicks)
   state.round += 1

@@ -1,7 +1,7 @@
 import { NOBODY } from './membership.ts'
 import type { Entry, Membership, Restored, Snapshot, Write } from './types.ts'
 
-/** Memberships by the index of the entry that brought them. */
+/** A membership, with the index of the entry that introduced it. */
 interface Settled {
   readonly index: number
   readonly membership: Membership
@@ -45,7 +45,7 @@ export class RaftLog {
     return this.#memberships.at(-1)?.membership ?? NOBODY
   }
 
-  /** Where the membership in force was written. */
+  /** The index of the entry that introduced the current membership. */
   get membershipIndex(): number {
     return this.#memberships.at(-1)?.index ?? 0
   }
@@ -84,7 +84,7 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)
   }
 
-  /** Entries from `from`, as many as fit into about `bytesMax`, one at least. */
+  /** Returns the entries from index `from` that fit into about `bytesMax`, but at least one. */
   slice(from: number, bytesMax: number): readonly Entry[] {
     const start = from - this.firstIndex
     let bytes = 0
@@ -102,8 +102,9 @@ export class RaftLog {
   }
 
   /**
-   * Takes over what a leader sent after a place that matches. What is there already stays; from the first difference on
-   * ours is thrown away. @throws {Error} where that would throw away committed entries, which no leader may ask for
+   * Appends the entries that the leader sent after a matching position. Entries that are already here stay, and this log is truncated at
+   * the first conflict.
+   * @throws {Error} if that would discard committed entries, which no leader may ask for
    */
   takeOver(entries: readonly Entry[]): void {
     const firstNew = entries.findIndex(({ index, term }) => index > this.#base.index && !this.matches(index, term))
@@ -126,7 +127,7 @@ export class RaftLog {
     this.#divergeAfter(from - 1)
   }
 
-  /** The highest index up to `from` whose term is at most `term`: further on the two logs cannot agree. */
+  /** Returns the highest index up to `from` whose term is at most `term`. The two logs cannot agree beyond it. */
   agreementAtMost(from: number, term: number): { readonly index: number; readonly term: number } {
     let index = Math.min(from, this.lastIndex)
     while (index > this.#base.index && (this.term(index) ?? 0) > term) index -= 1
@@ -144,7 +145,7 @@ export class RaftLog {
     this.applied = snapshot.index
   }
 
-  /** The state machine has written down its state after `index`; entries before `keepFrom` are no longer needed. */
+  /** Installs the state machine's own snapshot, and drops the entries before `keepFrom`. */
   compact(snapshot: Snapshot, keepFrom: number): void {
     this.#snapshot = snapshot
     const newBase = Math.max(this.#base.index, Math.min(keepFrom - 1, snapshot.index))
@@ -160,13 +161,13 @@ export class RaftLog {
     return this.#memberships.findLast((one) => one.index <= index) ?? { index: 0, membership: NOBODY }
   }
 
-  /** The one in force at `index`, and all that came later. */
+  /** Returns the membership in force at `index`, and all later ones. */
   membershipsSince(index: number): Membership[] {
     const later = this.#memberships.filter((one) => one.index > index)
     return [this.membershipAt(index), ...later].map(({ membership }) => membership)
   }
 
-  /** What the disk lacks. Like a follower, it needs the snapshot if it agrees only up to an entry that is no longer here. */
+  /** Returns what the disk lacks. Like a follower, the disk needs the snapshot if it agrees only up to an entry that is no longer in memory. */
   beginSave(): Pick<Write, 'snapshot' | 'entries'> {
     this.#saving = this.lastIndex
     const agreed = this.#saved - this.#base.index

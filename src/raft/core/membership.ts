@@ -36,7 +36,7 @@ export function majority(voters: number): number {
 
 export type Tally = 'won' | 'lost' | 'open'
 
-/** How an election stands. Answers of those who are no voters do not count. */
+/** Counts the votes of an election. Answers from members that are not voters are ignored. */
 export function tally(voters: readonly NodeId[], votes: ReadonlyMap<NodeId, boolean>): Tally {
   const needed = majority(voters.length)
   const granted = voters.filter((id) => votes.get(id) === true).length

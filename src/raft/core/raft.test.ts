@@ -6,7 +6,7 @@ import { type Message, type NodeId, nodeId, type Restored, type Snapshot, type W
 
 const [A, B, C, D] = ['a', 'b', 'c', 'd'].map(nodeId) as [NodeId, NodeId, NodeId, NodeId]
 
-/** Members, their disks and a network that delivers at once whatever `cut` does not hold back. */
+/** Simulates the members, their disks, and a network that delivers every message at once unless `cut` blocks it. */
 class Group {
   readonly rafts = new Map<NodeId, Raft>()
   readonly disks = new Map<NodeId, Restored>()
@@ -95,7 +95,7 @@ class Group {
   }
 }
 
-test('a member that hears no leader campaigns, wins with a majority, and its commands reach everybody', () => {
+test('a member that hears no leader campaigns, wins with a majority, and its commands reach every member', () => {
   const group = new Group([A, B, C])
   group.tick(8, [A])
   assert.ok(group.of(A).isLeader)
@@ -126,7 +126,7 @@ test('a member that was cut off neither raises the term nor disturbs the leader 
   assert.ok(group.of(A).isLeader)
 })
 
-test('a voter that has heard of the leader passes over requests for votes', () => {
+test('a voter with a live leader ignores requests for votes', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   const term = group.of(B).term
@@ -135,7 +135,7 @@ test('a voter that has heard of the leader passes over requests for votes', () =
   assert.equal(group.of(B).term, term)
 })
 
-test('nobody votes twice in a term, not even after a restart', () => {
+test('no member votes twice in a term, even after a restart', () => {
   const group = new Group([A, B, C])
   const ask = (from: NodeId): void => {
     const body = { kind: 'vote', lastIndex: 9, lastTerm: 9, transfer: false } as const
@@ -153,7 +153,7 @@ test('nobody votes twice in a term, not even after a restart', () => {
   assert.deepEqual(granted(), [A, A])
 })
 
-test('a vote is not sent before it is to be written', () => {
+test('a vote is sent only after it has been written', () => {
   const group = new Group([A, B, C])
   const raft = group.of(C)
   raft.step({ from: A, to: C, term: 5, body: { kind: 'vote', lastIndex: 9, lastTerm: 9, transfer: false } })
@@ -183,7 +183,7 @@ test('a leader sends an entry ahead of its own write, and a follower acknowledge
   assert.deepEqual(kinds(), ['append-accepted'])
 })
 
-test('who lacks committed entries is not elected', () => {
+test('a member that lacks committed entries is not elected', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.cut.add(C)
@@ -227,7 +227,7 @@ test('a read is answered after a majority has confirmed the leader, on a followe
   assert.equal(group.reads.get(2), null, 'a leader cut off cannot answer')
 })
 
-test('the lead is handed over to whom it is transferred, without a pause', () => {
+test('a leadership transfer makes the chosen member the leader without an election timeout', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.of(A).propose('x')
@@ -238,7 +238,7 @@ test('the lead is handed over to whom it is transferred, without a pause', () =>
   assert.deepEqual(group.applied.get(B), ['x'])
 })
 
-test('a transfer to somebody who does not answer is given up', () => {
+test('a transfer to a member that does not answer is abandoned', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.cut.add(B)
@@ -247,7 +247,7 @@ test('a transfer to somebody who does not answer is given up', () => {
   assert.equal(group.of(A).propose('y').kind, 'accepted')
 })
 
-test('a connection that breaks does not make the leader forget where it looks for the common place', () => {
+test('a broken connection does not make the leader send a snapshot to a follower that needs only entries', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   for (let i = 0; i < 10; i += 1) group.propose(A, `${i}`)
@@ -263,7 +263,7 @@ test('a connection that breaks does not make the leader forget where it looks fo
   assert.ok(group.seen.every(({ body }) => body.kind !== 'snapshot'))
 })
 
-test('a new member learns first, by a snapshot where the log is gone, and votes when promoted', () => {
+test('a new member begins as a learner, gets a snapshot if the log is compacted, and votes once it is promoted', () => {
   const group = new Group([A, B, C, D], [A, B, C])
   group.elect(A)
   for (let i = 0; i < 10; i += 1) group.propose(A, `${i}`)
@@ -282,7 +282,7 @@ test('a new member learns first, by a snapshot where the log is gone, and votes 
   assert.ok(group.of(A).status.committed < group.of(A).status.lastIndex)
 })
 
-test('one change of membership at a time, and only after something of the term is committed', () => {
+test('a membership change waits until the previous one is committed', () => {
   const group = new Group([A, B, C, D], [A, B, C])
   group.elect(A)
   group.cut.add(B).add(C)
@@ -290,7 +290,7 @@ test('one change of membership at a time, and only after something of the term i
   assert.equal(group.of(A).proposeMembership({ kind: 'remove', id: C }).kind, 'waiting')
 })
 
-test('a leader that is removed sees it through, then steps down; the others go on', () => {
+test('a leader that is removed commits its removal and steps down, and the others elect a new leader', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   assert.equal(group.of(A).proposeMembership({ kind: 'remove', id: A }).kind, 'accepted')
@@ -329,7 +329,7 @@ test('messages that come twice, late or from strangers change nothing', () => {
   }
 })
 
-test('a leader whose removal reached nobody else is elected once more, and sees it through', () => {
+test('a leader whose removal reached no other member is elected once more, and commits the removal', () => {
   const group = new Group([A, B])
   group.elect(A)
   group.cut.add(B)
@@ -337,7 +337,7 @@ test('a leader whose removal reached nobody else is elected once more, and sees 
   group.settle()
   group.tick(30, [A])
   group.cut.clear()
-  // B has the shorter log and cannot win; A has no vote any more by its own log.
+  // B has the shorter log and cannot win. By its own log, A is no longer a voter.
   group.tick(60)
   assert.deepEqual(group.of(B).status.membership.voters, [B])
   assert.ok(group.of(B).isLeader)
@@ -411,7 +411,7 @@ test('a leader that was reverted to before its election does not win the same te
   assert.throws(() => group.tick(4, [A]), /entry 2 is committed here, but the leader has another one/)
 })
 
-test('nor does a member that missed that election win its term with the vote of the reverted leader', () => {
+test('a member that missed an election does not win the same term unnoticed with the vote of the reverted leader', () => {
   const group = new Group([A, B, C])
   group.start(A, 7)
   group.start(C, 3)

@@ -21,10 +21,10 @@ import type {
   Write,
 } from './types.ts'
 
-/** So many entries may wait to be committed; more would only make everybody wait longer. */
+/** At most this many entries may be uncommitted, because a longer queue would only make every client wait longer. */
 const UNCOMMITTED_MAX = 1000
 
-/** How things stand, for operators and for those who decide by it. */
+/** The state of this member, for operators and for the code around the core. */
 export interface RaftStatus {
   readonly id: NodeId
   readonly role: Role
@@ -35,7 +35,7 @@ export interface RaftStatus {
   readonly applied: number
   readonly firstIndex: number
   readonly lastIndex: number
-  /** Leader only: how far each of the others is. */
+  /** Only a leader lists the progress of the other members. */
   readonly followers: readonly { readonly id: NodeId; readonly match: number; readonly active: boolean }[]
 }
 
@@ -88,8 +88,8 @@ export class Raft {
   }
 
   /**
-   * To be called in even intervals.
-   * @param isWriting the caller waits for its disk
+   * The caller must call this at regular intervals.
+   * @param isWriting the caller is waiting for its disk
    * @returns messages to send at once, ahead of that write
    */
   tick(isWriting = false): readonly Message[] {
@@ -99,7 +99,7 @@ export class Raft {
     return takeHeartbeatAnswers(state)
   }
 
-  /** A message has arrived. It may be late, doubled or out of order, and from anybody. */
+  /** Handles a message, which may be late, duplicated or out of order, and may come from any sender. */
   step(message: Message): void {
     if (message.to === this.#state.options.id) receive(this.#state, message)
   }
@@ -111,14 +111,14 @@ export class Raft {
 
   proposeMembership(change: MembershipChange): Proposed {
     const { log, hardState } = this.#state
-    // Majorities of neighbouring memberships overlap only if the earlier one is settled, in this term.
+    // The majorities of consecutive memberships overlap only if the earlier one is committed, and an entry of this term is too.
     if (this.isLeader && (log.membershipIndex > log.committed || log.term(log.committed) !== hardState.term)) {
       return { kind: 'waiting', reason: 'an earlier change is not settled yet' }
     }
     return this.#append(() => {
       const membership = changed(log.membership, change)
       if (typeof membership === 'string') return membership
-      // It could neither be committed nor taken back.
+      // Without a live majority, the change could be neither committed nor undone.
       if (!hearsMajority(this.#state, membership)) return 'too few of the voters that would be left are there'
       return { kind: 'membership', membership }
     })
@@ -136,12 +136,12 @@ export class Raft {
     return { kind: 'accepted', index, term: state.hardState.term }
   }
 
-  /** A linearizable read: its answer comes with the same number in `Learned.reads`. It may never come. */
+  /** Starts a linearizable read. Its answer appears under the same number in `Learned.reads`, but may never come. */
   read(read: number): void {
     askRead(this.#state, read)
   }
 
-  /** Hands the lead to that voter as soon as it has everything; given up after an election time-out. */
+  /** Transfers the leadership to that voter as soon as it has the whole log. The transfer is abandoned after an election timeout. */
   transfer(to: NodeId): boolean {
     const state = this.#state
     const feed = state.followers.get(to)
@@ -154,17 +154,17 @@ export class Raft {
     return true
   }
 
-  /** A voter who waits for nobody, for example the founder of a group. */
+  /** Starts an election without waiting for the election timeout, as the founder of a group does. */
   campaign(): void {
     if (this.#state.role !== 'leader') preCampaign(this.#state)
   }
 
-  /** A connection has broken, or took no message: what was under way to this member may be lost. */
+  /** Reports that a connection has broken or refused a message, so messages in flight to that member may be lost. */
   reportLost(id: NodeId): void {
     this.#state.followers.get(id)?.connectionLost()
   }
 
-  /** The state after `index`, which has been applied, stands in `data`; the last `keep` entries stay for others. */
+  /** Compacts the log. `data` is the state after the applied entry `index`. The last `keep` entries stay for followers that lag. */
   compact(index: number, data: string, keep: number): Snapshot {
     const { log } = this.#state
     const term = log.term(index)
@@ -187,7 +187,7 @@ export class Raft {
     return learned
   }
 
-  /** As far as this member's log tells. */
+  /** This goes by this member's own log, which may be out of date. */
   get isInGroup(): boolean {
     return isMember(this.#state.log.membership, this.#state.options.id)
   }

@@ -22,7 +22,7 @@ function supply(state: State, to: NodeId, evenEmpty: boolean): void {
 }
 
 export function onAccepted(state: State, feed: Feed, { from, body }: Message<'append-accepted'>): void {
-  // That follower has committed entries which the group has lost. It counts for nothing.
+  // That follower has committed entries which the group has lost, so its acknowledgement is ignored.
   if (body.index > state.log.lastIndex) return
   feed.acknowledge(body.index)
   if (!advanceCommit(state)) supply(state, from, false)
@@ -40,8 +40,8 @@ export function onHeartbeatAnswer(state: State, feed: Feed, { from, body }: Mess
 }
 
 /**
- * What a majority of the voters has on disk is committed, if it is of this term.
- * @returns whether anything was; the followers have been told then
+ * Commits the highest entry that a majority of the voters has on disk, if that entry is of this term.
+ * @returns whether the commit index advanced, in which case the followers have been told
  */
 export function advanceCommit(state: State): boolean {
   const { log, options, followers, hardState } = state
@@ -51,7 +51,7 @@ export function advanceCommit(state: State): boolean {
   log.committed = reached
   for (const id of followers.keys()) supply(state, id, true)
   confirmReads(state)
-  // The leader has been removed, and has seen it through.
+  // The leader's own removal is now committed, so it steps down.
   if (log.membershipIndex <= reached && !isVoter(state)) becomeFollower(state)
   return true
 }

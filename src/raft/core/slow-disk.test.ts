@@ -17,7 +17,7 @@ function writingFollower() {
     const entries = [{ index, term: 1, body: { kind: 'nothing' } }] as const
     hear({ kind: 'append', prevIndex: index - 1, prevTerm: 1, entries, commit: 1 })
   }
-  /** @returns what leaves at the next tick of the sync */
+  /** @returns the kinds of messages that are sent at the next tick during the sync */
   const heartbeat = (): string[] => {
     hear({ kind: 'heartbeat', commit: 1, round: 1 })
     return raft.tick(true).map(({ body }) => body.kind)

@@ -8,12 +8,12 @@
 import type { State } from './state.ts'
 import type { Message } from './types.ts'
 
-/** A disk that takes so many election timeouts counts as hung, not as slow. */
+/** A sync that takes this many election timeouts means that the disk is hung, not slow. */
 const HUNG_TIMEOUTS = 16
 
 const hungTicks = ({ options }: State): number => HUNG_TIMEOUTS * options.electionTicks
 
-/** A tick can fall into the shortest sync, so the first one proves nothing. */
+/** Even the shortest sync can span one tick, so only a second tick proves that it is slow. */
 export function isInSlowSync(state: State): boolean {
   return state.syncTicks > 1
 }
@@ -22,19 +22,23 @@ function isDiskHung(state: State): boolean {
   return state.syncTicks > hungTicks(state)
 }
 
-/** Such a leader cannot blame its followers for their silence. */
+/** A leader in a slow sync sends no heartbeats, so it must not blame its followers for their silence. */
 export function isLeaderMuted(state: State): boolean {
   return state.role === 'leader' && isInSlowSync(state) && !isDiskHung(state)
 }
 
-/** Added to the election timeout: the leader's disk may be as slow as this one, and a faster member should campaign first. */
+/**
+ * These ticks are added to the election timeout, because the leader's disk may be as slow as this one, and a faster member should campaign first.
+ */
 export function extraPatience(state: State): number {
   if (state.role === 'pre-candidate') return 0
   const ticks = Math.max(state.syncTicks, state.lastSyncTicks)
   return ticks > 1 ? Math.min(2 * ticks, hungTicks(state)) : 0
 }
 
-/** Removes the answers to heartbeats from the outbox. They promise nothing about the disk, and keep the leader in office. */
+/**
+ * Takes the heartbeat answers from the outbox, to be sent during a slow sync. They promise nothing about the disk, and keep the leader in office.
+ */
 export function takeHeartbeatAnswers(state: State): Message[] {
   if (!isInSlowSync(state) || isDiskHung(state)) return []
   const mayLeave = ({ body, term }: Message): boolean =>

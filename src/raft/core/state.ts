@@ -4,10 +4,10 @@ import { RaftLog } from './log.ts'
 import { majority } from './membership.ts'
 import type { Body, HardState, Membership, Message, NodeId, RaftOptions, ReadState, Restored, Role } from './types.ts'
 
-/** A read that waits until a majority has confirmed that we led when it came. */
+/** A read that waits until a majority has confirmed that this member was the leader when the read arrived. */
 export interface PendingRead {
   readonly read: number
-  /** Who asks; ourselves included. */
+  /** The member that asked, which may be this one. */
   readonly from: NodeId
   readonly index: number
   /** Answers to this heartbeat round or later ones confirm it. */
@@ -21,34 +21,34 @@ export interface Ballot {
   readonly onWon: () => void
 }
 
-/** Everything that one member knows. Changed by the functions beside this file only. */
+/** Everything that one member knows. Only the functions in this folder change it. */
 export interface State {
   readonly options: RaftOptions
   readonly log: RaftLog
   hardState: HardState
-  /** The one on the disk. */
+  /** The hard state as it is on the disk. */
   savedHardState: HardState
   role: Role
   leader: NodeId | null
   /** Ticks since this member started. */
   now: number
   deadlines: Deadlines
-  /** Until then a follower takes its leader for alive, and helps no candidate. */
+  /** Until this tick a follower assumes that its leader is alive, and helps no candidate. */
   loyalUntil: number
   /** Ticks of silence after which this member campaigns. */
   patience: number
-  /** The open ones: at most one of each kind, and none from an earlier term. */
+  /** The open ballots. There is at most one of each kind, and none from an earlier term. */
   ballots: Ballot[]
-  /** Ticks that fell into the write that is under way, and into the last one. */
+  /** These count the ticks during the current write, and during the last one. */
   syncTicks: number
   lastSyncTicks: number
-  /** Leader only; of everybody but ourselves. */
+  /** A leader has a feed for every other member. */
   followers: Map<NodeId, Feed>
-  /** Leader only: who is to lead next. */
+  /** A leader is transferring its leadership to this member. */
   transferTo: NodeId | null
   round: number
   pendingReads: PendingRead[]
-  /** Leader only: the entry with which its term began. */
+  /** A leader began its term with this entry. */
   firstOwnIndex: number
   outbox: Message[]
   reads: ReadState[]
@@ -92,18 +92,21 @@ export function schedule(state: State, duty: Duty, inTicks: number): void {
 /** A member that does not lead has one duty: to campaign unless a leader speaks in time. */
 export function awaitLeader(state: State): void {
   state.deadlines = { campaign: state.now + state.patience }
-  // Ticks of two members do not fall together: one of them may be a tick behind.
+  // The ticks of two members are not aligned, so one of them may be a tick behind.
   state.loyalUntil = state.now + state.options.electionTicks - 1
 }
 
-/** Each election draws another timeout, so that two members do not collide again and again. */
+/** Draws a new random election timeout, so that two members do not split the vote again and again. */
 export function awaitLeaderAnew(state: State): void {
   const { electionTicks, jitterTicks, random } = state.options
   state.patience = electionTicks + Math.floor(random() * (jitterTicks + 1))
   awaitLeader(state)
 }
 
-/** Moves on to the sender's term if that is later, and notes that the sender is alive. @returns `false`: its term is over */
+/**
+ * Adopts the sender's term if that is later, and notes that the sender is alive.
+ * @returns `false` if the sender's term is over
+ */
 export function joinTerm(state: State, { from, term }: Pick<Message, 'from' | 'term'>): boolean {
   if (term < state.hardState.term) return false
   if (term > state.hardState.term) becomeFollower(state, term)
@@ -122,7 +125,7 @@ export function becomeFollower(state: State, term = state.hardState.term): void 
   awaitLeaderAnew(state)
 }
 
-/** Nobody can confirm them any more; who asked will ask the next leader. */
+/** A former leader cannot confirm its pending reads. Their senders will ask the next leader. */
 function giveUpReads(state: State): void {
   for (const { read, from } of state.pendingReads) answerRead(state, from, read, null)
   state.pendingReads = []
@@ -144,8 +147,8 @@ export function isVoter(state: State): boolean {
 }
 
 /**
- * Who is being removed may be needed, and may alone be able, to see that through: it campaigns until it is settled, as
- * far as it knows. How much is committed is not on its disk, so that any membership since then may be the one.
+ * A member that is being removed may be the only one that can commit its removal, so it campaigns until it knows that the removal is
+ * committed. The commit index is not stored on the disk, so any membership since the known commit index may be the committed one.
  */
 export function mayCampaign({ log, options }: State): boolean {
   return log.membershipsSince(log.committed).some(({ voters }) => voters.includes(options.id))

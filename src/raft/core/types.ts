@@ -1,9 +1,9 @@
 import type { Brand } from '../../cluster/brand.ts'
 
-/** A member of the group; opaque to the core, compared for equality only. */
+/** Identifies a member. The core treats it as opaque, and compares it only for equality. */
 export type NodeId = Brand<string, 'NodeId'>
 
-/** Who belongs to the group. Voters make majorities; learners receive the log and count for nothing. Disjoint. */
+/** Voters form majorities, while learners only receive the log. No member is in both lists. */
 export interface Membership {
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
@@ -13,7 +13,7 @@ export interface Membership {
 export type EntryBody =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'command'; readonly command: string }
-  /** In force from when it is in the log, committed or not. */
+  /** A membership takes effect as soon as it is in the log, even before it is committed. */
   | { readonly kind: 'membership'; readonly membership: Membership }
 
 export interface Entry {
@@ -23,7 +23,7 @@ export interface Entry {
   readonly body: EntryBody
 }
 
-/** What a member must never forget between answers: one vote in a term. */
+/** A member must have this on its disk before it answers, so that it never votes twice in a term. */
 export interface HardState {
   readonly term: number
   readonly vote: NodeId | null
@@ -38,10 +38,10 @@ export interface Snapshot {
 }
 
 export type Body =
-  /** `term` of the message is the one that the sender would campaign for. */
+  /** The `term` of this message is the one that the sender would campaign for. */
   | { readonly kind: 'pre-vote'; readonly lastIndex: number; readonly lastTerm: number }
   | { readonly kind: 'pre-vote-answer'; readonly granted: boolean }
-  /** `transfer`: the leader has asked for it, so that nobody need wait until he is silent. */
+  /** With `transfer`, the leader has asked for this election, so voters need not wait for it to fall silent. */
   | { readonly kind: 'vote'; readonly lastIndex: number; readonly lastTerm: number; readonly transfer: boolean }
   | { readonly kind: 'vote-answer'; readonly granted: boolean }
   | {
@@ -51,9 +51,9 @@ export type Body =
       readonly entries: readonly Entry[]
       readonly commit: number
     }
-  /** Everything up to `index` is on the sender's disk and as the leader has it. */
+  /** The sender has every entry up to `index` on its disk, and they match the leader's. */
   | { readonly kind: 'append-accepted'; readonly index: number }
-  /** `index`: the `prevIndex` that did not match; `hint`: the last place where logs might agree, by its term. */
+  /** `index` is the `prevIndex` that did not match. `hint` is the last index at which the logs might agree, judging by its term. */
   | { readonly kind: 'append-rejected'; readonly index: number; readonly hint: number; readonly hintTerm: number }
   /** `round` numbers the heartbeats of a term, so that an answer proves leadership at that moment. */
   | { readonly kind: 'heartbeat'; readonly commit: number; readonly round: number }
@@ -61,7 +61,7 @@ export type Body =
   | { readonly kind: 'snapshot'; readonly snapshot: Snapshot }
   | { readonly kind: 'campaign-now' }
   | { readonly kind: 'read-index'; readonly read: number }
-  /** `index` `null`: no longer, or not yet, a leader who can tell. */
+  /** `index` is `null` if the sender is not the leader, or no longer is. */
   | { readonly kind: 'read-index-answer'; readonly read: number; readonly index: number | null }
 
 export type MessageKind = Body['kind']
@@ -73,7 +73,7 @@ export interface Message<K extends MessageKind = MessageKind> {
   readonly body: Body & { readonly kind: K }
 }
 
-/** The answer to a read: it may be served once everything up to `index` is applied. `null`: ask again. */
+/** The read may be served once every entry up to `index` is applied. With `null` the reader must ask again. */
 export interface ReadState {
   readonly read: number
   readonly index: number | null
@@ -83,7 +83,7 @@ export interface ReadState {
 export interface Write {
   /** A snapshot of the leader, which replaces the log. */
   readonly snapshot: Snapshot | null
-  /** They replace everything from the index of the first of them. */
+  /** These entries replace the log from the index of the first one. */
   readonly entries: readonly Entry[]
   readonly hardState: HardState | null
 }
@@ -101,15 +101,15 @@ export interface RaftOptions {
   readonly id: NodeId
   /** Ticks between heartbeats of a leader. */
   readonly heartbeatTicks: number
-  /** Ticks of silence after which a follower may campaign, at the least. */
+  /** A follower campaigns after at least this many ticks of silence. */
   readonly electionTicks: number
-  /** Up to so many ticks more, drawn anew for each wait, so that not all campaign at once. */
+  /** Each election timeout gets up to this many random extra ticks, so that the members do not all campaign at once. */
   readonly jitterTicks: number
-  /** Entries in one append take about so many bytes at most; one entry always goes. */
+  /** One append carries about this many bytes of entries at most, but a single larger entry is still sent. */
   readonly appendBytesMax: number
   /**
-   * Each campaign passes over so many terms. A voter with a reverted disk has forgotten its votes, and no candidate can know that. If
-   * a term were won a second time, different entries would have the same index and term.
+   * Each campaign skips this many terms. A voter with a reverted disk has forgotten its votes, and no candidate can know that. If a term
+   * were won a second time, different entries would have the same index and term.
    */
   readonly termsToSkip?: () => number
   /** Uniform in [0, 1). */
@@ -120,13 +120,13 @@ export interface RaftOptions {
 export interface Restored {
   readonly hardState: HardState
   readonly snapshot: Snapshot | null
-  /** After the snapshot, without gaps. */
+  /** These follow the snapshot without gaps. */
   readonly entries: readonly Entry[]
 }
 
 export const NOTHING_RESTORED: Restored = { hardState: { term: 0, vote: null }, snapshot: null, entries: [] }
 
-/** `waiting`: the leader cannot take it now, but may soon. */
+/** `waiting` means that the leader cannot accept the proposal now, but may soon. */
 export type Proposed =
   | { readonly kind: 'accepted'; readonly index: number; readonly term: number }
   | { readonly kind: 'not-leader'; readonly leader: NodeId | null }

@@ -1,7 +1,7 @@
 import { isCount, isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import type { Branch, Change, Command, Condition } from './command.ts'
 
-/** Reads a request from the network: what is wrong here would be wrong in the log of every member, for ever. */
+/** Validates a command from the network, because a malformed one would stay in the log of every member forever. */
 export function parseCommand(json: Json | undefined): Command | null {
   if (!isObject(json)) return null
   if (json['kind'] === 'open') return { kind: 'open' }

@@ -1,6 +1,6 @@
 /**
- * What goes through the log, as JSON. A client opens a session first; each of its requests has a number, so that one
- * that is sent again, because its answer was lost, is not carried out twice.
+ * The log stores these commands as JSON. A client first opens a session and then numbers its requests, so that a request which it repeats
+ * after a lost answer is not carried out twice.
  */
 export type Command =
   | { readonly kind: 'open' }
@@ -8,14 +8,14 @@ export type Command =
       readonly kind: 'transaction'
       readonly session: number
       readonly request: number
-      /** All requests of the session below this one have been answered: their results need not be kept. */
+      /** The client has the answers to all its requests below this number, so their results need not be kept. */
       readonly answeredBelow: number
       readonly transaction: Transaction
     }
-  /** Of the leader: nobody has renewed the lease since `renewal`, and its time is over. */
+  /** Only the leader proposes this, for a lease that has run out since the entry `renewal` renewed it. */
   | { readonly kind: 'expire'; readonly lease: string; readonly renewal: number }
 
-/** The first branch whose conditions hold is carried out, all of it; none: nothing happens. */
+/** The first branch whose conditions hold is carried out atomically. If no branch matches, nothing happens. */
 export interface Transaction {
   readonly branches: readonly Branch[]
 }
@@ -41,9 +41,9 @@ export type Change =
 
 export type Result =
   | { readonly kind: 'opened'; readonly session: number }
-  /** `branch`: which one; `null`: none held. `version`: of everything that was put. */
+  /** `branch` is the index of the branch that ran, or `null` if none matched. Every key that it put has `version`. */
   | { readonly kind: 'carried-out'; readonly branch: number | null; readonly version: number }
-  /** The session is unknown, or the result of this request is no longer kept: nothing was done now. */
+  /** Nothing was done, because the session is unknown or the result of this request is no longer kept. */
   | { readonly kind: 'no-session' }
   | { readonly kind: 'expired' }
 
@@ -51,7 +51,7 @@ export function printCommand(command: Command): string {
   return JSON.stringify(command)
 }
 
-/** Commands come out of our own log: whoever put one in has checked it. */
+/** This needs no validation, because the member that put the command into the log has checked it. */
 export function readCommand(text: string): Command {
   return JSON.parse(text) as Command
 }

@@ -1,4 +1,4 @@
-/** A key as it is now. `version`: the entry that last wrote its value. */
+/** The current state of a key. `version` is the index of the entry that last wrote its value. */
 export interface KeyValue {
   readonly key: string
   readonly value: string
@@ -9,23 +9,23 @@ export interface KeyValue {
 /** What an entry of the log did to one key. */
 export interface KeyChange {
   readonly key: string
-  /** The entry. */
+  /** The index of the entry. */
   readonly index: number
-  /** `null`: there was none. */
+  /** `null` if the key did not exist. */
   readonly before: KeyValue | null
-  /** `null`: it is gone. */
+  /** `null` if the key was deleted. */
   readonly after: KeyValue | null
-  /** Who did it; `null`: its lease has ended. */
+  /** The session that made the change, or `null` if the key's lease expired. */
   readonly session: number | null
 }
 
-/** Changes that a watch can be resumed from. */
+/** At least this many changes are kept, so that a watch can resume. */
 const KEPT_MAX = 1000
 
-/** The latest changes, for those who were away for a moment. */
+/** Keeps the latest changes for watchers that have briefly fallen behind. */
 export class History {
   #changes: KeyChange[] = []
-  /** Everything after this entry is known. */
+  /** Every change after the entry with this index is kept. */
   #from: number
 
   constructor(from: number) {
@@ -39,7 +39,7 @@ export class History {
     this.#from = this.#changes[0]?.index ?? this.#from
   }
 
-  /** @returns the changes after that entry, in order; `null` where they are no longer all known: read everything */
+  /** @returns the changes after that entry, in order, or `null` if some are no longer kept, so that the caller must read all keys */
   after(index: number): readonly KeyChange[] | null {
     return index < this.#from ? null : this.#changes.filter((change) => change.index > index)
   }

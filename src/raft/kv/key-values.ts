@@ -2,7 +2,7 @@ import { type Change, type Command, type Condition, type Result, readCommand, ty
 import { History, type KeyChange, type KeyValue } from './history.ts'
 import { Sessions, type SessionsImage } from './sessions.ts'
 
-/** A lease as the log knows it: how long it lasts, and the entry that last renewed it. When it ends is not in the log. */
+/** The log holds a lease's TTL and the entry that last renewed it, but not the time at which it ends. */
 export interface LeaseState {
   readonly ttlMs: number
   readonly renewal: number
@@ -27,7 +27,7 @@ export class KeyValues {
   /** The last entry applied. */
   #index: number
 
-  /** @param snapshot as `image` has printed it after the entry `index` */
+  /** @param snapshot the result of `image` after the entry `index` */
   constructor(snapshot: string | null = null, index = 0) {
     const image = snapshot ? readImage(snapshot) : null
     this.#keys = new Map(image?.keys.map((kv) => [kv.key, kv]))
@@ -58,7 +58,7 @@ export class KeyValues {
     return [...this.#keys.values()].filter(({ key }) => key.startsWith(prefix))
   }
 
-  /** The changes after that entry; `null`: too long ago. */
+  /** Returns the changes after that entry, or `null` if they are no longer kept. */
   changesAfter(index: number): readonly KeyChange[] | null {
     return this.#history.after(index)
   }
@@ -145,7 +145,7 @@ export class KeyValues {
   }
 
   #expire(index: number, { lease, renewal }: Command & { kind: 'expire' }): void {
-    // Renewed after the leader looked: it lives.
+    // The lease stays if it was renewed after the leader proposed its expiry.
     if (this.#leases.get(lease)?.renewal !== renewal) return
     this.#leases.delete(lease)
     for (const kv of this.#keys.values()) if (kv.lease === lease) this.#set(index, null, kv.key, null)

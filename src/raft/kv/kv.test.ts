@@ -7,7 +7,7 @@ import { type Branch, type Command, printCommand, type Result } from './command.
 import { KeyValues } from './key-values.ts'
 import { LeaseClock } from './lease-clock.ts'
 
-/** A state machine with a log that grows by one entry a call, and one session. */
+/** A state machine with one session. Each call applies one new entry. */
 class Machine {
   kvs = new KeyValues()
   #request = 0
@@ -57,7 +57,7 @@ test('a version serves for compare-and-set until the value is written again', ()
   assert.equal((machine.run(change) as { branch: number | null }).branch, null)
 })
 
-test('a request that is sent twice is carried out once, and answered equally', () => {
+test('a request that is sent twice is carried out once, and gets the same answer both times', () => {
   const machine = new Machine()
   const create = machine.transaction([{ conditions: [{ kind: 'absent', key: 'k' }], changes: [put('k', 'v')] }])
   const first = machine.apply(create)
@@ -75,7 +75,7 @@ test('a request of an unknown session, or one that was answered long ago, does n
   assert.equal(machine.kvs.get('k'), null)
 })
 
-test('sessions that nobody uses make room for new ones; those in use stay', () => {
+test('the least recently used session makes room for a new one, and a session in use stays', () => {
   const machine = new Machine()
   const idle = machine.open()
   for (let i = 0; i < 300; i += 1) {
@@ -86,7 +86,7 @@ test('sessions that nobody uses make room for new ones; those in use stay', () =
   assert.equal(machine.run()?.kind, 'carried-out')
 })
 
-test('what lives on a lease goes with it, unless it was renewed after the leader looked', () => {
+test('keys expire with their lease, unless it was renewed after the leader proposed the expiry', () => {
   const machine = new Machine()
   const lease = { kind: 'lease', lease: 'l', ttlMs: 1000 } as const
   machine.run({ conditions: [], changes: [lease, put('a', '1', 'l'), put('b', '2', 'l'), put('c', '3')] })
@@ -101,7 +101,7 @@ test('what lives on a lease goes with it, unless it was renewed after the leader
   )
 })
 
-test('a watch is resumed from an entry, or told that it came too late', () => {
+test('a watch resumes after an entry, unless the changes since then are no longer kept', () => {
   const machine = new Machine()
   const from = machine.kvs.index
   machine.run({ conditions: [], changes: [put('k', '1'), { kind: 'delete', key: 'nothing' }] })

@@ -7,14 +7,14 @@ export interface DueLease {
 }
 
 /**
- * When leases end, by the clock of one member. Each renewal counts from the moment when this member learnt of it: never
- * earlier than it was sent, so that a lease never ends before its owner believes it to, whoever leads. A member that has
- * just started, or got a snapshot, counts every lease anew from then.
+ * Tracks when leases end, by the clock of one member. A renewal counts from the moment at which this member learnt of it, which is never
+ * before it was sent. So under any leader, a lease never ends earlier than its owner expects. A member that has just started, or has
+ * installed a snapshot, restarts the TTL of every lease.
  */
 export class LeaseClock {
   readonly #ends = new Map<string, { readonly renewal: number; readonly at: Instant }>()
 
-  /** To be called after entries were applied. */
+  /** The caller must call this after it has applied entries. */
   look(leases: ReadonlyMap<string, LeaseState>, now: Instant): void {
     for (const [lease, { ttlMs, renewal }] of leases) {
       if (this.#ends.get(lease)?.renewal !== renewal) this.#ends.set(lease, { renewal, at: later(now, ttlMs) })
@@ -22,7 +22,7 @@ export class LeaseClock {
     for (const lease of this.#ends.keys()) if (!leases.has(lease)) this.#ends.delete(lease)
   }
 
-  /** After a snapshot: what it says of renewals is no news of how long ago they were. */
+  /** This follows the installation of a snapshot, which does not say how long ago its renewals were. */
   reset(): void {
     this.#ends.clear()
   }

@@ -1,8 +1,8 @@
 import type { Result } from './command.ts'
 
-/** Sessions kept; the one unused for longest goes first. An agent uses its own every few seconds. */
+/** Above this number the least recently used session is evicted. An agent uses its own every few seconds. */
 const SESSIONS_MAX = 256
-/** Results kept of one session, whatever it says to have received. */
+/** A session keeps at most this many results, even if its client has not confirmed them. */
 const RESULTS_MAX = 128
 
 interface Session {
@@ -19,7 +19,7 @@ export type SessionsImage = readonly (readonly [
   results: readonly (readonly [number, Result])[],
 ])[]
 
-/** Remembers what became of requests, equally on every member: everything here follows from the log alone. */
+/** Remembers the results of requests. They are the same on every member, because they follow from the log alone. */
 export class Sessions {
   readonly #sessions = new Map<number, Session>()
 
@@ -29,7 +29,7 @@ export class Sessions {
     }
   }
 
-  /** @param index of the entry that opens it, and its number from then on */
+  /** @param index the index of the entry that opens the session, which becomes the session's ID */
   open(index: number): void {
     if (this.#sessions.size >= SESSIONS_MAX) {
       const oldest = [...this.#sessions].reduce((a, b) => (b[1].lastUse < a[1].lastUse ? b : a))
@@ -38,7 +38,7 @@ export class Sessions {
     this.#sessions.set(index, { lastUse: index, keptFrom: 0, results: new Map() })
   }
 
-  /** @returns the result of the request if it has been carried out before; `unknown`: it must not be carried out */
+  /** @returns the earlier result if the request was carried out before, or `unknown` if it must not be carried out */
   find(id: number, request: number): Result | 'new' | 'unknown' {
     const session = this.#sessions.get(id)
     if (!session) return 'unknown'

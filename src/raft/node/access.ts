@@ -4,17 +4,17 @@ import type { KeyValue } from '../kv/history.ts'
 
 export type SubmitOutcome =
   | { readonly kind: 'result'; readonly result: Result }
-  /** It may be carried out, now or later; under the same number it is carried out once. */
+  /** The command may have been carried out, or may be later. A retry under the same request number cannot run it twice. */
   | { readonly kind: 'unknown'; readonly reason: string }
 
 export type ReadOutcome =
   | { readonly kind: 'keys'; readonly keys: readonly KeyValue[] }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** The keys of a group, from inside or from outside of it. */
+/** A member and an outside client both reach the keys of a group through this interface. */
 export interface KeyAccess {
   /** Carries out a command, trying again until the budget ends. */
   submit(command: Command, budget: Budget): Promise<SubmitOutcome>
-  /** All keys that begin so, as new as the moment of asking. */
+  /** Reads all keys with this prefix. The read is linearizable. */
   read(prefix: string, budget: Budget): Promise<ReadOutcome>
 }

@@ -5,7 +5,10 @@ import { later } from '../../cluster/time.ts'
 import { type Budget, budgetOf } from '../../ports/clock.ts'
 import { firstSuccess } from './attempts.ts'
 
-/** A request with 10 s in all and 2 s for each head start. @param delaysMs of the answers; further attempts get none */
+/**
+ * Runs a request with a budget of 10 s, and a head start of 2 s for each attempt.
+ * @param delaysMs how long each answer takes. Further attempts get no answer.
+ */
 async function request(delaysMs: readonly number[]) {
   const clock = new ManualClock()
   const budget = budgetOf(clock, 10_000, new AbortController().signal)

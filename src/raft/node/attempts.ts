@@ -8,10 +8,10 @@ export interface Pacing {
 }
 
 /**
- * Repeats a request that is safe to repeat. An overdue attempt stays open beside the next one: it may have been lost, but with a
- * slow disk every attempt is overdue.
+ * Sends hedged attempts of an idempotent request. An overdue attempt stays open beside the next one, because it may have been lost, but
+ * with a slow disk every attempt is overdue.
  * @param attempt must end when its signal aborts
- * @returns the first success, or else the outcome of the last attempt; `undefined`: there was none
+ * @returns the first success, or else the outcome of the last attempt, or `undefined` if no attempt was made
  */
 export async function firstSuccess<T>(
   { deadline }: Budget,

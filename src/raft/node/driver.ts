@@ -12,15 +12,15 @@ export interface DriverDeps {
   /** Uniform in [0, 1). */
   readonly random: () => number
   readonly storage: Pick<Storage, 'id' | 'save' | 'compact' | 'close'>
-  /** @returns whether there was a connection to take it */
+  /** @returns whether a connection accepted the message */
   readonly send: (message: Message) => boolean
-  /** Somebody else leads, or nobody. */
+  /** This is called when the leader changes. `null` means that no leader is known. */
   readonly onLeader: (leader: NodeId | null) => void
-  /** Why this member takes no part, and what ends that; `null`: it does again. */
+  /** This is called with the storage problem that keeps this member out and its remedy, and with `null` when the problem is over. */
   readonly onStorage?: (problem: string | null) => void
 }
 
-/** A full disk is tried again so often, and complained of so often. */
+/** A write to a full disk is retried at this interval, and one in `FULL_COMPLAINTS` attempts is logged. */
 const FULL_PAUSE_MS = 1000
 const FULL_COMPLAINTS = 30
 const TERMS_TO_SKIP_MAX = 10_000
@@ -65,7 +65,7 @@ export class Driver {
     )
   }
 
-  /** Why this member does nothing any more; `null`: it does. */
+  /** Why this member has stopped for good, or `null` while it runs. */
   get failure(): string | null {
     return this.#failure
   }
@@ -93,7 +93,7 @@ export class Driver {
     this.kick()
   }
 
-  /** To be called after anything that may have made work. */
+  /** The caller must call this after anything that may have created work. */
   kick(): void {
     if (this.#isPumping || this.#isIdle()) return
     this.#isPumping = true
@@ -132,18 +132,18 @@ export class Driver {
     } catch (error) {
       this.#fail(error)
     } finally {
-      // In the same turn as the last look for work, or a kick in between would be lost.
+      // This must happen in the same turn of the event loop as the last check for work, or a kick in between would be lost.
       this.#isPumping = false
     }
   }
 
   #send(message: Message): void {
     if (message.to === this.#deps.storage.id || this.#deps.send(message)) return
-    // Other messages follow each other; one snapshot is waited for, for long.
+    // A lost snapshot is reported at once, because the leader would wait long for it. Other messages are soon followed by new ones.
     if (message.body.kind === 'snapshot') this.replica.raft.reportLost(message.to)
   }
 
-  /** Until there is room on the disk. Nothing is sent, answered or counted meanwhile. */
+  /** Retries the write until the disk has room. Meanwhile this member sends no message, answers none and counts no tick. */
   async #insist(write: () => Promise<void>): Promise<void> {
     const { clock, log, onStorage } = this.#deps
     for (let attempt = 0; ; attempt += 1) {

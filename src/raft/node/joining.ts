@@ -11,7 +11,7 @@ import { folderName } from './options.ts'
 import { areOfDifferentGroups } from './outsiders.ts'
 import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
 
-/** Why a member has not arrived yet, for those who wait. */
+/** A member has arrived once it is a voter and has a leader. Until then `reason` says what it waits for. */
 export type Arrival = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
 
 interface JoiningDeps {
@@ -20,7 +20,7 @@ interface JoiningDeps {
   /** The ID of the group, should this member found it. */
   readonly newGroup: string
   readonly driver: Driver
-  /** Why a recovery keeps this member out; `null`: it does not. */
+  /** Says why a recovery keeps this member out, or returns `null` if none does. */
   readonly dismissal: () => string | null
   readonly clock: Clock
   readonly log: Log
@@ -28,7 +28,7 @@ interface JoiningDeps {
 }
 
 interface Answers {
-  /** Of members without a log, or with one of this member's group. */
+  /** These come from members without a log, or with a log of this member's group. */
   readonly reports: readonly MembershipReport[]
   readonly foreign: readonly MembershipReport[]
 }
@@ -37,13 +37,13 @@ const IF_LOST =
   'Start the other hosts, or repair the network to them. Only if most Raft logs are lost for good, run matriarchctl recover on a host with data'
 const ROUND_MS = 300
 const ANSWER_MS = 1000
-/** A member that belongs to a group by its own log waits so long for the leader before it asks around. */
+/** A voter waits this many rounds for a leader before it asks the other members. */
 const PATIENCE_ROUNDS = 10
 
 /**
- * How a member without data finds its group. If anybody knows of a group, it asks to be admitted there. If a majority
- * of the configured members has no data either, the one with the lowest address founds the group with those that it
- * has heard of; the others join it. A founder alone, or with a minority, waits: the group may exist without it.
+ * Finds the group for a member without data. If any other member knows of a group, this one asks to be admitted there. If a majority of the
+ * configured members has no data, the one with the lowest address founds the group with those that have answered, and the others join it. A
+ * founder with only a minority waits, because the group may exist without it.
  * A member with a log joins only the group of that log.
  */
 export class Joining {
@@ -51,7 +51,7 @@ export class Joining {
   #settled = false
   #hasJoined = false
   #silence: string | null = null
-  /** Partners' addresses at which this member's own address answers: they lead back here, or the files have it twice. */
+  /** At these partner addresses a member answers under this member's own address. They lead back here, or two files have one `self_addr`. */
   #mirrors: readonly string[] = []
   #arrival: Arrival = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
 
@@ -67,12 +67,12 @@ export class Joining {
     return this.#settled
   }
 
-  /** Whether a group was asked to take this member in since its start; false for one that belonged to it, or founded it. */
+  /** Whether this member has asked a group for admission since its start. It is false for a founder, and for a member that already belonged. */
   get hasJoined(): boolean {
     return this.#hasJoined
   }
 
-  /** Until this member has a leader and votes. */
+  /** Runs until this member is a voter and has a leader. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps
     for (let round = 0; !signal.aborted; round += 1) {
@@ -88,7 +88,7 @@ export class Joining {
     }
   }
 
-  /** @returns why it has not arrived; `null`: it has */
+  /** @returns why this member has not arrived, or `null` if it has */
   async #round(round: number, signal: AbortSignal): Promise<string | null> {
     const { driver, id } = this.#deps
     const { raft } = driver.replica
@@ -96,7 +96,7 @@ export class Joining {
     const isFresh = voters.length + learners.length === 0
     const dismissal = this.#deps.dismissal()
     if (dismissal !== null) {
-      // The new group learns from the question that this member is back.
+      // The new group learns from this request that this member is back.
       if (round % PATIENCE_ROUNDS === 0) await this.#ask(signal)
       return `raft: ${dismissal}`
     }
@@ -115,7 +115,7 @@ export class Joining {
     return raft.log.lastIndex > 0 ? 'raft: waiting for a leader' : this.#found(reports)
   }
 
-  /** A member that hears no leader any more may have been removed; nobody tells it otherwise. */
+  /** Asks the others why no leader is heard. This member may have been removed, and would not be told so unasked. */
   async explainSilence(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
     const answers = await this.#ask(signal)
@@ -124,13 +124,13 @@ export class Joining {
     this.#silence = reason
   }
 
-  /** Why this member takes no part in a group; `null`: it does, or the cause is not known. */
+  /** Why this member takes no part in a group. `null` if it does, or if the cause is unknown. */
   get waiting(): string | null {
     if (this.#arrival.kind === 'on the way') return this.#arrival.reason
     return this.#deps.driver.replica.raft.leader === null ? this.#silence : null
   }
 
-  /** @returns what each of the others says, once, however many names in the configuration lead to it */
+  /** @returns one report for each other member, even if several configured addresses lead to it */
   async #ask(signal: AbortSignal): Promise<Answers> {
     const { clock, call, id, driver, partners } = this.#deps
     const { voters, learners } = driver.replica.raft.log.membership

@@ -1,12 +1,12 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 
-/** The earlier of a budget's end and `ms` from now; same signal. */
+/** Shortens a budget to at most `ms` from now, and keeps its signal. */
 export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }
 }
 
-/** A budget of so many milliseconds from now. Call `done` to free its timer. */
+/** Creates a budget that ends `ms` from now. Call `done` to free its timer. */
 export function withinMs(
   clock: Clock,
   ms: number,

@@ -10,21 +10,21 @@ export interface Successor {
   readonly lastIndex: number
 }
 
-/** What a member says to `survey`. It needs no majority for that. */
+/** A member's answer to `survey`, which it can give without a majority. */
 export interface Survey {
   readonly id: NodeId
   readonly group: string | null
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
   readonly hasLeader: boolean
-  /** Since it last had a leader, or since its start. */
+  /** The time since the member last had a leader, or since its start. */
   readonly leaderlessMs: number
   readonly lastIndex: number
-  /** Its own group if that has replaced another one, or else the group that has replaced its own. */
+  /** The member's own group if that has replaced another one, or else the group that has replaced its own. */
   readonly successor: Successor | null
-  /** What its agent says of its data; `null`: it is a witness. */
+  /** What the member's agent says about its data. `null` for a witness. */
   readonly host: Json
-  /** `isLeased`: the key would have ended with its writer. */
+  /** `isLeased` means that the key would have expired with its writer's lease. */
   readonly keys: readonly { readonly key: string; readonly value: string; readonly isLeased: boolean }[]
 }
 
@@ -32,7 +32,7 @@ export interface Survey {
 export type SuccessionRequest =
   | { readonly do: 'successor' }
   | { readonly do: 'survey' }
-  /** `instead`: the group that the member must still be of. */
+  /** The member refuses unless it still belongs to the group `instead`. */
   | { readonly do: 'refound'; readonly instead: string | null; readonly refounding: Refounding }
 
 export function parseSuccessor(value: Json | undefined): Successor | null {

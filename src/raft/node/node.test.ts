@@ -29,7 +29,7 @@ async function until(what: string, holds: () => boolean): Promise<void> {
 class Group {
   readonly folder = mkdtempSync(join(tmpdir(), 'raft-node-'))
   readonly nodes = new Map<number, RaftNode>()
-  /** Where a member listens, if not at its own port. */
+  /** A member listens on the port given here, if that differs from its advertised port. */
   readonly binds = new Map<number, number>()
   readonly #ports: readonly number[]
 
@@ -80,7 +80,7 @@ async function get(node: RaftNode, key: string): Promise<string | null> {
   return node.replica.kvs.get(key)?.value ?? null
 }
 
-test('a minority waits, a majority founds a group, and whoever comes later joins it', async (t) => {
+test('a minority waits, a majority founds a group, and a member that starts later joins it', async (t) => {
   const ports = (await freePorts(3)).toSorted((one, other) => one - other)
   const [founder = 0, follower = 0, late = 0] = ports
   const group = new Group(t, ports)
@@ -95,20 +95,20 @@ test('a minority waits, a majority founds a group, and whoever comes later joins
   assert.equal(await get(third, 'k'), '1')
   assert.equal(third.replica.raft.log.membership.voters.length, 3)
 
-  // The one that leads goes: the others go on.
+  // The leader stops, and the others go on.
   const leader = [...group.nodes].find(([, node]) => node.replica.raft.isLeader)?.[0] ?? 0
   await group.stop(leader)
   const [left] = group.nodes.values()
   await put(left as RaftNode, 'k', '2')
 
-  // It comes back with an empty disk: as somebody else, at the same address.
+  // It comes back at the same address with an empty disk, and so with a new node ID.
   rmSync(group.folderOf(leader), { recursive: true })
   const back = await group.start(leader)
   await until('it has a vote again', () => group.allArrived)
   assert.equal(await get(back, 'k'), '2')
   assert.equal(back.replica.raft.log.membership.voters.length, 3)
 
-  // All stop and start: everything is still there.
+  // The keys survive a restart of all members.
   for (const port of ports) await group.stop(port)
   const again = await Promise.all(ports.map((port) => group.start(port)))
   await until('all are back', () => group.allArrived)
@@ -133,7 +133,7 @@ test('a member that reaches only itself under the addresses of the others founds
   assert.deepEqual(started.node.replica.raft.log.membership.voters, [])
 })
 
-test('whoever joined and leaves again leaves the group as it was, and may come back', async (t) => {
+test('a member that joins and leaves again leaves the group as it was, and may come back', async (t) => {
   const ports = await freePorts(4)
   const [extra = 0, ...members] = ports.toSorted((one, other) => other - one)
   const group = new Group(t, ports)
@@ -150,7 +150,7 @@ test('whoever joined and leaves again leaves the group as it was, and may come b
   await until('it has a vote again', () => group.allArrived && voters().every((count) => count === 4))
 })
 
-test('a leader that stops hands its lead on: nobody waits until it is missed', async (t) => {
+test('a leader that stops transfers its leadership, so that no election timeout is needed', async (t) => {
   const ports = await freePorts(3)
   const group = new Group(t, ports)
   for (const port of ports) await group.start(port)
@@ -229,7 +229,7 @@ test('while the disk is full nothing is answered; once there is room the vote is
   )
 })
 
-test('a message that follows one that made no work is answered without waiting for a tick', async (t) => {
+test('a message that arrives just after a kick without work is answered without waiting for a tick', async (t) => {
   const { driver, sent } = driverOn(async () => {})
   t.after(() => driver.stop())
   driver.kick()
@@ -241,7 +241,7 @@ test('a message that follows one that made no work is answered without waiting f
   )
 })
 
-test('a snapshot that no connection took is sent again as soon as the member is heard of', async (t) => {
+test('a snapshot that no connection accepted is sent again as soon as the member answers', async (t) => {
   const membership = { voters: [ID], learners: [OTHER] }
   const snapshot = { index: 5, term: 1, membership, data: '' }
   let isConnected = false
@@ -272,7 +272,7 @@ test('a snapshot that no connection took is sent again as soon as the member is 
   )
 })
 
-test('after a write of which nobody knows how it ended the member answers nothing any more', async (t) => {
+test('after a failed sync the member answers nothing any more', async (t) => {
   const { driver, sent } = driverOn(async () => {
     throw new StorageError('broken', 'x cannot be synced: EIO')
   })
@@ -286,7 +286,7 @@ test('after a write of which nobody knows how it ended the member answers nothin
   assert.ok(log.has('critical: raft: x cannot be synced: EIO'))
 })
 
-test('whoever waits for a leader leaves nothing behind at each attempt', async (t) => {
+test('repeated attempts to reach a leader leak no listeners', async (t) => {
   const ports = await freePorts(2)
   const group = new Group(t, ports)
   const alone = await group.start(ports[0] ?? 0)
@@ -362,7 +362,7 @@ test('a member that two founders count on follows the first, and takes neither e
   assert.equal(node.replica.raft.log.lastIndex, 1)
 })
 
-/** Three members that listen behind wires. */
+/** Starts three members whose connections run through proxies that the test can cut. */
 async function wiredGroup(t: TestContext) {
   const free = await freePorts(6)
   const wires = free.slice(0, 3).map((port, i) => new Wire(port, free[i + 3] ?? 0))

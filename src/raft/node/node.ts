@@ -32,16 +32,16 @@ type Attempt =
   | { readonly kind: 'result'; readonly index: number; readonly result: Result }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** One attempt at the leader, before it is asked again or somebody else is. */
+/** After this time without an answer, another attempt starts beside the first. */
 const ATTEMPT_MS = 2000
 const AGAIN_PAUSE_MS = 50
 const LOOK_EVERY_MS = 1000
 /** How long a leader that stops waits for its successor. */
 const HAND_ON_MS = 500
-/** A missed leader is asked for after every so many looks. */
+/** A member without a leader asks the others for the cause once in this many looks. */
 const EXPLAIN_LOOKS = 6
 
-/** A member of a group: everything from the disk to the network, and the keys in it. */
+/** One member of a Raft group, with its storage, its network and its copy of the keys. */
 export class RaftNode implements KeyAccess {
   readonly #options: NodeOptions
   readonly #deps: NodeDeps
@@ -51,13 +51,13 @@ export class RaftNode implements KeyAccess {
   readonly #outsiders: Outsiders
   readonly #succession: Succession
   readonly #newGroup = randomBytes(8).toString('hex')
-  /** The group of this member's first snapshot, which counts until that is applied. */
+  /** The group of this member's first snapshot. It stands in for the group ID until that snapshot is applied. */
   #firstGroup: string | null = null
   readonly #end = new AbortController()
   readonly #leaderListeners = new Set<(leader: NodeId | null) => void>()
   #detours = 0
   #tasks: readonly Promise<void>[] = []
-  /** Aborted whenever somebody else leads: what waits for the former leader need not. */
+  /** This aborts whenever the leader changes, so that requests stop waiting for the former leader. */
   #leadership = new AbortController()
 
   private constructor(
@@ -192,7 +192,10 @@ export class RaftNode implements KeyAccess {
     return this.#mesh.call(address, printRequest(request), budget)
   }
 
-  /** Leaves the group, which goes on with one voter less. @returns `null`, or why that is not sure */
+  /**
+   * Leaves the group, which goes on with one voter fewer.
+   * @returns `null` on success, or why the removal is not confirmed
+   */
   async leave(budget: Budget): Promise<string | null> {
     const remove: Request = { do: 'remove', address: this.#options.selfAddress, hops: 0 }
     let leader: NodeId | null = null
@@ -200,11 +203,11 @@ export class RaftNode implements KeyAccess {
     while (this.#mayTry(budget)) {
       const { raft } = this.replica
       if (raft.isLeader) await this.handOn()
-      // Once it is out, nobody tells it who leads.
+      // A removed member is no longer told who leads, so the last known leader is kept.
       else leader = raft.leader ?? leader
       if (leader !== null) {
         const called = await this.#mesh.call(addressOf(leader), printRequest(remove), budget)
-        // Asked once more after it was done, the leader says that there is no such member.
+        // Once the removal is done, the leader answers a repeated request by saying that there is no such member.
         if (called.kind === 'answer' && 'failed' in called.body && !('again' in called.body)) return null
         reason = called.kind === 'answer' ? 'not yet carried out' : called.reason
       }
@@ -213,7 +216,7 @@ export class RaftNode implements KeyAccess {
     return reason
   }
 
-  /** Why this member does nothing any more, until it is started again. */
+  /** Why this member has stopped. Only a restart ends that state. */
   get failure(): string | null {
     return this.#driver.failure
   }
@@ -232,7 +235,7 @@ export class RaftNode implements KeyAccess {
     const outcome = await firstSuccess(budget, this.#pacing(budget), attempt, ({ kind }) => kind === 'result')
     if (outcome?.kind !== 'result')
       return { kind: 'unknown', reason: this.#obstacle ?? outcome?.reason ?? 'no time left' }
-    // A writer reads its own write here, too.
+    // Waiting until the entry is applied here lets the writer read its own write.
     if (!budget.signal.aborted) await this.#untilApplied(outcome.index, budget)
     return { kind: 'result', result: outcome.result }
   }
@@ -257,7 +260,7 @@ export class RaftNode implements KeyAccess {
     return answer.kind === 'again' ? { kind: 'unknown', reason: `raft: ${answer.reason}` } : answer
   }
 
-  /** The leader itself, or without a connection to it each connected member in turn, which passes a request on. */
+  /** Returns the leader's address. Without a connection to it, returns each connected member in turn, which forwards the request. */
   #wayTo(leader: string): string {
     if (this.#mesh.isConnected(leader)) return leader
     const { self, members } = this.membership
@@ -296,7 +299,10 @@ export class RaftNode implements KeyAccess {
       : { kind: 'unknown', reason: current }
   }
 
-  /** Waits until the keys here are at least as new as this call. @returns `null`, or why that cannot be told */
+  /**
+   * Waits until this member has applied every commit from before this call.
+   * @returns `null` on success, or why that could not be confirmed
+   */
   async whenCurrent(budget: Budget): Promise<string | null> {
     if (await firstSuccess(budget, this.#pacing(budget), (limited) => this.#confirm(limited), Boolean)) return null
     return (
@@ -322,7 +328,7 @@ export class RaftNode implements KeyAccess {
     })
   }
 
-  /** A leader hands its lead on first. */
+  /** A leader first transfers its leadership. */
   async stop(): Promise<void> {
     if (this.failure === null) await this.handOn()
     this.#end.abort()
@@ -332,7 +338,7 @@ export class RaftNode implements KeyAccess {
     await this.#driver.stop()
   }
 
-  /** To the one who has most: nobody has to find out by silence that this member is gone. */
+  /** Transfers the leadership to the voter with the longest log, so that the group need not wait for an election timeout. */
   async handOn(): Promise<void> {
     const { raft } = this.replica
     const { clock } = this.#deps
@@ -362,7 +368,7 @@ export class RaftNode implements KeyAccess {
     }
   }
 
-  /** Ends early when somebody else leads. */
+  /** The head start of an attempt ends early when the leader changes. */
   #whileSameLeader(budget: Budget): ReturnType<Pacing['headStart']> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)
@@ -383,7 +389,7 @@ export class RaftNode implements KeyAccess {
     }
   }
 
-  /** Until somebody else leads, or a moment has passed. */
+  /** Pauses briefly, or until the leader changes. */
   async #pause(budget: Budget): Promise<void> {
     if (!this.#mayTry(budget)) return
     const time = this.#deps.clock.deadline(atMost(this.#deps.clock, budget, AGAIN_PAUSE_MS).deadline, budget.signal)
@@ -410,7 +416,7 @@ export class RaftNode implements KeyAccess {
     )
   }
 
-  /** Without an ID on both sides the check at admission has to do: Raft takes only messages to this member's node ID. */
+  /** If either side has no group ID, the check at admission must suffice. Raft accepts only messages to this member's node ID. */
   #isOtherGroup(group: string | null): boolean {
     return group !== null && this.#group !== null && group !== this.#group
   }
@@ -423,7 +429,7 @@ export class RaftNode implements KeyAccess {
     this.#driver.step(message)
   }
 
-  /** A group that an earlier release founded gets its ID from the first member that knows of IDs. */
+  /** A group that an earlier release founded gets its ID from the first member whose release supports IDs. */
   async #ensureGroupId(): Promise<void> {
     const { clock } = this.#deps
     const { signal } = this.#end
@@ -451,7 +457,7 @@ export class RaftNode implements KeyAccess {
     }
   }
 
-  /** Connections follow the membership. */
+  /** Keeps the connections in line with the membership. */
   async #look(): Promise<void> {
     const { signal } = this.#end
     for (let silentLooks = 0; !signal.aborted; ) {

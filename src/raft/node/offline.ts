@@ -9,8 +9,8 @@ import { folderOf, type NodeOptions } from './options.ts'
 import { isPortFree } from './port.ts'
 
 /**
- * Makes a stopped member the only voter of a new group. That replaces the group of the log that it may have.
- * @returns why that failed; `null`: it is done
+ * Makes a stopped member the only voter of a new group. If the member has a log, the new group replaces the group of that log.
+ * @returns the reason for a failure, or `null` on success
  */
 export async function foundOffline(
   options: NodeOptions,

@@ -7,13 +7,13 @@ import type { TlsPaths } from '../transport/tls-files.ts'
 
 /** A member of a group as its operator describes it. */
 export interface NodeOptions {
-  /** How the others reach it, `host:port`. */
+  /** The other members reach this one at this `host:port`. */
   readonly selfAddress: string
-  /** Where it listens; `host` `null`: on every address. */
+  /** The member listens here. A `host` of `null` means all addresses. */
   readonly bind: { readonly host: string | null; readonly port: number }
-  /** Of the other members; how the group is found when this member has no data yet. */
+  /** The addresses of the other members, by which a member without data finds the group. */
   readonly partners: readonly string[]
-  /** Everything of this member lies in a folder in here. */
+  /** This member keeps all its files in one folder inside this directory. */
   readonly dataDir: string
   readonly password: string | null
   readonly tls: TlsPaths | null
@@ -23,29 +23,26 @@ export interface NodeDeps {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  /** Told every second which addresses stay out with the log of another group. */
+  /** This is called every second with the members that stay out because they have the log of another group. */
   readonly onOutsiders?: (addresses: readonly string[]) => void
-  /** Why the log cannot be written; `null`: it can again. */
+  /** This is called with the reason why the log cannot be written, and with `null` when it can again. */
   readonly onStorage?: (problem: string | null) => void
   readonly host?: RaftHost
-  /** Answers what an agent is asked through its REST API, which a witness lacks. `undefined`: it is another request. */
+  /** A witness has no REST API, so it answers such requests here. It returns `undefined` for any other request. */
   readonly asWitness?: (request: JsonObject) => Promise<JsonObject> | undefined
 }
 
-/**
- * The steps of raft's time: a heartbeat each 500 ms, an election after 1.25 to 2 s of silence. What an idle group costs
- * is proportional to it.
- */
+/** These give a heartbeat every 500 ms, and an election after 1.25 to 2 s of silence. The cost of an idle group is proportional to this pace. */
 export const TIMING = { tickMs: 250, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 3 } as const
 
-/** Of the entries in one message. */
+/** This limits the entries in one message. */
 export const APPEND_BYTES_MAX = 256 * 1024
 
-/** Entries between snapshots, and entries kept for those who are a little behind: together some 1 MB in memory. */
+/** A snapshot is taken after this many entries, and `KEEP_ENTRIES` stay for followers that lag. Together they take about 1 MB of memory. */
 export const SNAPSHOT_EVERY = 1000
 export const KEEP_ENTRIES = 200
 
-/** The folder of one member: of another name than any other program's files in `raft.data_dir`. */
+/** The prefix keeps a member's folder apart from the files of other programs in `raft.data_dir`. */
 export function folderName(selfAddress: string): string {
   return `matriarch-raft-${selfAddress.replace(/[^A-Za-z0-9.-]/g, '_')}`
 }

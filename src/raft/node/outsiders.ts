@@ -36,7 +36,7 @@ export class Outsiders {
     return isOutsider
   }
 
-  /** It has turned out to be of this member's group, as the survivor is after a recovery. */
+  /** Forgets a member that has turned out to belong to this group, as the survivor does after a recovery. */
   forget(address: string): void {
     this.#heardAt.delete(address)
   }

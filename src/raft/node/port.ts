@@ -1,8 +1,8 @@
 import { createServer } from 'node:net'
 
 /**
- * Two programs on one data directory would ruin it; whoever has the port has the directory.
- * @returns why the port cannot be had; `null`: it can
+ * The port serves as the lock of the data directory, which two processes would corrupt.
+ * @returns why the port cannot be bound, or `null` if it is free
  */
 export function isPortFree({
   host,

@@ -9,8 +9,8 @@ import type { Replica } from '../replica/replica.ts'
 import type { SuccessionRequest } from './lineage.ts'
 
 /**
- * What members and clients ask of a member. `hops`: how often it may still be passed on to the leader. `asker`: a member
- * introduces itself; clients and releases without group IDs do not.
+ * Members and clients send these requests to a member. `hops` says how often a request may still be forwarded to the leader. A member
+ * introduces itself in `asker`, which clients and releases without group IDs leave out.
  */
 export type Request =
   | { readonly do: 'membership'; readonly asker?: MembershipReport | null }
@@ -56,7 +56,7 @@ export function parseRequest(json: JsonObject): Request | null {
   }
 }
 
-/** What a member says of its group, as it knows it. Addresses may be found in the ids. */
+/** A member's own view of its group. Each node ID contains that member's address. */
 export interface MembershipReport {
   readonly id: NodeId
   readonly voters: readonly NodeId[]
@@ -83,7 +83,7 @@ export function parseMembershipReport(json: JsonObject): MembershipReport | null
   }
 }
 
-/** The answer to `submit`: `result`, or `again` with the reason why not yet. */
+/** Parses the answer to `submit`. `again` means that the client should retry, and gives the reason. */
 export function parseSubmitAnswer(
   json: JsonObject,
 ):

@@ -23,13 +23,13 @@ interface ServiceDeps {
   readonly isConnected: (address: string) => boolean
   readonly startedAt: Instant
   readonly outsiders: Outsiders
-  /** Why this member takes no part in a group; `null`: it does. */
+  /** Says why this member takes no part in a group, or returns `null` if it does. */
   readonly waiting: () => string | null
 }
 
 type LeaderRequest = Extract<Request, { readonly hops: number }>
 
-/** Who asked may be gone after so long. A write can take several slow syncs. */
+/** The requester may be gone after this time. The limit is long, because a write can take several slow syncs. */
 const LIMIT_MS = 60_000
 const REPORT_MS = 2500
 
@@ -145,14 +145,14 @@ export class Service {
     }
   }
 
-  /** A release without group IDs asks to join whatever log it has. */
+  /** A release without group IDs asks to join even with another group's log, so the leader fetches its report. */
   async #join(id: NodeId, asker: MembershipReport | null): Promise<JsonObject> {
     const report = asker ?? (await this.#reportFrom(addressOf(id)))
     if (typeof report === 'string') return notNow(report)
     return report.id === id ? this.#admit(report) : notNow(`another member answers at ${addressOf(id)}`)
   }
 
-  /** @returns a text: why there is none */
+  /** @returns the report, or the reason why there is none */
   async #reportFrom(address: string): Promise<MembershipReport | string> {
     const time = withinMs(this.#deps.clock, REPORT_MS)
     const outcome = await this.#deps.call(address, { do: 'membership' }, time.budget)
@@ -180,7 +180,7 @@ export class Service {
     return this.#change(next.change)
   }
 
-  /** The address must answer: it is part of the group only by the life of its data. */
+  /** The new member must be running, because its node ID includes a random part that only its data directory has. */
   async #add(address: string): Promise<JsonObject> {
     const known = memberAt(this.#driver.replica.raft.log.membership, address)
     const report = await this.#reportFrom(address)
@@ -191,7 +191,7 @@ export class Service {
     }
     if (report.id === known) return { failed: `${address} belongs to the group already` }
     if (addressOf(report.id) !== address) return { failed: `the member there has the address ${addressOf(report.id)}` }
-    // Only an operator takes back a member that a recovery has left out. It learns of that from the membership.
+    // Only an operator takes back a member that a recovery has left out. The member learns of that from the membership.
     const isReplaced = report.group !== null && replacedGroups(this.#driver.replica)?.includes(report.group)
     return isReplaced ? this.#takeIn(report.id) : this.#admit(report)
   }

@@ -39,7 +39,7 @@ interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
 const FILE = 'successor'
 const LOOK_EVERY_MS = 1000
 const ANSWER_MS = 3000
-/** With its old log a member may only ask for the snapshot. It must not collect a vote, or speak as the leader that it was. */
+/** With its old log a member may send only these answers, which get it the snapshot. It must not collect a vote, or act as the former leader. */
 const ANSWERS: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
 
 export async function storedSuccessor(folder: string): Promise<Successor | null> {
@@ -52,7 +52,7 @@ export class Succession {
   #stored = ''
   #ledAt: Instant
   #isRefounding = false
-  /** Addresses whose Raft messages were of another group, since the last look. */
+  /** These addresses have sent Raft messages of another group since the last look. */
   readonly #strangers = new Set<string>()
 
   constructor(deps: SuccessionDeps, stored: Successor | null) {
@@ -61,12 +61,12 @@ export class Succession {
     this.#ledAt = deps.clock.now()
   }
 
-  /** The group that has taken this member over, until its snapshot has arrived. */
+  /** The new group that includes this member. It is set only until the snapshot of that group has arrived. */
   get nextGroup(): string | null {
     return this.dismissal === null ? (this.#replacing?.group ?? null) : null
   }
 
-  /** Why this member takes no part any more; `null`: it does. */
+  /** Why a recovery keeps this member out, or `null` if none does. */
   get dismissal(): string | null {
     const { raft, group } = this.#deps.driver.replica
     const successor = this.#replacing
@@ -76,7 +76,7 @@ export class Succession {
     return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
   }
 
-  /** Releases without group IDs send none, and the survivor has kept its node ID. */
+  /** A message without a group ID is judged by its sender, because older releases send none and the survivor has kept its node ID. */
   mayHear({ from }: Message, group: string | null): boolean {
     const { replica } = this.#deps.driver
     if (this.#isRefounding) return false
@@ -84,7 +84,9 @@ export class Succession {
     return group !== null || isMember(replica.raft.log.membership, from) || replacedGroups(replica) === null
   }
 
-  /** A healthy group has no other reason to ask, as one that rebuilt hosts have founded. */
+  /**
+   * Makes this member ask the sender for a successor. A healthy group, such as one that rebuilt hosts have founded, has no other reason to ask.
+   */
   noteStranger({ from }: Message): void {
     this.#strangers.add(addressOf(from))
   }
@@ -165,7 +167,7 @@ export class Succession {
     const { driver, log, host } = this.#deps
     const { group } = driver.replica
     if (told === null || group === null || !told.replaces.includes(group)) return
-    // Another old member repeats what it heard earlier.
+    // Another old member may repeat older news of the successor, which must not replace newer news.
     if (told.lastIndex <= (this.#replacing?.lastIndex ?? 0)) return
     const before = this.dismissal
     this.#heard = told
@@ -175,7 +177,7 @@ export class Succession {
     void this.#store()
   }
 
-  /** Tried again in each look. The index alone changes all the time, and is not worth a write. */
+  /** Each look calls this, so a failed write is retried. A change of only `lastIndex` is not written, because that changes all the time. */
   async #store(): Promise<void> {
     const { folder, log } = this.#deps
     const essence = JSON.stringify(this.#heard && { ...this.#heard, lastIndex: 0 })
@@ -225,7 +227,7 @@ export class Succession {
     log.warning(`raft: founding group ${refounding.group} in place of ${replica.group ?? 'none'}, on request`)
     this.#isRefounding = true
     driver.step({ from: id, to: id, term: term + 1, body: { kind: 'snapshot', snapshot } })
-    // A member whose disk is full takes no message.
+    // A member whose disk is full accepts no message.
     const isTaken = replica.raft.log.lastIndex === snapshot.index
     if (isTaken) await new Promise<void>((resolve) => replica.whenApplied(snapshot.index, resolve))
     this.#isRefounding = false

@@ -2,8 +2,8 @@ import type { MembershipChange } from '../core/membership.ts'
 import { type Membership, type NodeId, nodeId } from '../core/types.ts'
 
 /**
- * A member is its address and the life of its data directory: whoever comes back with an empty disk has forgotten what
- * he voted for, so that he is somebody else, however he is reached.
+ * A node ID joins the address with `life`, which is random for each new data directory. A member that comes back with an empty disk has
+ * forgotten its votes, so it must count as a new member even at the same address.
  */
 export function makeNodeId(address: string, life: string): NodeId {
   return nodeId(`${address}#${life}`)
@@ -19,7 +19,7 @@ export type Admission =
   | { readonly kind: 'learner' }
   | { readonly kind: 'change'; readonly change: MembershipChange }
 
-/** What is to be done for `id` to belong to the group; called again and again until it does. */
+/** Returns the next step towards making `id` a member. The caller repeats it until `id` belongs to the group. */
 export function admission(membership: Membership, id: NodeId): Admission {
   if (membership.voters.includes(id)) return { kind: 'voter' }
   if (membership.learners.includes(id)) return { kind: 'learner' }

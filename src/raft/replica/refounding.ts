@@ -12,20 +12,20 @@ import { GROUP_KEY } from './group.ts'
 import type { Replica } from './replica.ts'
 
 const REPLACES_KEY = 'raft-replaces'
-/** A group writes about one entry a second. */
+/** A group writes about one entry a second, so an old group needs decades to advance this far. */
 const INDEX_STEP = 1e9
 
 export interface Refounding {
   readonly group: string
   readonly replaces: readonly string[]
-  /** Other survivors. They become voters once they have the snapshot. */
+  /** The other survivors. They become voters once they have the snapshot. */
   readonly learners: readonly NodeId[]
   /** The highest index known of any replaced group. */
   readonly lastIndex: number
   readonly keys: Readonly<Record<string, string>>
 }
 
-/** @param term one that `self` has on its disk: a crash may keep the snapshot and lose what is written with it */
+/** @param term must already be on the disk of `self`, because a crash may keep the snapshot and lose the hard state written with it */
 export function refoundingSnapshot(self: NodeId, term: number, refounding: Refounding): Snapshot {
   const { group, replaces, learners, lastIndex } = refounding
   const index = (Math.floor(lastIndex / INDEX_STEP) + 1) * INDEX_STEP

@@ -31,7 +31,7 @@ test('a snapshot of the leader that arrives while earlier entries are being writ
   assert.equal(replica.raft.status.applied, 10)
 })
 
-test('dcs 3.8 a lease that is lost together with the Raft leader ends on time: the successor does not restart it', () => {
+test('dcs 3.8 a lease whose holder fails together with the Raft leader ends on time, because the new leader does not restart it', () => {
   const TTL_MS = 10_000
   const TIMING = { tickMs: 250, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 3 }
   const voters = [A, B, nodeId('c#1')]

@@ -19,24 +19,24 @@ import { GROUP_KEY } from './group.ts'
 
 export type Submitted =
   | { readonly kind: 'applied'; readonly index: number; readonly result: Result }
-  /** Certainly not in the log. */
+  /** With this outcome and with `waiting`, the command is certainly not in the log. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | null }
   | { readonly kind: 'waiting'; readonly reason: string }
-  /** No longer the leader: it may be in the log or not. To be sent again under its number. */
+  /** The leader has changed, so the command may or may not be in the log. The client must send it again under the same number. */
   | { readonly kind: 'lost' }
 
 export interface ReplicaOptions {
   readonly raft: RaftOptions
   readonly now: () => Instant
-  /** Read numbers begin here: no answer to a former life's question may fit one of ours. */
+  /** Read numbers begin here, so that a late answer to a read from before a restart matches no new read. */
   readonly firstRead: number
   /** Entries applied between two snapshots. */
   readonly snapshotEvery: number
-  /** Entries that stay for members who are a little behind. */
+  /** This many entries stay after a snapshot, for followers that lag. */
   readonly keepEntries: number
 }
 
-/** `null`: everything may be different, as after a snapshot of the leader. */
+/** `null` means that any key may have changed, as after a snapshot from the leader. */
 export type ChangeListener = (changes: readonly KeyChange[] | null) => void
 
 /** The snapshot and the entries that follow it replace the log on the disk. */
@@ -47,7 +47,7 @@ interface Compaction {
 
 export type DiskJob = Write | Compaction
 
-/** A learner that lacks no more than so many entries may vote. */
+/** A learner that lacks at most this many entries is promoted to a voter. */
 const PROMOTE_WITHIN = 50
 
 interface Waiting {
@@ -55,10 +55,7 @@ interface Waiting {
   readonly done: (outcome: Submitted) => void
 }
 
-/**
- * One member with its copy of the keys: the core, the state machine, and who waits for what. Pure: its owner writes,
- * sends and ticks.
- */
+/** Joins one member's Raft core with its state machine and its waiting requests. It is pure: its owner writes, sends and ticks for it. */
 export class Replica {
   readonly raft: Raft
   readonly #options: ReplicaOptions
@@ -72,7 +69,7 @@ export class Replica {
   #nextRead: number
   #snapshotAt: number
   #snapshotHasGroup: boolean
-  /** Leases whose end has been proposed in this term. */
+  /** The expiry of these leases has been proposed in this term. */
   #ending = new Map<string, number>()
   #endingTerm = 0
 
@@ -109,8 +106,9 @@ export class Replica {
   }
 
   /**
-   * Calls back once the keys here are as new as when this was asked, or with `false`: nobody could tell. The answer may
-   * be lost. @returns to be called when nobody waits any longer
+   * Calls back once this member has applied every commit from before this call, or with `false` if no leader could confirm that. The answer
+   * may be lost.
+   * @returns a function to call when the caller stops waiting
    */
   read(done: (confirmed: boolean) => void): () => void {
     const read = this.#nextRead
@@ -142,7 +140,7 @@ export class Replica {
 
   #endLeases(): void {
     const { raft } = this
-    // Renewals of earlier terms may be waiting to be applied.
+    // No lease expires before an entry of this term is applied, because renewals from earlier terms may still wait to be applied.
     if (raft.log.term(this.#kvs.index) !== raft.term) return
     if (this.#endingTerm !== raft.term) this.#ending.clear()
     this.#endingTerm = raft.term
@@ -247,7 +245,8 @@ export class Replica {
 
   #compact(): Compaction | null {
     const { index } = this.#kvs
-    // After a restart only the snapshot is applied until a leader speaks, and the ID decides which leader may.
+    // A new group ID forces a snapshot. After a restart only the snapshot is applied until a leader is heard, and the ID decides which
+    // leader is accepted.
     const hasNewGroup = !this.#snapshotHasGroup && this.group !== null
     if (!hasNewGroup && index - this.#snapshotAt < this.#options.snapshotEvery) return null
     // A later snapshot of the leader has arrived meanwhile, and will be handed out next.
@@ -258,7 +257,7 @@ export class Replica {
     return { compactTo, entries: this.raft.log.savedAfter(index) }
   }
 
-  /** Nobody gets an answer any more. Reads that are never answered would wait for ever. */
+  /** Fails all waiting writes and reads, which would otherwise wait forever. */
   stop(): void {
     this.#giveUpSubmitted()
     const reads = [...this.#reads.values(), ...this.#confirmed.map(({ done }) => done)]

@@ -1,8 +1,8 @@
 import type { Entry, HardState, NodeId, Restored, Snapshot } from '../core/types.ts'
 
-/** What stands in a log file, one record each. */
+/** One record of a log file. */
 export type LogRecord =
-  /** The first record of each file. `snapshotIndex`: a snapshot that must be there for this file to make sense. */
+  /** Each file begins with this record. The file is usable only together with a snapshot at `snapshotIndex` or later. */
   | { readonly kind: 'begin'; readonly format: 1; readonly id: NodeId; readonly snapshotIndex: number }
   | { readonly kind: 'hard-state'; readonly hardState: HardState }
   | { readonly kind: 'entry'; readonly entry: Entry }
@@ -11,7 +11,10 @@ export type LogRecord =
 
 export const FORMAT = 1
 
-/** Replays the records of all log files, oldest first, on top of the snapshot. @returns text: why that is impossible */
+/**
+ * Replays the records of all log files, oldest first, on top of the snapshot.
+ * @returns the restored state, or the reason why the files are inconsistent
+ */
 export function replay(snapshot: Snapshot | null, records: Iterable<LogRecord>): (Restored & { id: NodeId }) | string {
   let hardState: HardState = { term: 0, vote: null }
   let entries: Entry[] = []
@@ -47,13 +50,13 @@ export function replay(snapshot: Snapshot | null, records: Iterable<LogRecord>):
   return { id, hardState, snapshot, entries: after }
 }
 
-/** Entries replace everything from their index on; mostly they just follow. */
+/** An entry replaces the log from its index on. Usually it simply follows the last one. */
 function keepBefore(entries: Entry[], index: number): Entry[] {
   const last = entries.at(-1)
   return !last || last.index < index ? entries : entries.filter((entry) => entry.index < index)
 }
 
-/** What follows the snapshot. A log that disagrees with it at its very place is of a branch that was given up. */
+/** Returns the entries after the snapshot. A log that has another term at the snapshot's index belongs to an abandoned branch, and is dropped. */
 function behind(entries: readonly Entry[], snapshot: Snapshot | null): readonly Entry[] {
   if (!snapshot) return entries
   const meeting = entries.find(({ index }) => index === snapshot.index)

@@ -19,7 +19,7 @@ after(() => rmSync(base, { recursive: true, force: true }))
 const good = join(base, 'good')
 const tried = join(base, 'tried')
 
-/** A snapshot, entries after it, and votes; every batch was synced, the last one is an entry or a vote. */
+/** Writes a snapshot, later entries and votes, each batch with its own sync. The last batch is a vote or an entry. */
 async function write(lastIsVote: boolean): Promise<Restored> {
   rmSync(good, { recursive: true, force: true })
   const opened = await Storage.open(good, ID)
@@ -42,7 +42,7 @@ async function write(lastIsVote: boolean): Promise<Restored> {
   return again.restored
 }
 
-/** Where the last batch begins: what is behind it may be an unfinished write, as far as the file can tell. */
+/** Finds the start of the last record. Damage from there on may be indistinguishable from a torn write. */
 function lastRecordAt(log: Buffer): number {
   let at = 0
   for (let next = 0; next < log.length; next += 8 + log.readUInt32BE(next)) at = next
@@ -51,7 +51,7 @@ function lastRecordAt(log: Buffer): number {
 
 for (const lastIsVote of [true, false]) {
   const what = lastIsVote ? 'a vote' : 'an entry'
-  test(`whatever byte is changed or cut off: all before the last record, ${what}, is there, or the member refuses to start`, async () => {
+  test(`after any flipped byte or truncation, the member loses only the tail of its log or refuses to start (the last record is ${what})`, async () => {
     const whole = await write(lastIsVote)
     const names = readdirSync(good)
     const places = names.flatMap((name) => {
@@ -67,7 +67,7 @@ for (const lastIsVote of [true, false]) {
         rmSync(tried, { recursive: true, force: true })
         cpSync(good, tried, { recursive: true })
         const content = readFileSync(join(tried, name))
-        // A log that ends early is what a write that never reached the disk leaves: nothing tells the two apart.
+        // A truncated log is indistinguishable from one whose last writes never reached the disk.
         const isTail = name.startsWith('log-') && (kind === 'cut' || at >= lastRecordAt(content))
         if (kind === 'flip') content[at] = (content[at] ?? 0) ^ bits
         writeFileSync(join(tried, name), kind === 'cut' ? content.subarray(0, at) : content)

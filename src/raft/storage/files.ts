@@ -2,7 +2,7 @@ import { cp, type FileHandle, mkdir, open, readdir, readFile, rename, unlink } f
 import { dirname, join } from 'node:path'
 import { ownFolder } from '../../files/own-folder.ts'
 
-/** The disk said no. `full`: it may work again later; nothing of what was to be written has been. */
+/** A disk operation failed. With `full`, none of the data were written, and a later attempt may succeed. */
 export class StorageError extends Error {
   readonly kind: 'full' | 'broken'
 
@@ -14,7 +14,7 @@ export class StorageError extends Error {
 
 const NO_SPACE = new Set(['ENOSPC', 'EDQUOT', 'EFBIG'])
 
-/** For a failure of writing, not of syncing: after that nobody knows what is on the disk. */
+/** Classifies a failed write. It must not be used for a failed sync, after which the state of the disk is unknown. */
 export function writeError(error: unknown, path: string): StorageError {
   const { code, message } = error as NodeJS.ErrnoException
   if (code !== undefined && NO_SPACE.has(code)) return new StorageError('full', `no space left to write ${path}`)
@@ -22,15 +22,15 @@ export function writeError(error: unknown, path: string): StorageError {
 }
 
 /**
- * Whose file is in it decides what this member has promised and what the group has agreed on.
- * @throws ForeignFileError where another user made it, or may write in it
+ * The folder must be this user's own, because its files say how this member has voted and what the group has committed.
+ * @throws ForeignFileError if another user created it, or may write to it
  */
 export async function makeFolder(folder: string): Promise<void> {
   await mkdir(dirname(folder), { recursive: true, mode: 0o700 })
   await ownFolder(folder, 'read')
 }
 
-/** The folder's list of names, on the disk. */
+/** Makes the folder's entries durable. */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder, 'r')
   try {
@@ -40,7 +40,7 @@ export async function syncFolder(folder: string): Promise<void> {
   }
 }
 
-/** Written aside, synced, renamed, the rename synced: the file is there as a whole or not at all. */
+/** Writes the file atomically: it writes and syncs a temporary file, renames it, and syncs the folder. */
 export async function writeWhole(folder: string, name: string, content: Buffer): Promise<void> {
   const path = join(folder, name)
   const aside = `${path}.new`
@@ -78,13 +78,16 @@ export async function removeFiles(folder: string, names: readonly string[]): Pro
     try {
       await unlink(join(folder, name))
     } catch (error) {
-      // It is superfluous, not harmful.
+      // A file that cannot be deleted is superfluous, but harmless.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return
     }
   }
 }
 
-/** Copies the folder to `<folder>.<suffix>`. @returns why that failed; `null`: it is done */
+/**
+ * Copies the folder to `<folder>.<suffix>`.
+ * @returns the reason for a failure, or `null` on success
+ */
 export function keepCopy(folder: string, suffix: string): Promise<string | null> {
   return cp(folder, `${folder}.${suffix}`, { recursive: true }).then(
     () => null,

@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib'
 
 /**
- * A record: length and CRC-32 of the text, each in four bytes, then the text, which is JSON and therefore has no zero
- * byte in it. A write that was cut off leaves the file short or leaves zero bytes; anything else that does not fit is
- * damage to what had been written properly, and nobody may guess what it said.
+ * A record is the length and the CRC-32 of its text, in four bytes each, followed by the text. The text is JSON, and so has no zero byte. A
+ * torn write leaves the file short or leaves zero bytes. Any other mismatch is corruption of a completed write, and the reader must not
+ * guess what that record said.
  */
 const HEADER = 8
 const OPENING_BRACE = 0x7b
@@ -22,7 +22,7 @@ export interface Records {
   readonly texts: readonly string[]
   /** Where the last good record ends. */
   readonly end: number
-  /** What follows there. `torn`: the remains of a write that was cut off. */
+  /** What follows `end`. `torn` means the remains of an interrupted write. */
   readonly rest: 'nothing' | 'torn' | 'damaged'
 }
 
@@ -48,7 +48,7 @@ function decodeAt(file: Buffer, at: number): Buffer | null {
 
 function isTorn(file: Buffer, at: number): boolean {
   if (at + HEADER > file.length) return true
-  // Where something whole follows, the length is what was damaged.
+  // If a complete record follows, this is no torn write, and the length field is corrupt.
   for (let next = at + 1; next + HEADER < file.length; next += 1) {
     if (file[next + HEADER] === OPENING_BRACE && decodeAt(file, next) !== null) return false
   }

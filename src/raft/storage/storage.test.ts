@@ -64,7 +64,7 @@ test('votes and entries are there again after a restart; later entries replace e
   assert.deepEqual(restored.hardState, { term: 2, vote: null })
 })
 
-test('a folder in which others may write, or that another user made, is not used: he could take a vote back', async (t) => {
+test('a folder that other users may write to is refused, because they could take back a vote', async (t) => {
   const folder = folderOf(t)
   await (await opened(folder)).storage.close()
   chmodSync(folder, 0o755)
@@ -94,7 +94,7 @@ test('a torn tail is cut, wherever the write was cut off, and the log goes on fr
   const bytes = readFileSync(logFile(folder))
   for (let cut = whole + 1; cut < length; cut += 7) {
     for (const filler of [0, length - cut]) {
-      // Blocks that were never written: the file has its length, and zeros in it.
+      // Blocks that were never written leave the file at its full length, but read as zeros.
       writeFileSync(logFile(folder), Buffer.concat([bytes.subarray(0, cut), Buffer.alloc(filler)]))
       const again = await opened(folder)
       assert.deepEqual(again.restored.entries, [entry(1)])
@@ -121,7 +121,7 @@ test('damage to what was written is never taken for a torn tail: the member refu
       refused += 1
       assert.match(result.text, /damaged at byte .* move the directory away/)
     } else await result.storage.close()
-    // The length of the very last record made longer than the file: nothing tells that from a torn write.
+    // One case is accepted: a length in the last record that points beyond the file looks like a torn write.
     writeFileSync(logFile(folder), good)
   }
   assert.ok(refused >= good.length / 5 - 3, `${refused}`)
@@ -154,14 +154,14 @@ test('a snapshot of the leader replaces a log that disagrees with it', async (t)
   assert.equal(restored.hardState.term, 2)
 })
 
-test('killed between a snapshot and the new log: nothing is lost', async (t) => {
+test('a kill between the snapshot and the new log file loses nothing', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [1, 2, 3].map((i) => entry(i)), hardState: { term: 1, vote: ID } })
   const before = readFileSync(logFile(folder))
   await storage.compact(snapshotAt(2), [entry(3)])
   await storage.close()
-  // As it was before the new log: the old one is there, the new one is not, or both are.
+  // First only the old log and an unfinished new one exist, and then both logs do.
   const fresh = readFileSync(join(folder, 'log-2'))
   rmSync(join(folder, 'log-2'))
   writeFileSync(join(folder, 'log-1'), before)
@@ -176,7 +176,7 @@ test('killed between a snapshot and the new log: nothing is lost', async (t) => 
   await second.storage.close()
 })
 
-test('a missing or damaged snapshot is told, and not passed over', async (t) => {
+test('a missing or damaged snapshot is reported, and not ignored', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [1, 2, 3].map((i) => entry(i)), hardState: { term: 1, vote: ID } })
@@ -188,7 +188,7 @@ test('a missing or damaged snapshot is told, and not passed over', async (t) => 
   assert.match(JSON.stringify(await Storage.open(folder, ID)), /snapshot of entry 2 is missing/)
 })
 
-test('garbage in the file of the log is told', async (t) => {
+test('garbage at the end of the log file makes the storage unusable', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.close()

@@ -16,7 +16,7 @@ import { decodeRecords, encodeRecord } from './record.ts'
 
 export type Opened =
   | { readonly kind: 'opened'; readonly storage: Storage; readonly restored: Restored; readonly cutBytes: number }
-  /** What is on the disk cannot be relied on; the text says what and what helps. */
+  /** The files cannot be trusted. The text gives the cause and the remedy. */
   | { readonly kind: 'unusable'; readonly text: string }
 
 const LOG = { before: 'log-', after: '' } as const
@@ -26,15 +26,15 @@ const logName = (number: number): string => `${LOG.before}${number}`
 const snapshotName = (index: number): string => `${SNAPSHOT.before}${index}`
 
 /**
- * What one member keeps on its disk: a log of entries and votes that only grows, and the latest snapshot. After each
- * snapshot a new log file begins with what is still needed, and the old one is deleted.
+ * Stores one member's append-only log of entries and votes, and its latest snapshot. After each snapshot a new log file begins with the
+ * records that are still needed, and the old file is deleted.
  */
 export class Storage {
   readonly id: NodeId
   readonly #folder: string
   #file: FileHandle
   #number: number
-  /** Up to here the file is good. */
+  /** The file is valid up to this size. */
   #size: number
   #hardState: HardState
   #broken: StorageError | null = null
@@ -53,7 +53,7 @@ export class Storage {
     this.#hardState = hardState
   }
 
-  /** @param newId of a member that has no data yet */
+  /** @param newId becomes the node ID if the folder has no data yet */
   static async open(folder: string, newId: NodeId): Promise<Opened> {
     try {
       await makeFolder(folder)
@@ -100,14 +100,15 @@ export class Storage {
       await file.datasync()
     }
     const storage = new Storage(folder, restored.id, { file, ...last }, restored.hardState)
-    // Left over where the program ended between a snapshot and the deletion of what it replaces: harmless.
+    // Older snapshots remain if the program ended between writing a snapshot and deleting its predecessor. They are harmless.
     await removeFiles(folder, snapshots.slice(0, -1).map(snapshotName))
     return { kind: 'opened', storage, restored, cutBytes: last.cutBytes }
   }
 
   /**
-   * Writes and syncs, in one go. @throws {StorageError} `full`: nothing has been written, it may be tried again;
-   * `broken`: nobody knows what is on the disk, and every later call fails too
+   * Writes and syncs one batch.
+   * @throws {StorageError} With `full`, nothing was written and the caller may retry. With `broken`, the state of the disk is unknown, and
+   * every later call fails too.
    */
   async save({ snapshot, entries, hardState }: Write): Promise<void> {
     if (this.#broken) throw this.#broken
@@ -152,7 +153,7 @@ export class Storage {
     this.#size += bytes.length
   }
 
-  /** Half a batch must not stay: it would look like one that was acknowledged. */
+  /** Removes a partly written batch, which would otherwise look like an acknowledged one. */
   async #cutBack(path: string): Promise<void> {
     try {
       await this.#file.truncate(this.#size)
@@ -174,7 +175,7 @@ export class Storage {
     const number = this.#number + 1
     const content = encodeLog([
       { kind: 'begin', format: FORMAT, id: this.id, snapshotIndex: snapshot.index },
-      // All that the files before it say is void from here on.
+      // This record supersedes the entries of all earlier files.
       { kind: 'installed', index: snapshot.index, term: snapshot.term },
       { kind: 'hard-state', hardState: this.#hardState },
       ...entries.filter(({ index }) => index > snapshot.index).map((entry) => ({ kind: 'entry', entry }) as const),

@@ -16,24 +16,24 @@ export interface CallerOptions {
   readonly onLost: (link: Link, reason: string) => void
 }
 
-/** Between attempts to connect, doubled up to the second. */
+/** The pause between attempts to connect doubles from the first of these values up to the second. */
 const FIRST_PAUSE_MS = 100
 const LAST_PAUSE_MS = 1000
-/** A connection that takes longer, and one on which nothing is answered for so long, is given up. */
+/** A connection is closed if it takes longer than this to open, or if no ping is answered for this long. */
 const SILENCE_MS = 3000
 /** Every release answers a request that it does not know, on the same connection. No call has this number. */
 const PING = printPacket({ kind: 'request', number: 0, body: {} })
 
 /** Keeps one outgoing connection to one address, as long as it is wanted. */
 export class Caller {
-  /** Why there was no connection the last time. */
+  /** Why the last connection failed or ended. */
   trouble = 'not connected yet'
   readonly #options: CallerOptions
   readonly #end = new AbortController()
   #link: Link | null = null
   #isUp = false
   #begunAt: Instant
-  /** Since when no ping was answered. The peer's own connection proves nothing: a firewall may block only this one. */
+  /** No ping has been answered since then. An incoming connection from the peer proves nothing, because a firewall may block only this one. */
   #unansweredSince: Instant | null = null
   #pauseMs = FIRST_PAUSE_MS
   #waiting: (() => void)[] = []
@@ -52,7 +52,7 @@ export class Caller {
     return this.#link === link
   }
 
-  /** @returns whether a connection took it */
+  /** @returns whether a connection accepted the text */
   send(text: string): boolean {
     return this.#isUp && this.#link?.send(text) === true
   }

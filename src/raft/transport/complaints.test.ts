@@ -22,7 +22,7 @@ function notebook() {
   return { lines, complaints, at }
 }
 
-test('a trouble is told when it begins and once a minute while it lasts', () => {
+test('a problem is logged when it begins, and once a minute while it lasts', () => {
   const { lines, complaints, at } = notebook()
   at(0, 'refused')
   at(1000, 'refused')
@@ -33,7 +33,7 @@ test('a trouble is told when it begins and once a minute while it lasts', () => 
   assert.deepEqual(lines, ['warning refused', 'warning refused', 'info fine'])
 })
 
-test('what is to be expected for a while, as members start one after the other, is no warning before it has lasted', () => {
+test('a problem that is expected for a while, as when members start one by one, becomes a warning only when it lasts', () => {
   const { lines, complaints, at } = notebook()
   at(0, 'no connection', 10_000)
   at(5000, 'no connection', 10_000)

@@ -2,7 +2,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 
-/** The same trouble is told again after so long. */
+/** An unchanged problem is logged again after this time. */
 const AGAIN_AFTER_MS = 60_000
 const SUBJECTS_MAX = 200
 
@@ -10,11 +10,11 @@ interface Told {
   readonly text: string
   readonly at: Instant
   readonly isLoud: boolean
-  /** When the trouble began, whatever was said of it since. */
+  /** The problem began then, even if its text has changed since. */
   readonly since: Instant
 }
 
-/** Tells of a trouble when it begins and once a minute while it lasts, not each time that it is met. */
+/** Logs a problem when it begins and once a minute while it lasts, instead of at every occurrence. */
 export class Complaints {
   readonly #clock: Pick<Clock, 'now'>
   readonly #log: Log
@@ -25,7 +25,7 @@ export class Complaints {
     this.#log = log
   }
 
-  /** @param patienceMs a trouble that has not lasted so long is told, but no warning */
+  /** @param patienceMs until the problem has lasted this long, it is logged as info and not as a warning */
   note(subject: string, text: string, patienceMs = 0): void {
     const now = this.#clock.now()
     const last = this.#told.get(subject)

@@ -1,4 +1,4 @@
-/** Nothing on a connection is longer: a stranger cannot make us keep more than that. */
+/** No frame is longer, which limits the memory that an unauthenticated peer can make this member hold. */
 export const FRAME_MAX = 512 * 1024
 
 /** A frame is its length in four bytes, and that many bytes. */
@@ -13,7 +13,7 @@ export function frame(body: Buffer): Buffer {
 export class FrameReader {
   #kept: Buffer = Buffer.alloc(0)
 
-  /** @returns the frames that are complete now; `null`: this is no stream of frames */
+  /** @returns the frames that are now complete, or `null` if a frame is longer than `FRAME_MAX` */
   push(bytes: Buffer): Buffer[] | null {
     this.#kept = this.#kept.length === 0 ? bytes : Buffer.concat([this.#kept, bytes])
     const frames: Buffer[] = []
@@ -24,7 +24,7 @@ export class FrameReader {
       frames.push(this.#kept.subarray(4, 4 + length))
       this.#kept = this.#kept.subarray(4 + length)
     }
-    // A small rest must not hold on to a large piece of memory.
+    // A small remainder is copied, because a slice would keep the whole large buffer alive.
     if (this.#kept.length > 0 && this.#kept.length < bytes.length / 2) this.#kept = Buffer.from(this.#kept)
     return frames
   }
@@ -34,16 +34,16 @@ const WHOLE = 0
 const PART = 1
 const LAST_PART = 2
 
-/** Texts longer than this go in parts, between which short ones find room. */
+/** Longer texts are sent in parts, so that short texts can pass between the parts. */
 export const PART_BYTES = 64 * 1024
-/** The longest text that is put together again. */
+/** A reassembled text may be at most this long. */
 export const TEXT_MAX = 64 * 1024 * 1024
 
 export function wholeText(body: Buffer): Buffer {
   return Buffer.concat([Buffer.from([WHOLE]), body])
 }
 
-/** A long text under way, part by part. */
+/** Splits a long text into parts for sending. */
 export class Parts {
   readonly #body: Buffer
   #at = 0
@@ -63,12 +63,12 @@ export class Parts {
   }
 }
 
-/** Puts long texts together. */
+/** Reassembles long texts from their parts. */
 export class TextReader {
   #parts: Buffer[] = []
   #bytes = 0
 
-  /** @returns a complete text; `undefined`: there will be more; `null`: nothing that makes sense */
+  /** @returns a complete text, `undefined` if more parts will follow, or `null` if the input is malformed or too long */
   push(body: Buffer): string | null | undefined {
     const rest = body.subarray(1)
     switch (body[0] ?? PART) {

@@ -1,16 +1,16 @@
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
-/** Who is at the other end. A client asks and gets answers; it is no part of the group. */
+/** The other end of a connection. A client only sends requests, and is not part of the group. */
 export type Peer = { readonly kind: 'member'; readonly id: NodeId } | { readonly kind: 'client' }
 
-/** The first thing that both sides say, in plain. */
+/** Both sides send this greeting first, unencrypted. */
 export interface Hello {
   readonly peer: Peer
   /** Whether what follows is encrypted and authenticated by the common password. */
   readonly secured: boolean
   readonly nonce: Buffer
-  /** X25519, made for this connection. */
+  /** An ephemeral X25519 key for this connection. */
   readonly publicKey: Buffer
 }
 
@@ -19,7 +19,7 @@ const MAGIC = Buffer.from('MTRCHRF', 'latin1')
 /** Magic, version, length of the JSON that follows. */
 const HEADER = MAGIC.length + 1 + 2
 const HELLO_MAX = 1024
-/** First bytes of who speaks TLS. */
+/** A peer that uses TLS begins with one of these bytes. */
 const TLS_HANDSHAKE = 0x16
 const TLS_ALERT = 0x15
 
@@ -39,7 +39,7 @@ export type HelloOutcome =
   | { readonly kind: 'hello'; readonly hello: Hello; readonly bytes: Buffer; readonly rest: Buffer }
   | { readonly kind: 'refused'; readonly reason: string }
 
-/** @param received everything so far */
+/** @param received all bytes that have arrived so far */
 export function parseHello(received: Buffer): HelloOutcome {
   if (received[0] === TLS_HANDSHAKE || received[0] === TLS_ALERT) {
     return { kind: 'refused', reason: 'it uses TLS, and here raft.cert is not set' }

@@ -12,16 +12,16 @@ import {
 } from 'node:crypto'
 import { promisify } from 'node:util'
 
-/** So that guessing passwords costs something to somebody who plays the part of a member. */
+/** Key stretching makes it expensive to guess the password for an attacker who impersonates a member. */
 const ITERATIONS = 100_000
 const TAG = 16
 
-/** The secret that the password stands for; costs some 50 ms, once. */
+/** Derives the secret from the password. That takes about 50 ms, once for each process. */
 export async function stretchPassword(password: string): Promise<Buffer> {
   return promisify(pbkdf2)(password, 'matriarch raft 1', ITERATIONS, 32, 'sha256')
 }
 
-/** What one side makes for one connection. */
+/** Each side creates these values anew for each connection. */
 export interface Ephemeral {
   readonly nonce: Buffer
   readonly publicKey: Buffer
@@ -34,9 +34,9 @@ export function newEphemeral(): Ephemeral {
 }
 
 /**
- * Keys for both directions of one connection. They depend on the password and on everything said so far: a listener who
- * has the password cannot read along, and who does not have it cannot take part.
- * @throws when the other side's key is none
+ * Derives the keys for both directions of one connection from the key exchange, the password and both greetings. An eavesdropper cannot
+ * read the traffic even with the password, and a peer without the password cannot take part.
+ * @throws if the other side's public key is invalid
  */
 export function connectionKeys(
   secret: Buffer,
@@ -52,7 +52,7 @@ export function connectionKeys(
   return { fromInitiator: keys.subarray(0, 32), fromAcceptor: keys.subarray(32) }
 }
 
-/** AES-256-GCM with a counter: frames cannot be changed, left out, repeated or put in another order. */
+/** Uses AES-256-GCM with a counter as the nonce, so frames cannot be changed, dropped, replayed or reordered unnoticed. */
 export class Sealer {
   readonly #key: Buffer
   #count = 0
@@ -76,7 +76,7 @@ export class Opener {
     this.#key = key
   }
 
-  /** @returns `null` for what was not sealed with this key, as the next one in order */
+  /** @returns `null` unless the frame was sealed with this key and is the next in order */
   open(sealed: Buffer): Buffer | null {
     if (sealed.length < TAG) return null
     const decipher = createDecipheriv('aes-256-gcm', this.#key, counter(this.#count), { authTagLength: TAG })

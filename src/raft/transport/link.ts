@@ -8,15 +8,15 @@ export interface LinkOptions {
   readonly socket: Socket
   readonly side: 'initiator' | 'acceptor'
   readonly self: Peer
-  /** From the password; `null`: there is none, and nothing is hidden. */
+  /** The secret is derived from the password. With `null`, the link itself encrypts nothing. */
   readonly secret: Buffer | null
   readonly onReady: (link: Link) => void
   readonly onText: (link: Link, text: string) => void
-  /** Once, whatever happens. `reason` for logs. */
+  /** This is called exactly once, however the link ends. `reason` is for the log. */
   readonly onClose: (link: Link, reason: string) => void
 }
 
-/** More than that is not kept for a peer who does not read: messages are lost then, which is allowed to happen. */
+/** At most this much is buffered for a peer that does not read. Further messages are dropped, which Raft tolerates. */
 const WAITING_MAX = 4 * 1024 * 1024
 const CONFIRMATION = Buffer.from('ready')
 
@@ -52,7 +52,7 @@ export class Link {
     if (side === 'initiator') socket.write(this.#ownHello)
   }
 
-  /** Who the other side is, as far as it could prove that; known once ready. */
+  /** The identity of the other side, as far as it could prove it. This is valid once the link is ready. */
   get peer(): Peer {
     return this.#peer
   }
@@ -61,7 +61,7 @@ export class Link {
     return this.#state === 'ready'
   }
 
-  /** It came so far, even if it is closed now. */
+  /** The link completed its handshake, even if it is closed now. */
   get wasReady(): boolean {
     return this.#wasReady
   }
@@ -115,7 +115,7 @@ export class Link {
     this.#received = Buffer.concat([this.#received, bytes])
     const outcome = parseHello(this.#received)
     if (outcome.kind === 'more') return
-    // So that the other side can tell its operator what does not fit.
+    // The acceptor answers even a refused greeting, so that the other side can log what does not match.
     if (this.#options.side === 'acceptor') this.#options.socket.write(this.#ownHello)
     if (outcome.kind === 'refused') {
       this.close(outcome.reason)
@@ -150,7 +150,7 @@ export class Link {
       }
     }
     this.#state = 'proving'
-    // Who came proves himself first: the door says nothing to strangers that could be used to guess the password.
+    // The initiator proves itself first, so that the acceptor sends an unauthenticated peer nothing that helps to guess the password.
     if (side === 'initiator') this.#write(CONFIRMATION)
     return null
   }

@@ -14,7 +14,7 @@ import { connectTls, TlsDoor } from './tls.ts'
 import type { Trust } from './trust.ts'
 import { parsePacket, printPacket } from './wire.ts'
 
-/** Ends the reason of a call to a host that may only be busy. */
+/** The reason of a timed-out call ends with this text, by which callers recognize a host that may only be busy. */
 export const TIMED_OUT = 'has not answered in time'
 
 export interface MeshOptions extends Trust {
@@ -32,13 +32,13 @@ export interface MeshOptions extends Trust {
 
 export type CallOutcome =
   | { readonly kind: 'answer'; readonly body: JsonObject }
-  /** It certainly has not been told. */
+  /** The request has certainly not reached the peer. */
   | { readonly kind: 'not-sent'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** So long may others take to show who they are. */
+/** An incoming connection has this long to authenticate. */
 const GREETING_MS = 5000
-/** Members that start one after the other, or again, are away for a while: no reason to warn. */
+/** A missing connection becomes a warning only after this time, because members that start one by one, or restart, are away for a while. */
 const ABSENCE_MS = 10_000
 
 /** All connections of one member, or of one client: one outgoing to each address, and what comes in. */
@@ -69,7 +69,7 @@ export class Mesh {
       })
   }
 
-  /** @returns why nobody can be heard; `null`: it works */
+  /** @returns the reason for a failure, or `null` once the port is open */
   listen(host: string | null, port: number): Promise<string | null> {
     const server = createServer((socket) => {
       this.#strangers.admit(socket)
@@ -145,7 +145,7 @@ export class Mesh {
     })
   }
 
-  /** To be called every second or so: pings each peer, and closes what has fallen silent. */
+  /** Pings each peer, and closes connections that have fallen silent. The caller must call this about every second. */
   look(): void {
     const now = this.#options.clock.now()
     for (const caller of this.#callers.values()) caller.look(now)
@@ -203,7 +203,7 @@ export class Mesh {
       self,
       secret,
       onReady: () => {
-        // Without password and certificates everybody is a stranger.
+        // Without a password or certificates no peer can authenticate, so every connection stays under the limits for strangers.
         if (secret ?? tls) this.#strangers.passed(socket)
       },
       onText: (own, text) => this.#onText(own, text),
@@ -228,7 +228,7 @@ export class Mesh {
     switch (packet.kind) {
       case 'raft': {
         const { from } = packet.message
-        // Nobody speaks for another.
+        // A member may send Raft messages only under its own node ID.
         if (link.peer.kind !== 'member' || link.peer.id !== from) return
         this.#options.onMessage(packet.message, packet.group ?? null)
         return
@@ -238,7 +238,7 @@ export class Mesh {
         const { self } = this.#options
         if (link.peer.kind !== 'member' || self.kind !== 'member') return
         if (to === self.id) this.#options.onMessage(packet.message, packet.group ?? null)
-        // Only its author's connection counts, so a message is passed on once.
+        // A message is relayed only if it comes directly from its author, so it is relayed at most once.
         else if (link.peer.id === from) this.#callers.get(addressOf(to))?.send(text)
         return
       }

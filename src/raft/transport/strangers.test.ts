@@ -9,7 +9,7 @@ function socketFrom(remoteAddress: string, remotePort: number): Socket {
   return Object.assign(socket, { destroy: () => void (socket.destroyed = true) }) as unknown as Socket
 }
 
-test('a stranger loses his oldest connection, members keep theirs, and a new one is always taken', () => {
+test('an unauthenticated address loses its oldest connection, members keep theirs, and a new connection is always accepted', () => {
   const strangers = new Strangers({ all: 5, ofOneAddress: 3 })
   const sockets = ['evil', 'evil', 'member', 'evil', 'evil', 'other', 'another', 'last'].map(socketFrom)
   for (const socket of sockets) {

@@ -8,9 +8,9 @@ export interface StrangerLimits {
 const LIMITS: StrangerLimits = { all: 128, ofOneAddress: 32 }
 
 /**
- * Connections whose other end has not shown that it belongs to the group. There is room for few of them, but always for a
- * new one: the oldest goes, of the address that has most. So a stranger cannot keep members out, who show the password
- * within a moment and are counted no more.
+ * Limits the connections that have not authenticated yet. A new one always gets room, because the oldest connection of the address that has
+ * the most is closed for it. So a connection flood cannot lock out the members, which authenticate within a moment and then no longer
+ * count.
  */
 export class Strangers {
   readonly #limits: StrangerLimits
@@ -31,7 +31,7 @@ export class Strangers {
     socket.once('close', () => this.passed(socket))
   }
 
-  /** It is a member or a client of the group, or gone. */
+  /** Stops counting a connection that has authenticated or closed. */
   passed(socket: Socket): void {
     this.#sockets.delete(keyOf(socket))
   }
@@ -49,7 +49,7 @@ export class Strangers {
   }
 }
 
-/** The same for the socket that was accepted and for the TLS one that is made around it. */
+/** The accepted socket and the TLS socket around it have the same key. */
 function keyOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }

@@ -4,10 +4,10 @@ import { createSecureContext } from 'node:tls'
 
 /** Where the certificates of the group lie (`raft.cacert`, `raft.cert`, `raft.key`). */
 export interface TlsPaths {
-  /** The authority that signs the members of this group, and nobody else. */
+  /** This CA must sign only the members of this group. */
   readonly cacert: string
   readonly cert: string
-  /** May be the file of the certificate. */
+  /** This may be the same file as the certificate. */
   readonly key: string
 }
 
@@ -17,7 +17,7 @@ export interface TlsMaterial {
   readonly key: Buffer
 }
 
-/** The certificates as they are now: read again when a file has changed. */
+/** Holds the certificates, and reads them again when a file has changed. */
 export class TlsFiles {
   readonly #paths: TlsPaths
   readonly #warn: (text: string) => void
@@ -31,14 +31,17 @@ export class TlsFiles {
     this.#material = read.material
   }
 
-  /** @param warn is told why changed files cannot be used, once. @returns text: why these cannot */
+  /**
+   * @param warn is called once with the reason if changed files cannot be used
+   * @returns the files, or the reason why they cannot be used
+   */
   static open(paths: TlsPaths, warn: (text: string) => void): TlsFiles | string {
     const stamp = stampOf(paths)
     const material = read(paths)
     return typeof material === 'string' ? material : new TlsFiles(paths, warn, { stamp, material })
   }
 
-  /** Equal (`===`) as long as nothing has changed. Files that cannot be used leave the former ones in force. */
+  /** Returns the same object for as long as no file changes. If changed files cannot be used, the former ones stay in force. */
   get material(): TlsMaterial {
     const stamp = stampOf(this.#paths)
     if (stamp !== this.#stamp) {
@@ -50,7 +53,7 @@ export class TlsFiles {
     return this.#material
   }
 
-  /** Our own certificate, where nobody accepts it any more. @returns since when */
+  /** @returns the expiry date of this member's own certificate, or `null` if it has not expired */
   expiredSince(wallMs: number): string | null {
     const { validTo } = new X509Certificate(this.#material.cert)
     return Date.parse(validTo) < wallMs ? validTo : null
@@ -89,7 +92,7 @@ function stampOfFile(path: string): string {
   return stat ? `${stat.ino}/${stat.size}/${stat.mtimeMs}` : ''
 }
 
-/** OpenSSL puts numbers and names of functions around what it means. */
+/** Extracts the reason from an OpenSSL error, which also contains codes and function names. */
 export function opensslReason(error: unknown): string {
   const { reason, message } = error as { readonly reason?: string; readonly message: string }
   return reason ?? /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1] ?? message

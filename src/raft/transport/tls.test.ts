@@ -64,7 +64,7 @@ async function listening(t: TestContext, trusted: Trust): Promise<Side & { reado
   return { ...side, port }
 }
 
-/** A client that is new for each call. */
+/** Each call uses a new client. */
 function ask(t: TestContext, port: number, trusted: Trust, ms: number): Promise<CallOutcome> {
   return makeSide(t, trusted, null).mesh.call(`127.0.0.1:${port}`, { text: 'hello' }, budget(ms))
 }
@@ -104,7 +104,7 @@ for (const [who, trusted, reason] of REFUSED) {
   })
 }
 
-test('a member whose certificate is not of the own authority, or has expired, is not talked to', async (t) => {
+test('a client refuses a member whose certificate has expired or comes from another CA', async (t) => {
   const stranger = await listening(t, trust(foreign, theirs))
   const asked = await ask(t, stranger.port, trust(two), 10_000)
   assert.match(JSON.stringify(asked), /not-sent.*its certificate is not signed by raft\.cacert/)
@@ -112,14 +112,14 @@ test('a member whose certificate is not of the own authority, or has expired, is
   assert.match(JSON.stringify(await ask(t, late.port, trust(two), 10_000)), /not-sent.*its certificate has expired/)
 })
 
-test('a member without TLS is told apart, on both sides', async (t) => {
+test('both sides report it when only one of them uses TLS', async (t) => {
   const plain = await listening(t, PLAIN)
   const asked = await ask(t, plain.port, trust(two), 10_000)
   assert.match(JSON.stringify(asked), /not-sent.*it does not use TLS, and here raft\.cert is set/)
   assert.ok(plain.log.has('it uses TLS, and here raft.cert is not set'), plain.log.lines.join())
 })
 
-test('garbage at the door, and who says nothing, are put out', async (t) => {
+test('connections that send garbage or half a handshake are closed, and the member still answers', async (t) => {
   const server = await listening(t, trust(one))
   for (const text of ['GET / HTTP/1.1\r\n\r\n', '\x16\x03\x01']) {
     const socket = createConnection({ host: '127.0.0.1', port: server.port })
@@ -130,7 +130,7 @@ test('garbage at the door, and who says nothing, are put out', async (t) => {
   assert.deepEqual(await ask(t, server.port, trust(two), 10_000), ANSWER)
 })
 
-test('certificates that were exchanged are used for the next connection; such that do not fit are complained of once', async (t) => {
+test('replaced certificates are used for the next connection, and unusable ones give one warning', async (t) => {
   const paths = { cacert: join(ours.dir, 'now.ca'), cert: join(ours.dir, 'now.crt'), key: join(ours.dir, 'now.key') }
   const use = (certificate: Certificate, authority: Authority): void => {
     for (const [from, to] of [
@@ -156,7 +156,7 @@ test('certificates that were exchanged are used for the next connection; such th
   assert.deepEqual(told, [`raft.key: cannot read ${paths.key}: ENOENT; the former certificate stays in use`])
 })
 
-test('files that are missing, no certificates, or do not belong together are told by name', () => {
+test('the error names the files that are missing, hold no certificate or do not match', () => {
   const open = (paths: Partial<TlsPaths>): TlsFiles | string => TlsFiles.open({ ...pathsOf(one), ...paths }, () => {})
   const problem = (paths: Partial<TlsPaths>): string => {
     const opened = open(paths)
@@ -171,7 +171,7 @@ test('files that are missing, no certificates, or do not belong together are tol
   assert.equal(files(pathsOf(one)).expiredSince(systemClock.wallMs()), null)
 })
 
-test('a peer that hangs up before the handshake was not refused', async (t) => {
+test('a peer that hangs up before the handshake is not logged as refused', async (t) => {
   const server = await listening(t, trust(one))
   const socket = createConnection({ host: '127.0.0.1', port: server.port })
   await new Promise((resolve) => socket.end().resume().on('close', resolve))

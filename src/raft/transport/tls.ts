@@ -4,21 +4,21 @@ import { opensslReason, type TlsFiles, type TlsMaterial } from './tls-files.ts'
 
 const SETTINGS = { minVersion: 'TLSv1.2' } as const
 
-/** Names in certificates do not matter: the authority of the group signs its members and clients, and nobody else. */
+/** Host names are not verified, because the group's CA signs only its members and clients. */
 export function connectTls(place: { readonly host: string; readonly port: number }, files: TlsFiles): TLSSocket {
   return connect({ ...place, ...SETTINGS, ...files.material, checkServerIdentity: () => undefined })
 }
 
 interface TlsDoorOptions {
   readonly files: TlsFiles
-  /** Who has not shown a certificate by then is put out. */
+  /** A peer that has shown no certificate after this time is disconnected. */
   readonly handshakeMs: number
-  /** A peer with a certificate of the authority. */
+  /** This is called for a peer whose certificate comes from the group's CA. */
   readonly onSecure: (socket: Socket) => void
   readonly onRefused: (from: string, reason: string) => void
 }
 
-/** Lets those in who show a certificate of the group's authority. */
+/** Accepts only connections with a client certificate from the group's CA. */
 export class TlsDoor {
   readonly #files: TlsFiles
   readonly #server: Server
@@ -28,7 +28,7 @@ export class TlsDoor {
   constructor({ files, handshakeMs, onSecure, onRefused }: TlsDoorOptions) {
     this.#files = files
     this.#material = files.material
-    // What they show is judged by us: nobody could be told the reason otherwise.
+    // `refusal` judges the certificate instead of Node.js, because the reason for a refusal could not be logged otherwise.
     const verification = { requestCert: true, rejectUnauthorized: false }
     this.#server = createServer({ ...SETTINGS, ...this.#material, ...verification, handshakeTimeout: handshakeMs })
     const refuse = (socket: TLSSocket, reason: string): void => {
@@ -63,10 +63,10 @@ export class TlsDoor {
 }
 
 function refusal(socket: TLSSocket): string | null {
-  // First: a resumed session counts as authorized without one.
+  // This check comes first, because a resumed session counts as authorized even without a certificate.
   if (Object.keys(socket.getPeerCertificate()).length === 0) return 'it shows no certificate'
   if (socket.authorized) return null
-  // Typed as an error, and the name of one in fact.
+  // `authorizationError` is declared as an Error, but is really an error code.
   return REASONS[String(socket.authorizationError)] ?? `its certificate: ${String(socket.authorizationError)}`
 }
 

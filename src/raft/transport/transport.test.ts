@@ -75,7 +75,7 @@ for (const password of [null, 'secret']) {
   })
 }
 
-test('a call to a host outside the group outlasts the closing of unwanted connections, and its connection does not', async (t) => {
+test('a connection to a host outside the group stays open during a call, and is closed afterwards', async (t) => {
   const server = await listening(t, null)
   const member = makeSide(t, { kind: 'member', id: nodeId('127.0.0.1:1#y') }, null)
   const outcome = call(member, server.port, {}, 30_000)
@@ -85,7 +85,7 @@ test('a call to a host outside the group outlasts the closing of unwanted connec
   assert.equal(member.mesh.isConnected(`127.0.0.1:${server.port}`), false)
 })
 
-test('who has another password, or none, is refused, and both sides say why', async (t) => {
+test('a peer with another password, or none, is refused, and both sides say why', async (t) => {
   const server = await listening(t, await stretchPassword('secret'))
   const wrong = makeSide(t, CLIENT, await stretchPassword('guess'))
   assert.equal((await call(wrong, server.port, {}, 10_000)).kind, 'not-sent')
@@ -98,7 +98,7 @@ test('who has another password, or none, is refused, and both sides say why', as
   assert.ok(server.log.has('it uses no raft.password, and here is one'))
 })
 
-test('garbage, other protocols, other versions and those who say nothing are refused', async (t) => {
+test('garbage, other protocols and other protocol versions are refused', async (t) => {
   const server = await listening(t, null)
   const say = async (bytes: Buffer): Promise<void> => {
     const socket: Socket = createConnection({ host: '127.0.0.1', port: server.port })
@@ -157,7 +157,7 @@ test('a stream cut anywhere gives the same frames and texts', () => {
   assert.equal(text, 'y'.repeat(200_000))
 })
 
-test('greetings and packets that make no sense are told apart from those that do', () => {
+test('malformed greetings and packets are refused, and valid packets are parsed back unchanged', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const outcome = parseHello(Buffer.from(bytes))

@@ -2,15 +2,15 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { TlsFiles, type TlsPaths } from './tls-files.ts'
 
-/** How this side knows the others, and shows that it belongs to them. */
+/** This side uses these to authenticate its peers and itself. */
 export interface Trust {
-  /** From the password; `null`: none. */
+  /** The secret is derived from the password, and is `null` without one. */
   readonly secret: Buffer | null
-  /** `null`: connections are not in TLS. */
+  /** `null` if connections do not use TLS. */
   readonly tls: TlsFiles | null
 }
 
-/** @returns text: why the certificates cannot be used */
+/** @returns the files, the reason why they cannot be used, or `null` if TLS is not configured */
 export function openTls(
   paths: TlsPaths | null,
   { clock, log }: { readonly clock: Clock; readonly log: Log },

@@ -10,7 +10,7 @@ import {
   type Snapshot,
 } from '../core/types.ts'
 
-/** What a text between members, or of a client, says. `group`: the sender's group ID, if it has one. */
+/** One message on a link. `group` is the sender's group ID, if it has one. */
 export type Packet =
   | { readonly kind: 'raft'; readonly message: Message; readonly group?: string | undefined }
   | {
@@ -41,7 +41,7 @@ export function printPacket(packet: Packet): string {
   }
 }
 
-/** @returns `null` for what no version of this program would say */
+/** @returns `null` for a text that no version of this program sends */
 export function parsePacket(text: string): Packet | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
