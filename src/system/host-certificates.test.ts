@@ -35,7 +35,7 @@ for (const [kind, ca] of Object.entries({ RSA: company, ECDSA: other }))
     }
   })
 
-test('a ready certificate is taken, also beside the key of the CA, and gets its intermediate CA', async () => {
+test('a supplied certificate is used even if the key of the CA is present, and its intermediate CA is appended', async () => {
   const taken = await take(company.directory({ db1: good, ca: company.signer }))
   assert.deepEqual(taken, {
     certificate: good.certificate + company.signer.certificate,

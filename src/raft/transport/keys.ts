@@ -16,7 +16,7 @@ import { promisify } from 'node:util'
 const ITERATIONS = 100_000
 const TAG = 16
 
-/** Derives the secret from the password. That takes about 50 ms, once for each process. */
+/** Derives the secret from the password. That takes about 50 ms, once at the start. */
 export async function stretchPassword(password: string): Promise<Buffer> {
   return promisify(pbkdf2)(password, 'matriarch raft 1', ITERATIONS, 32, 'sha256')
 }
