@@ -7,7 +7,7 @@ const SOCKET = '/var/run/postgresql/.s.PGSQL.6432'
 const POOLER = `{sockets: [${SOCKET}], include: /etc/pgbouncer/orders.ini}`
 const MEMBERS = '[https://10.0.0.11:8008]'
 
-test('what is not said has a default: all databases lead to the primary, clients wait for 40 s at most', () => {
+test('by default all databases go to the primary, and clients wait for 40 s at most', () => {
   const read = readRouterConfiguration(`clusters: {orders: {members: ${MEMBERS}, pgbouncer: ${POOLER}}}`)
   assert.ok(read.kind === 'configuration')
   const [route] = read.config.clusters
@@ -53,7 +53,7 @@ for (const [source, expected] of BAD)
     assert.match(read.problems.join('\n'), expected)
   })
 
-test('the pooler reads where each database is, under which name on the server', () => {
+test('the include file gives PgBouncer the hosts of each database, and its name on the server', () => {
   const text = includeText(
     { databases: { orders: null, shop: 'orders' }, readers: { orders_ro: 'orders' } },
     { host: '10.0.0.12', port: 5432 },
@@ -68,7 +68,7 @@ test('the pooler reads where each database is, under which name on the server', 
   ])
 })
 
-test('two routers on one host have different names, or the answer of one would be taken for that of both', () => {
+test('two routers on one host get different names, so that the answer of one does not count for both', () => {
   const named = (port: number): string => {
     const pooler = `{sockets: [/run/.s.PGSQL.${port}], include: /etc/${port}.ini}`
     const read = readRouterConfiguration(`clusters: {o: {members: ${MEMBERS}, pgbouncer: ${pooler}}}`)

@@ -14,15 +14,15 @@ import type { PartnerCluster } from './members/members.ts'
 import { portOf } from './pgbouncer/console.ts'
 import type { PoolerConfig } from './pgbouncer/pooler.ts'
 
-/** How the clients of one cluster are led. */
+/** The routing of one cluster's clients. */
 export interface ClusterRoute {
   readonly scope: string
   readonly members: readonly string[]
-  /** A REST address whose host name stands for the addresses of all members. */
+  /** A REST address whose host name resolves to the addresses of all members. */
   readonly discover: string | null
   /** The cluster in the other site. It takes the same credentials and certificates. */
   readonly partner?: PartnerCluster
-  /** A member may take any one of the passwords. */
+  /** While the password is being changed, each member may accept a different one of these. */
   readonly credentials: { readonly username: string; readonly passwords: readonly string[] } | null
   readonly tls: TlsClientFiles
   readonly holdLimitMs: number
@@ -33,7 +33,7 @@ export interface ClusterRoute {
 export interface RouterConfig {
   readonly name: string
   readonly log: LogConfig
-  /** Where members that are Patronis announce that they stop. */
+  /** Members that run Patroni announce their stops at this address. */
   readonly listen: { readonly host: string; readonly port: number } | null
   readonly clusters: readonly ClusterRoute[]
 }
@@ -42,10 +42,10 @@ export type RouterConfiguration =
   | { readonly kind: 'configuration'; readonly config: RouterConfig; readonly warnings: readonly string[] }
   | { readonly kind: 'problems'; readonly problems: readonly string[] }
 
-/** A host that is lost has a successor after `ttl` (30 s by default) and a moment. */
+/** The default covers a failover after a lost host, which takes a little more than `ttl` (30 s by default). */
 const HOLD_LIMIT_S = 40
 const HOLD_LIMIT_MAX_S = 100
-/** It is written into the configuration of the pooler. */
+/** Only these characters are allowed, because a database name is written into the pooler's configuration. */
 const DATABASE = /^[\w.$-]{1,63}$/
 
 /** Reads the configuration of `matriarch router`. */
@@ -57,7 +57,7 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
   }
 }
 
-/** Room for a port within the length of a name. */
+/** This leaves room for the port within the 64 characters of a router's name. */
 const HOST_MAX = 58
 
 export function readRouterConfiguration(source: string): RouterConfiguration {
@@ -82,7 +82,7 @@ export function readRouterConfiguration(source: string): RouterConfiguration {
     clusters: routes,
   }
   unknown(root, ['name', 'listen', 'log', 'clusters'])
-  // What one cluster needs would befall the clients of the other.
+  // Clusters cannot share a pooler, because a pause for one would also hit the clients of the other.
   for (const [place, scopes] of usedTwice(config.clusters))
     clusters.fatal(
       scopes[1] ?? '',
@@ -96,13 +96,13 @@ export function readRouterConfiguration(source: string): RouterConfiguration {
     : { kind: 'configuration', config, warnings: told('warning') }
 }
 
-/** Two routers on one host lead different poolers. A primary that stops would take the answer of one for that of both. */
+/** The name includes the pooler's port. If two routers on one host had one name, a stopping primary would take the answer of one for both. */
 function defaultName(routes: readonly ClusterRoute[]): string {
   const [pooler] = routes.flatMap(({ poolers: all }) => all)
   return pooler ? `${hostname().slice(0, HOST_MAX)}:${portOf(pooler.socket)}` : hostname()
 }
 
-/** Sockets and files of more than one cluster, with these. */
+/** Lists the sockets and files that more than one cluster uses, each with those clusters. */
 function usedTwice(clusters: readonly ClusterRoute[]): readonly (readonly [string, readonly string[]])[] {
   const users = new Map<string, Set<string>>()
   for (const { scope, poolers: all } of clusters)
@@ -188,7 +188,7 @@ function poolers(section: Section): readonly PoolerConfig[] {
   if (serverCa !== null && !/^\/.+$/.test(serverCa)) section.fatal('server_ca', 'is no absolute path')
   const databases = databaseNames(section, 'databases')
   const readers = Object.fromEntries(databaseNames(section, 'readers'))
-  // Without a word about databases all that clients ask for lead to the primary.
+  // If the configuration names no databases, every database goes to the primary.
   const all = databases.length === 0 && !('*' in readers) ? [['*', null] as const] : databases
   return sockets.map((socket) => ({
     socket,

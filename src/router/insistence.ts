@@ -3,19 +3,19 @@ import { backoff } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 
-/** A proxy that cannot be reached, or a file that cannot be written, is tried again after so long. */
+/** The first retry comes after this time, if a proxy cannot be reached or a file cannot be written. */
 const AGAIN_MS = 500
 const AGAIN_MAX_MS = 5000
 const NEVER = new AbortController().signal
 
-/** Carries out the orders to a proxy one after the other, and the last one however long that takes. */
+/** Runs the orders to one proxy in sequence, and retries the latest until it succeeds. */
 export class Insistence {
   readonly #parts: { readonly clock: Clock; readonly log: Log }
   /** How the proxy is named in the log. */
   readonly #proxy: string
-  /** Counts the orders: a later one ends the attempts at those before it. */
+  /** Counts the orders, because a new order ends the retries of earlier ones. */
   #orders = 0
-  /** The attempt that is being made, and those that wait for it. */
+  /** The queue of attempts, which run one at a time. */
   #attempts: Promise<unknown> = Promise.resolve()
   #complaint = ''
 
@@ -29,7 +29,10 @@ export class Insistence {
     return this.#complaint !== ''
   }
 
-  /** Ends after the first attempt; others follow until one succeeds. @returns whether the first one did */
+  /**
+   * Resolves after the first attempt. Retries follow in the background until one succeeds.
+   * @returns whether the first attempt succeeded
+   */
   async carryOut(work: () => Promise<void>): Promise<boolean> {
     this.#orders += 1
     const order = this.#orders
@@ -38,13 +41,16 @@ export class Insistence {
     return false
   }
 
-  /** An order that counts now or never. @throws what `work` throws */
+  /**
+   * Runs an order once, without retries.
+   * @throws what `work` throws
+   */
   carryOutOnce<T>(work: () => Promise<T>): Promise<T> {
     this.#orders += 1
     return this.#inTurn(work)
   }
 
-  /** Nothing is tried any more. */
+  /** Ends the retries. */
   close(): void {
     this.#orders += 1
   }
@@ -74,7 +80,7 @@ export class Insistence {
     }
   }
 
-  /** Once for each problem, however often it is met. */
+  /** Logs each problem once, however often it recurs. */
   #complain(complaint: string): void {
     if (complaint === this.#complaint) return
     this.#complaint = complaint

@@ -46,7 +46,7 @@ async function perform(args: readonly string[]): Promise<number> {
   }
   if (word === 'hold' && third !== undefined) {
     await holdClients(second, args.slice(2), { clock: systemClock, say })
-    // Whatever came of it: PostgreSQL has to stop.
+    // The script succeeds whatever happened, because PostgreSQL has to stop.
     return 0
   }
   const isPrint = word === 'print' && third !== undefined
@@ -64,7 +64,7 @@ async function perform(args: readonly string[]): Promise<number> {
   return command === 'check' ? check(config) : run(config)
 }
 
-/** @param path of the router's file, whose owner is the user of the router and PgBouncer */
+/** @param path the router's configuration file. Its owner is the user of the router and PgBouncer. */
 async function setUp(config: RouterConfig, path: string, main: string): Promise<number> {
   const [first, ...others] = config.clusters.flatMap((cluster) =>
     cluster.poolers.map((pooler) => ({ cluster, pooler })),
@@ -144,7 +144,7 @@ async function run({ name, log: logConfig, clusters, listen }: RouterConfig): Pr
     for (const router of routers) router.signOff()
   })
   const server = listen && announcementServer(routers.map(({ announcing }) => announcing))
-  // Clients are led all the same.
+  // The router goes on without this server, because routing does not depend on it.
   server?.on('error', (error) => log.error(`Patronis cannot say here that they stop: ${error.message}`))
   if (listen) server?.listen(listen)
   await Promise.all(routers.map((router) => router.run(end.signal)))

@@ -6,7 +6,7 @@ import { portOf } from './pgbouncer/console.ts'
 /** The members of each cluster as they are now. */
 export type Backends = ReadonlyMap<ClusterRoute, readonly Backend[]>
 
-/** A configuration for each PgBouncer that the router steers. */
+/** Prints a configuration for each PgBouncer that the router controls. */
 export function printPgbouncer({ clusters }: RouterConfig): string {
   return clusters
     .flatMap(({ scope, poolers }) =>
@@ -44,7 +44,10 @@ function serverTls(ca: string | undefined): string {
 server_tls_sslmode = prefer`
 }
 
-/** Sessions that PgBouncer cannot serve, and readers: checks that notice a new primary soon, and a socket for the router. */
+/**
+ * Prints an HAProxy configuration for readers, and for sessions that PgBouncer cannot serve. Its health checks notice a new primary
+ * quickly, and it has a socket for the router.
+ */
 export function printHaproxy({ clusters }: RouterConfig, backends: Backends): string {
   const sockets = new Set(clusters.flatMap(({ haproxy }) => haproxy?.socket ?? []))
   const stats = [...sockets].map((socket) => `    stats socket ${socket} mode 660 level admin\n`).join('')
@@ -94,7 +97,7 @@ function checked({ host, port, api }: Backend): string {
 
 const bracketed = (host: string): string => (host.includes(':') ? `[${host}]` : host)
 
-/** An address that is where the primary is: one file for each host of the cluster. */
+/** Prints a keepalived configuration for each host, for a virtual IP that follows the primary. */
 export function printKeepalived({ clusters }: RouterConfig, backends: Backends): string {
   return clusters
     .flatMap((cluster, i) =>

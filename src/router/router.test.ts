@@ -6,7 +6,7 @@ import { runInNewContext } from 'node:vm'
 import { LogBook, systemClock } from '../../test/support/real.ts'
 import { Router } from './router.ts'
 
-test('a router keeps nothing of the looks of six hours', async (t) => {
+test('the heap of a router does not grow over six hours of decisions', async (t) => {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
   const end = new AbortController()

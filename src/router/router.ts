@@ -25,18 +25,18 @@ export interface RouterParts {
   readonly name: string
 }
 
-/** Something may be due although nobody says anything. */
+/** The router decides at least this often, because a time limit can run out without any news. */
 const LOOK_MS = 1000
-/** The primary hears in time that some transactions have not ended, before it stops all the same. */
+/** The router answers this much before the primary's limit, so that the primary learns of open transactions before it stops anyway. */
 const EARLY_MS = 200
-/** How soon a router that was told to look has decided. */
+/** A router that was woken has made its decision within this time. */
 const NOTICED_MS = 500
 const CONNECT_MS = 4000
 const LOST = 'the primary is lost'
 const ELSEWHERE: Held = { outcome: 'held', open: 0 }
 const NEVER = new AbortController().signal
 
-/** Leads the clients of the poolers of one cluster: hears its members, decides, steers the poolers. */
+/** Routes the clients of one cluster: it listens to the members, decides, and controls the poolers. */
 export class Router {
   readonly #config: ClusterRoute
   readonly #parts: RouterParts
@@ -49,7 +49,7 @@ export class Router {
   #hasNews = false
   #isLeaving = false
   #readers = NO_READERS
-  /** What the proxies have been told to do. The next decision does not wait for it: one of them may not answer. */
+  /** The unfinished orders to the proxies. The next decision does not wait for them, because a proxy may not answer. */
   #work: Promise<void> = Promise.resolve()
 
   constructor(config: ClusterRoute, parts: RouterParts) {
@@ -63,7 +63,7 @@ export class Router {
     const authorizations = (credentials?.passwords ?? []).map(
       (password) => `Basic ${Buffer.from(`${credentials?.username}:${password}`).toString('base64')}`,
     )
-    // Members are often reached by addresses that no certificate names: without authorities nothing can be verified.
+    // Only the chain is verified, because members are often reached by addresses that no certificate names. Without a CA nothing is verified.
     const verification = tls.cacert === null ? 'none' : 'chain'
     const http = createHttpClient({ userAgent: 'matriarch-router', tls: () => loadTls(tls, verification) }, clock)
     this.#authorization = authorizations[0] ?? null
@@ -89,7 +89,7 @@ export class Router {
     this.#members.signOff()
   }
 
-  /** For members that are Patronis, and cannot tell routers that they stop. */
+  /** Members that run Patroni announce their stops here, because Patroni cannot tell routers by itself. */
   get announcing(): Announcing {
     return {
       scope: this.#config.scope,
@@ -102,7 +102,7 @@ export class Router {
     }
   }
 
-  /** Until the signal aborts. Clients that wait then are let go. */
+  /** Runs until the signal aborts, and then releases any clients that wait. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#parts
     signal.addEventListener('abort', this.#news, { once: true })
@@ -124,7 +124,7 @@ export class Router {
       const { action, route } = step(facts)
       const before = this.#route
       this.#route = route
-      // Without the results: each would hold all those before it.
+      // The results are discarded, because each would keep all earlier ones in memory.
       this.#work = Promise.all([this.#work, this.#perform(action, before), this.#leadReaders(facts)]).then(() => {})
       if (action.kind === 'none') await this.#nextNews()
     }
@@ -149,7 +149,7 @@ export class Router {
       case 'none':
         return
       case 'hold':
-        // Not waited for: the successor may be there before the last transaction has ended.
+        // This is not awaited, because the new primary may be ready before the last transaction has ended.
         void this.#hold(action.handover)
         this.#members.hurry()
         return
@@ -177,7 +177,10 @@ export class Router {
     }
   }
 
-  /** `matriarchctl upgrade` waits for this. The other side has another port, which a firewall may not know. */
+  /**
+   * Confirms the move to the other side of an upgrade, for which `matriarchctl upgrade` waits. It first tries to connect, because that side
+   * has another port, which a firewall may block.
+   */
   async #arrive(at: Target): Promise<void> {
     const { clock, log, name } = this.#parts
     if (await refusesConnections(at, clock, NEVER, CONNECT_MS))
@@ -202,8 +205,8 @@ export class Router {
   }
 
   /**
-   * A Patroni says that its server stops before it runs `before_stop`. So clients wait already, or will in a moment, as for a
-   * primary that is lost; their transactions may still run.
+   * Patroni reports its server as stopping before it runs `before_stop`. So the router already holds the clients as for a lost primary, or
+   * will in a moment, but their transactions may still be running.
    */
   async #heldBecauseLost(limitMs: number): Promise<HoldOutcome | null> {
     const polling = { everyMs: NOTICED_MS / 10, limitMs: NOTICED_MS, signal: NEVER }
@@ -213,7 +216,7 @@ export class Router {
     return all(await Promise.all(this.#poolers.map((pooler) => pooler.hold(order)))).outcome
   }
 
-  /** @returns whether all clients of poolers are led there; for the others that is still being tried */
+  /** @returns whether every pooler now sends its clients there. The others are still being retried. */
   async #leadPoolers(target: Target | null): Promise<boolean> {
     if (!target) return false
     const { chosen } = this.#readers
@@ -221,7 +224,7 @@ export class Router {
     return done.every(Boolean)
   }
 
-  /** The list changes when it does no harm: not while clients wait. */
+  /** Updates the servers for readers, but not during a hold, which the update would end. */
   async #leadReaders({ members, now }: Facts): Promise<void> {
     const { target, hold } = this.#route
     if (!target || hold) return
@@ -263,7 +266,7 @@ export class Router {
   }
 }
 
-/** The worst of them counts. Clients of HAProxy alone cannot wait. */
+/** Combines the outcomes of the poolers, of which the worst counts. With only HAProxy the hold fails, because it cannot hold clients. */
 function all(held: readonly Held[]): Held {
   if (held.length === 0) return { outcome: 'failed', open: 0 }
   const open = held.reduce((sum, one) => sum + one.open, 0)

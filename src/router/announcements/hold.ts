@@ -11,8 +11,8 @@ const GRACE_MS = 500
 const CONNECT_MS = 1000
 
 /**
- * `matriarch router hold PATRONI_YML URL…`, the `before_stop` of a Patroni: asks routers to let clients wait, and ends when they
- * do. A stop is never kept from happening: whatever goes wrong is told, and no more.
+ * Implements `matriarch router hold PATRONI_YML URL…`, which Patroni runs as its `before_stop` script. It asks the routers to hold their
+ * clients, and returns when they do. It must never prevent the stop, so it only prints what goes wrong.
  */
 export async function holdClients(
   file: string,
@@ -53,7 +53,7 @@ export async function holdClients(
 
 const NO_FILES = { cacert: null, cert: null, key: null, keyPassword: null }
 
-/** The weak user of routers, where there is one. */
+/** Prefers the unprivileged user for routers, if the file has one. */
 function credentialsOf(document: JsonObject): { readonly username: string; readonly password: string } | null {
   const restapi = isObject(document['restapi']) ? document['restapi'] : {}
   for (const user of [restapi['routers'], restapi['authentication']]) {

@@ -45,19 +45,19 @@ async function hold(configuration: string): Promise<string> {
 const USERS =
   'restapi: {authentication: {username: admin, password: strong}, routers: {username: router, password: weak}}'
 
-test('the hook of a Patroni ends when clients wait, and says so', async () => {
+test('the before_stop script returns when clients wait, and says so', async () => {
   assert.equal(await hold(`{scope: orders, name: db1, ${USERS}}`), 'clients wait')
   assert.equal(await hold(`{scope: orders, name: db2, ${USERS}}`), 'clients are not led to db2')
   assert.deepEqual(asked, ['db1', 'db2'])
 })
 
-test('whatever is wrong, the hook says it in a line and ends', async () => {
+test('the before_stop script reports each failure in one line, and returns', async () => {
   assert.equal(await hold('{scope: orders, name: db1}'), 'not authenticated')
   assert.equal(await hold(`{scope: other, name: db1, ${USERS}}`), 'no clients of other are led here')
   assert.match(await hold('{'), /no "scope" and "name"/)
 })
 
-test('other requests are told what is expected', async () => {
+test('an unknown path or method gets 404, and an invalid body gets 400', async () => {
   for (const [method, path, body, status] of [
     ['GET', '/hold', undefined, 404],
     ['POST', '/', '{}', 404],

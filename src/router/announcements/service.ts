@@ -3,19 +3,19 @@ import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { HoldOutcome } from '../../cluster/reports/routing.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 
-/** Of one cluster that is led here. */
+/** Receives the announcements for one of the clusters that this router serves. */
 export interface Announcing {
   readonly scope: string
-  /** As the members have it; `null`: everybody may. */
+  /** The Authorization header that a member must send. With `null`, no authentication is required. */
   readonly authorization: string | null
-  /** @returns `null`: clients are not led to this member */
+  /** @returns `null` if the router does not send clients to this member */
   readonly announce: (member: string, limitMs: number) => Promise<HoldOutcome | null>
 }
 
 const BODY_MAX = 4096
 const REQUEST_MS = 5000
 const CONNECTIONS_MAX = 64
-/** Longer than a minute nobody waits. */
+/** No client waits for longer than a minute. */
 const LIMIT_MAX_MS = 60_000
 
 interface Reply {
@@ -24,8 +24,8 @@ interface Reply {
 }
 
 /**
- * `POST /hold`: a Patroni, which cannot tell routers that it stops, has its `before_stop` do it (`matriarch router hold`). The
- * answer comes when clients wait.
+ * Serves `POST /hold`. Patroni cannot tell routers that it stops, so its `before_stop` script does that with `matriarch router hold`. The
+ * server answers once the clients wait.
  */
 export function announcementServer(clusters: readonly Announcing[]): Server {
   const server = createServer({ requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS }, (request, response) => {

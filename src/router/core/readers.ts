@@ -7,9 +7,9 @@ export interface Reader {
   readonly port: number
 }
 
-/** Where clients go that only read. */
+/** The servers for read-only clients. */
 export interface Readers {
-  /** Never empty once there is a primary: without a fit standby it serves them too. */
+  /** This is never empty once there is a primary, because without a fit standby the primary serves the readers too. */
   readonly chosen: readonly Reader[]
   /** Since when each member has been fit without a break. */
   readonly fitSince: Readonly<Record<string, Instant>>
@@ -17,7 +17,7 @@ export interface Readers {
 
 export const NO_READERS: Readers = { chosen: [], fitSince: {} }
 
-/** A pooler ends connections whenever its list changes: a member that comes and goes is left out for so long. */
+/** A member must be fit for this long before it returns to the list, because a pooler closes connections whenever its list changes. */
 const BACK_MS = 10_000
 
 /** Removes unhealthy replicas at once, and restores them after `BACK_MS`. */

@@ -1,28 +1,28 @@
 import type { Handover, RoutingPicture } from '../../cluster/reports/routing.ts'
 import type { Instant } from '../../cluster/time.ts'
 
-/** Where the clients of a pooler are led. */
+/** The server to which a pooler sends its clients. */
 export interface Target {
   readonly member: string
   readonly host: string
   readonly port: number
   readonly timeline: number
   readonly systemIdentifier: string | null
-  /** As in the picture. */
+  /** See `RoutingPicture.epoch`. */
   readonly epoch: number
-  /** As in `MemberSeen`. */
+  /** See `MemberSeen.isOfPartner`. */
   readonly isOfPartner?: true
 }
 
 /** One member as the router knows it. */
 export interface MemberSeen {
-  /** Its last word; `null`: it has not said anything yet. */
+  /** The member's last answer, or `null` before its first. */
   readonly picture: RoutingPicture | null
-  /** Its REST server answers. What it said before counts no more when it does not. */
+  /** The member's REST server answers. While it does not, its last picture does not count as current. */
   readonly isHeard: boolean
-  /** A first request to it has ended, with an answer or without. */
+  /** The first request to the member has ended, with or without an answer. */
   readonly isTried: boolean
-  /** Its REST server is silent, and nobody takes connections at its PostgreSQL either. */
+  /** The member's REST server is silent, and its PostgreSQL accepts no connections either. */
   readonly refuses: boolean
   /** It belongs to the cluster in the other site, which the configuration calls `partner`. */
   readonly isOfPartner?: true
@@ -30,33 +30,33 @@ export interface MemberSeen {
 
 export interface Hold {
   readonly since: Instant
-  /** For which it was; `null`: the primary was lost. */
+  /** The ID of the handover that caused the hold, or `null` if the primary was lost. */
   readonly handover: string | null
 }
 
-/** What the router remembers of the clients that it leads. */
+/** What the router remembers about its clients between two decisions. */
 export interface Route {
   readonly target: Target | null
-  /** Clients wait. */
+  /** This is set while clients wait. */
   readonly hold: Hold | null
-  /** Clients waited as long as they may and found nobody: they do not wait again before somebody can be written to. */
+  /** The hold limit ran out without a primary. Clients are not held again until a server has become writable. */
   readonly isSpent: boolean
   readonly startedAt: Instant
-  /** Since when clients were already waiting when this router started. Counts until it has a target. */
+  /** Clients had been waiting since then when this router started. This counts only until the router has a target. */
   readonly foundWaitingSince?: Instant
-  /** The site that the target is not in was seen as a standby cluster, and has had no primary beside the target since. */
+  /** The other site was seen as a standby cluster, and has not had a primary at the same time as the target since. */
   readonly isOtherSiteStandby?: boolean
 }
 
 export type Action =
   | { readonly kind: 'none' }
-  /** Clients of this server wait from now on. `handover`: the primary wants to know when they do. */
+  /** Holds the clients of this server. With a `handover`, the primary waits to hear that they are held. */
   | { readonly kind: 'hold'; readonly of: Target; readonly handover: Handover | null }
-  /** Clients go to another server, and wait no more. `cut`: what still hangs on the old one is lost. */
+  /** Sends clients to another server, and ends the hold. With `cut`, connections that still hang on the old server are closed. */
   | { readonly kind: 'point'; readonly to: Target; readonly cut: boolean }
-  /** Clients go on where they were. */
+  /** Ends the hold, and clients continue on the same server. */
   | { readonly kind: 'resume' }
-  /** Clients are not kept waiting any longer: they see errors, as they must. */
+  /** Ends the hold although there is no primary, so clients see errors. */
   | { readonly kind: 'let go' }
 
 export interface Facts {

@@ -119,7 +119,7 @@ for (const [title, route, members, rule] of CASES)
     assert.equal(decided.rule, rule)
   })
 
-test('each rule has a case, and says what goes wrong without it', () => {
+test('each rule has a test case', () => {
   const names = RULES.map(({ name }) => name)
   assert.deepEqual(
     names.filter((name) => !CASES.some(([, , , rule]) => rule === name)),
@@ -127,7 +127,7 @@ test('each rule has a case, and says what goes wrong without it', () => {
   )
 })
 
-test('what hangs on a lost primary is cut; after a planned handover nothing does', () => {
+test('connections to the old primary are cut, unless it has stopped after a planned handover', () => {
   const stopped = seen('a', null, { server: 'away' })
   const frozenInHandover = seen('a', 5, { handover: HANDOVER })
   for (const [route, old, cut] of [
@@ -154,7 +154,7 @@ const anyMember = (name: string) =>
     .map(({ timeline, ...more }) => seen(name, timeline, more))
 const anyWorld = fc.tuple(anyMember('a'), anyMember('b'), anyMember('c'))
 
-test('whatever is heard: never to an older timeline, never held for longer than the limit, and free once somebody is primary', () => {
+test('whatever the members report, clients go to an older timeline only by starting over, never wait beyond the limit, and resume at a new primary', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(anyWorld, fc.integer({ min: 1, max: 9000 })), { maxLength: 40 }), (worlds) => {
       let route: Route = NEW
@@ -191,7 +191,7 @@ test('an upgrade leads clients to another cluster whatever its timeline, and no 
   assert.equal(step(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
 })
 
-test('a router that found the primary before that knew its system identifier follows an upgrade', () => {
+test('a router follows an upgrade even if it found the primary before the primary knew its system identifier', () => {
   const after = (route: Route, ...members: MemberSeen[]): Route =>
     step({ members, route, now: at(91_000), holdLimitMs: HOLD_LIMIT_MS }).route
   const early = after(NEW, seen('a', 1, { systemIdentifier: null }))
@@ -230,7 +230,7 @@ test('clients leave their site only when it is silent or yields to its partner',
   assert.equal(ledTo(onWest, seen('a', 7), west(6)), 'w', 'the lost site has opened again')
 })
 
-test('a disaster recovery of one site leaves nobody behind in the other site', () => {
+test('a disaster recovery of one site does not make the router avoid the members of the other site', () => {
   const west = (name: string, timeline: number, more: Partial<MemberSeen> = {}): MemberSeen => ({
     ...seen(name, timeline, { recoveredAt: 0, ...more }),
     isOfPartner: true,

@@ -2,18 +2,18 @@ import type { RoutingPicture } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Action, Facts, MemberSeen, Route, Target } from './route.ts'
 
-/** A router that has just begun first asks all members: one of them may be an old primary. Who is silent is not waited for longer. */
+/** A new router first asks all members, because one of them may be an old primary. It waits this long for silent ones. */
 const FIRST_LOOK_MS = 3000
 
 interface Rule {
   readonly name: string
   /** What goes wrong without it. */
   readonly without: string
-  /** @returns `null`: it does not apply, the next one is asked */
+  /** @returns `null` if the rule does not apply, so that the next one is tried */
   readonly judge: (facts: Facts) => Action | null
 }
 
-/** The first that applies decides. */
+/** The first rule that applies decides. */
 export const RULES: readonly Rule[] = [
   {
     name: 'begin with a hold',
@@ -92,7 +92,7 @@ export const RULES: readonly Rule[] = [
   },
 ]
 
-/** What the member says to which clients are led now. */
+/** Returns the picture of the member that clients are sent to now. */
 export function targetPicture({ members, route }: Facts): RoutingPicture | null {
   return pictureOf(members, route.target)
 }
@@ -101,7 +101,7 @@ function pictureOf(members: Facts['members'], target: Target | null): RoutingPic
   return members.find(({ isHeard, picture }) => isHeard && picture?.member === target?.member)?.picture ?? null
 }
 
-/** The primary, where clients are not led to it. */
+/** Returns the primary, if clients should move to it from their current target. */
 function betterTarget({ members, route, now }: Facts): Target | null {
   const { target, startedAt } = route
   const areAllTried = members.every(({ isTried }) => isTried)
@@ -111,13 +111,13 @@ function betterTarget({ members, route, now }: Facts): Target | null {
     (one, other) => other.epoch - one.epoch || other.timeline - one.timeline,
   )[0]
   const last = members.find(({ picture }) => picture?.member === target?.member)?.picture
-  // The recovered cluster may be on a lower timeline, or the same.
+  // After a disaster recovery the cluster may be on a lower timeline than the target, or on the same one.
   const isRescue =
     best &&
     best.isOfPartner === target?.isOfPartner &&
     last?.systemIdentifier === best.systemIdentifier &&
     recoveredAt(pictureOf(members, best)) > recoveredAt(last)
-  // So may a promoted standby cluster, if the last failovers of the lost site had not reached it.
+  // A promoted standby cluster may also be on a lower timeline, if the last failovers of the lost site had not reached it.
   const isPromoted =
     route.isOtherSiteStandby &&
     best?.isOfPartner !== target?.isOfPartner &&
@@ -133,8 +133,8 @@ export function isOtherSiteStandby(members: Facts['members'], { target, isOtherS
 }
 
 /**
- * The two sites share no lock, so both can have a primary: in a drill, or after a lost site has opened again. Clients leave their
- * site only when all of it is silent, or when it has no primary and says that it yields. A failover within it moves nobody away.
+ * The two sites share no lock, so both can have a primary: in a drill, or after a lost site has opened again. Clients leave their site only
+ * when all of it is silent, or when it has no primary and says that it yields. A failover within the site moves no client away.
  */
 function withinReach(members: Facts['members'], target: Target | null): Facts['members'] {
   if (target === null) return members
@@ -147,8 +147,9 @@ function withinReach(members: Facts['members'], target: Target | null): Facts['m
 const recoveredAt = (picture: RoutingPicture | null): number => picture?.recoveredAt ?? 0
 
 /**
- * Lost hosts that return together can elect a primary of their own. The target's last word counts while it is silent too.
- * Each site has its own `recovered_at`, which says nothing about the other site.
+ * Whether a disaster recovery has left this member behind. Lost hosts that return together can elect a primary of their own, so the
+ * target's last picture counts even while the target is silent. Each site has its own `recovered_at`, which says nothing about the other
+ * site.
  */
 function isLeftBehind({ picture, isOfPartner }: MemberSeen, members: Facts['members'], target: Target | null): boolean {
   if (picture?.recoveredAt === undefined) return false
@@ -167,7 +168,10 @@ function writable(members: Facts['members']): Target[] {
   })
 }
 
-/** Never to an older timeline, nor to another server on the same one: that is a primary that was replaced. To another cluster only by an upgrade. */
+/**
+ * Clients never move to an older timeline, nor to another server on the same one, because that is a primary which was replaced. Only an
+ * upgrade moves them to another cluster.
+ */
 function isBetter(found: Target, target: Target | null): boolean {
   if (target === null) return true
   // Timelines of two clusters say nothing about each other.

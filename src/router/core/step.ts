@@ -6,7 +6,7 @@ export interface Step {
   readonly action: Action
   /** The rule that decided; `null`: none applied. */
   readonly rule: string | null
-  /** After the action. */
+  /** The route after the action. */
   readonly route: Route
 }
 

@@ -18,7 +18,7 @@ let port = 0
 let proxy: ChildProcess | null = null
 const servers: Server[] = []
 
-/** Says its name to each client, and keeps the connection. */
+/** Starts a server that sends its name to each client, and keeps the connection open. */
 async function talker(name: string): Promise<number> {
   const server = createServer((client) => {
     client.on('error', () => {})
@@ -103,7 +103,7 @@ test('a server is found by its host name too', { skip }, async () => {
   assert.equal(isLed, true)
 })
 
-test('a section that does not know the primary, and a socket that is not there, are named', { skip }, async () => {
+test('the log names a backend that lacks the primary, and a missing socket', { skip }, async () => {
   const haproxy = new Haproxy({ socket, backend: 'primary' }, { clock: systemClock, log })
   assert.equal(await haproxy.point({ host: '127.0.0.1', port: 1, member: 'c' }), false)
   assert.ok(log.has('none of its servers is c at 127.0.0.1:1'))

@@ -5,15 +5,13 @@ import { Insistence } from '../insistence.ts'
 import { parseServers, runtimeCommand } from './runtime.ts'
 
 export interface HaproxyConfig {
-  /** Of its runtime API, with `level admin`. */
+  /** The socket of HAProxy's runtime API, which needs `level admin`. */
   readonly socket: string
-  /** The section that leads to the primary. */
+  /** The HAProxy backend that serves the primary. */
   readonly backend: string
 }
 
-/**
- * One HAProxy, told of a new primary through its runtime API before its own checks notice. These go on, and have the last word.
- */
+/** Tells one HAProxy of a new primary through its runtime API, before its health checks notice. Those checks go on, and can override it. */
 export class Haproxy {
   readonly #config: HaproxyConfig
   readonly #insistence: Insistence
@@ -23,7 +21,10 @@ export class Haproxy {
     this.#insistence = new Insistence(`${config.socket} ${config.backend}`, parts)
   }
 
-  /** Sends new sessions to this server, and ends those at the others. @returns false: that is still being tried */
+  /**
+   * Sends new sessions to this server, and ends those on the others.
+   * @returns false if the first attempt failed and retries go on
+   */
   point({ host, port, member }: Pick<Target, 'host' | 'port' | 'member'>): Promise<boolean> {
     return this.#insistence.carryOut(async () => {
       const { socket, backend } = this.#config
@@ -35,7 +36,7 @@ export class Haproxy {
         const found = servers.map((server) => `${server.host}:${server.port}`).join(', ') || answer.slice(0, 100)
         throw new Error(`none of its servers is ${member} at ${host}:${port} (${found})`)
       }
-      // The new one first: a session that ends somewhere else comes back at once.
+      // The new primary is marked up first, because a client whose session is ended reconnects at once.
       for (const server of servers.toSorted((one, other) => Number(isPrimary(other)) - Number(isPrimary(one)))) {
         const place = `${backend}/${server.name}`
         await this.#order(`set server ${place} health ${isPrimary(server) ? 'up' : 'down'}`)

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 const LIMIT_MS = 2000
 const ANSWER_MAX = 1024 * 1024
 
-/** One command to the runtime API of a HAProxy, through its Unix socket. @returns its answer */
+/** Sends one command to HAProxy's runtime API through its Unix socket, and returns the answer. */
 export function runtimeCommand(socket: string, command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     let answer = ''
@@ -27,7 +27,7 @@ export function runtimeCommand(socket: string, command: string): Promise<string>
 export interface BackendServer {
   readonly name: string
   readonly host: string
-  /** Where the configuration has a name in place of the address. */
+  /** This is set if HAProxy's configuration names the server by a host name. */
   readonly hostName?: string
   readonly port: number
 }

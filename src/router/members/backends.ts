@@ -6,19 +6,22 @@ import type { ClusterRoute } from '../configuration.ts'
 import { failureText } from './failure.ts'
 import { parsePatroniCluster } from './patroni.ts'
 
-/** A member as a balancer has to know it. */
+/** What a load balancer needs to know about a member. */
 export interface Backend {
   readonly name: string
   readonly host: string
   readonly port: number
-  /** Its REST server. */
+  /** The URL of the member's REST server. */
   readonly api: string
   readonly isPrimary: boolean
 }
 
 const LIMIT_MS = 3000
 
-/** Asks one member after the other for all of them. @returns `null` if none answers; `report` then gets the errors */
+/**
+ * Asks the members in turn for the list of all members.
+ * @returns `null` if none answers, in which case `report` gets the errors
+ */
 export async function findBackends(
   { members, discover, tls }: ClusterRoute,
   clock: Clock,
@@ -50,7 +53,7 @@ export async function findBackends(
   }
 }
 
-/** As the configuration has them, where nobody can be asked. */
+/** Guesses the backends from the configured addresses, for when no member answers. */
 export function guessedBackends({ members }: ClusterRoute): readonly Backend[] {
   return members.map((api, i) => ({
     name: `member${i + 1}`,

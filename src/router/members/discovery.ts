@@ -3,16 +3,16 @@ import { joinHostPort } from '../../cluster/text/host-port.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Members } from './members.ts'
 
-/** While a member answers, it names the others. */
+/** DNS is asked only this often while a member answers, because that member names the others. */
 const HEARD_MS = 10_000
 const UNHEARD_MS = 500
 
-/** Rounds without any member, after which the members may have moved to TLS. */
+/** After this many rounds without an answer, the members may have moved to TLS. */
 const TLS_AFTER = 4
 
 /**
- * Until the signal aborts, the router hears every address that the host name of `url` stands for. A single member that comes back with
- * TLS has no other to name it, so an `http` address is also tried with `https`; never the other way round.
+ * Makes the router listen to every address that the host name of `url` resolves to, until the signal aborts. If a cluster's only member
+ * comes back with TLS, no other member can name its new URL. So an `http` address is also tried with `https`, but never the reverse.
  */
 export async function discover(
   url: string,
@@ -33,7 +33,7 @@ export async function discover(
   }
 }
 
-/** The configured members have had so long to answer. */
+/** The configured members get this long to answer before other hosts are tried. */
 const SEEDS_MS = 3000
 
 /**

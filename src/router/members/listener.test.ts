@@ -23,7 +23,7 @@ const PICTURE = { status: 200, body: JSON.stringify(printRoutingPicture(ROUTING)
 /** An older agent takes an unknown path for a health check. */
 const OF_OLDER_AGENT = { status: 503, body: '{"state": "running"}' }
 
-/** @param statuses of `/routing`, in turn; the listener ends with the last */
+/** @param statuses the successive HTTP statuses of `/routing`. The listener ends after the last. */
 async function listen(statuses: readonly number[], withoutCredentials: object, scope: string | null = null) {
   const sent: unknown[] = []
   const log = new LogBook()

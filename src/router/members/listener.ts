@@ -21,7 +21,7 @@ export interface ListenerParts {
   readonly http: HttpClient
   /** The name that members know this router by. */
   readonly router: string
-  /** Several while the password changes, member by member. */
+  /** There are several while the password is changed one member at a time. */
   readonly authorizations: readonly string[]
   readonly scope: string | null
   readonly onNews: () => void
@@ -33,13 +33,13 @@ export interface ListenerParts {
   readonly hasReaders?: boolean
 }
 
-/** A member answers at the latest after this; then it is asked again. */
+/** A member answers the long poll after at most this many seconds, and is then asked again. */
 const WAIT_S = 25
-/** The same for a replica that serves clients: a frozen host shows only by an answer that does not come. */
+/** A replica that serves clients gets a short poll, because only a missing answer reveals a frozen host. */
 const READER_WAIT_S = 2
-/** While a pooler fails: the member soon learns that it works again. */
+/** While a pooler fails the poll is short, so that the member soon learns when it works again. */
 const FAILING_WAIT_S = 2
-/** What an answer may take beyond that. */
+/** An answer may take this much longer than the poll's wait. */
 const GRACE_MS = 3000
 const CONNECT_MS = 1000
 const AGAIN_MS = 50
@@ -47,17 +47,17 @@ const AGAIN_MAX_MS = 1000
 const ANSWER_LIMIT_MS = 1000
 const BODY_MAX = 256 * 1024
 
-/** Hears what one member says about its server, for as long as the signal allows. */
+/** Long-polls one member for the state of its server, until the signal aborts. */
 export class MemberListener {
   readonly #parts: ListenerParts
   readonly #url: string
   readonly #patroni: PatroniMember
   #seen: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
   #complaint = ''
-  /** Each one moves on to the next authorization. */
+  /** Each refusal of the password moves on to the next authorization. */
   #refusals = 0
 
-  /** @param url of its REST server, with any path */
+  /** @param url any URL of the member's REST server */
   constructor(url: string, parts: ListenerParts) {
     this.#url = new URL('/routing', url).href
     this.#parts = parts
@@ -86,7 +86,7 @@ export class MemberListener {
         await this.#patroni.listen(signal)
         continue
       }
-      // The member closed a kept connection, or its proxy did: that says nothing about it.
+      // The member or its proxy closed a keep-alive connection, which says nothing about the member's health.
       if (answer.kind === 'failed' && answer.stale) continue
       if (answer.kind === 'response' && answer.status === 401) this.#refusals += 1
       this.#complain(answer.kind === 'failed' ? failureText(this.#url, answer) : refusalText(answer))
@@ -96,7 +96,7 @@ export class MemberListener {
     }
   }
 
-  /** Wrong credentials must not leave clients with a former primary: the picture itself needs none. */
+  /** Wrong credentials must not leave clients on a former primary, so the router then reads the picture without them. */
   async #afterFailure(answer: HttpResponse | HttpFailure, signal: AbortSignal): Promise<void> {
     const isRefused = answer.kind === 'response' && (answer.status === 401 || answer.status === 403)
     const picture = isRefused ? await this.#askWithoutCredentials(signal) : null
@@ -115,22 +115,25 @@ export class MemberListener {
     return this.#read(answer)
   }
 
-  /** The open request may outlast the router, so a second one says that it is leaving. */
+  /** The open long poll may outlast the router, so a second request says that the router is leaving. */
   async signOff(signal: AbortSignal): Promise<void> {
     await this.#ask(signal, false)
   }
 
-  /** A member that does not tell its news is asked now. */
+  /** Polls a Patroni member at once, because Patroni does not report changes by itself. */
   hurry(): void {
     this.#patroni.wake()
   }
 
-  /** Clients should wait: this Patroni is about to stop. @returns `null`: it is none, or not primary */
+  /**
+   * Holds the clients because this Patroni member is about to stop.
+   * @returns `null` if the member is not a Patroni primary
+   */
   announce(limitMs: number): Promise<HoldAnswer | null> {
     return this.#patroni.announce(limitMs)
   }
 
-  /** Tells the member what came of holding clients. */
+  /** Tells the member the outcome of the hold. */
   async answer(answer: HoldAnswer): Promise<void> {
     if (this.#patroni.hears(answer)) return
     await this.#tell(printHoldAnswer(answer), 'clients wait')
@@ -178,7 +181,7 @@ export class MemberListener {
     return picture && (scope === null || picture.scope === scope) ? picture : null
   }
 
-  /** An agent that is gone may have left its server running: then nothing happens to clients. */
+  /** Probes PostgreSQL itself, because a lost agent may have left its server running, and then clients must not be disturbed. */
   async #probe(signal: AbortSignal): Promise<void> {
     const { picture } = this.#seen
     if (picture?.server !== 'writable') return

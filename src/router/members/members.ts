@@ -15,7 +15,7 @@ export class Members {
   #found: ReadonlySet<string> = new Set()
   readonly #partner: Members | null
 
-  /** @param partner the cluster in the other site, whose members are heard as well */
+  /** @param partner the cluster in the other site, whose members the router also listens to */
   constructor(urls: readonly string[], parts: ListenerParts, partner?: PartnerCluster) {
     this.#partner = partner ? new Members(partner.members, { ...parts, scope: partner.scope }) : null
     this.#parts = parts
@@ -35,7 +35,7 @@ export class Members {
     for (const origin of this.#configured) this.#listen(origin)
   }
 
-  /** @param urls all that the name service has now */
+  /** @param urls all addresses that DNS returns now */
   found(urls: readonly string[]): void {
     this.#found = new Set(urls.map(originOf))
     for (const origin of this.#found) this.#listen(origin)
@@ -46,7 +46,7 @@ export class Members {
     for (const { end } of this.#listeners.values()) end.abort()
   }
 
-  /** Begins to hear members that have come, and forgets those that have gone. */
+  /** Starts listening to new members, and forgets those that have gone. */
   follow(): void {
     this.#partner?.follow()
     const heard = this.#own.flatMap(({ picture, isHeard }) => (picture && isHeard ? [picture] : []))
@@ -83,7 +83,10 @@ export class Members {
     for (const { listener } of this.#listeners.values()) listener.hurry()
   }
 
-  /** A member that is a Patroni is about to stop. @returns what came of letting clients wait; `null`: nobody has to */
+  /**
+   * Holds the clients because a Patroni member is about to stop.
+   * @returns the outcome of the hold, or `null` if none was needed
+   */
   async announce(member: string, limitMs: number): Promise<HoldAnswer | null> {
     return (await this.#listenerOf(member)?.announce(limitMs)) ?? null
   }

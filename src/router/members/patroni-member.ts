@@ -16,11 +16,11 @@ interface Parts {
   readonly clock: Clock
   readonly http: HttpClient
   readonly scope: string | null
-  /** Clients wait: every moment counts. */
+  /** While clients wait, the member is polled more often. */
   readonly areClientsWaiting: () => boolean
 }
 
-/** A stop of a primary that its `before_stop` has told us of. */
+/** A stop of the primary that its `before_stop` script has announced. */
 interface Announced {
   readonly handover: Handover
   readonly startedAt: string | null
@@ -28,19 +28,19 @@ interface Announced {
   readonly answer: (answer: HoldAnswer | null) => void
 }
 
-/** Nobody tells us when something changes. */
+/** The router has to poll, because Patroni does not report changes. */
 const LOOK_MS = 1000
-/** While clients wait, or soon will. */
+/** This interval applies while clients wait, or soon will. */
 const QUICK_LOOK_MS = 50
-/** It answers this from the store. */
+/** `/cluster` is read only this often, because Patroni answers it from the DCS. */
 const ADDRESSES_MS = 30_000
 const ANSWER_MS = 3000
 const CONNECT_MS = 1000
 const BODY_MAX = 1024 * 1024
-/** A stop that has been announced begins within milliseconds after the answer. */
+/** An announced stop begins within milliseconds of the answer, so after this time it counts as called off. */
 const CALLED_OFF_MS = 3000
 
-/** A member that is a Patroni: it knows no routers, and has to be asked again and again. */
+/** Polls a member that runs Patroni, which knows nothing of routers. */
 export class PatroniMember {
   readonly #parts: Parts
   readonly #url: string
@@ -59,12 +59,12 @@ export class PatroniMember {
     this.#news = new News(parts.clock)
   }
 
-  /** By its answer to a request that it does not know. */
+  /** Recognizes Patroni by its answer to a path that it does not know. */
   isOne({ status, body }: Pick<HttpResponse, 'status' | 'body'>): boolean {
     return status === 503 && this.#read(body) !== null
   }
 
-  /** Until it answers no more, or has become a Matriarch. */
+  /** Polls until the member stops answering, or runs Matriarch. */
   async listen(signal: AbortSignal): Promise<void> {
     const { clock } = this.#parts
     while (!signal.aborted) {
@@ -72,7 +72,7 @@ export class PatroniMember {
       const status = body === null ? null : this.#read(body)
       if (!status) break
       this.#status = status
-      // After a promotion the leader that we know is the old one.
+      // After a promotion the cached leader is the old one, so the cluster is read again.
       if (
         !this.#cluster ||
         isBesideLeader(status, this.#cluster.leader) ||
@@ -89,12 +89,15 @@ export class PatroniMember {
     this.#announced = null
   }
 
-  /** Looks now. */
+  /** Polls at once. */
   wake(): void {
     this.#news.tell()
   }
 
-  /** Its server is about to stop. @returns what came of letting clients wait; `null`: it is not primary, or nobody answered */
+  /**
+   * Announces that this member's server is about to stop.
+   * @returns the outcome of the hold, or `null` if the server is not the primary or no answer came in time
+   */
   async announce(limitMs: number): Promise<HoldAnswer | null> {
     const status = this.#status
     if (status?.server !== 'writable') return null
@@ -121,7 +124,7 @@ export class PatroniMember {
     return true
   }
 
-  /** The stop has begun, is over already, or has been called off. */
+  /** Ends the announcement once the stop has begun, is already over, or has been called off. */
   #endAnnouncement({ server, startedAt }: PatroniStatus): void {
     if (!this.#announced) return
     const { at, handover, startedAt: before, answer } = this.#announced

@@ -40,7 +40,7 @@ for (const [title, document, server, timeline = null, reads = false] of CASES)
     )
   })
 
-test('its address comes from the list of members; one that could mean something to a pooler does not count', () => {
+test('the address of a Patroni comes from the member list, and one with characters that are special to a pooler is refused', () => {
   const status = parsePatroniStatus(JSON.stringify(PRIMARY))
   assert.ok(status)
   const row = { name: 'db1', host: '10.0.0.11', port: 5432, api_url: 'http://10.0.0.11:8008/patroni' }
@@ -54,7 +54,7 @@ test('its address comes from the list of members; one that could mean something 
   assert.equal(pictureFrom({ ...row, name: 'db2' }), null)
 })
 
-test('a primary is not one for clients while another member has the lock', () => {
+test('a primary gets no writers while another member has the lock', () => {
   const status = parsePatroniStatus(JSON.stringify(PRIMARY))
   assert.ok(status)
   const cluster = { addresses: { db1: { host: 'db1', port: 5432 } }, members: {} }

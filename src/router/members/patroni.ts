@@ -15,16 +15,16 @@ export interface PatroniStatus {
   readonly systemIdentifier: string | null
   readonly server: ServerSeen
   readonly timeline: number | null
-  /** Good for clients that only read. */
+  /** The server may serve read-only clients. */
   readonly reads: boolean
-  /** Another one after a restart. */
+  /** The postmaster's start time, which reveals a restart. */
   readonly startedAt: string | null
 }
 
-/** Matriarch calls itself so there, too, and has better answers. */
+/** Matriarch serves the same document from this version on, but the router uses its `/routing` instead. */
 const FIRST_MATRIARCH = 5
 
-/** @returns `null`: it is not that of a Patroni */
+/** @returns `null` if the body is not the status of a Patroni */
 export function parsePatroniStatus(body: string): PatroniStatus | null {
   const document = parseJson(body)
   const { patroni } = isObject(document) ? document : {}
@@ -33,7 +33,7 @@ export function parsePatroniStatus(body: string): PatroniStatus | null {
   if (typeof scope !== 'string' || typeof name !== 'string') return null
   if (typeof version !== 'string' || Number.parseInt(version, 10) >= FIRST_MATRIARCH) return null
   const { state, role, timeline, database_system_identifier: identifier, postmaster_start_time: startedAt } = document
-  // It leaves out where its server is in the WAL when that one did not answer.
+  // Patroni leaves out `xlog` when its server did not answer.
   const answers = state === 'running' && isObject(document['xlog'])
   const isPrimary = role === 'primary' || role === 'master'
   return {
@@ -59,9 +59,9 @@ export interface Address {
 /** What `GET /cluster` says of all members. */
 export interface PatroniCluster {
   readonly addresses: Readonly<Record<string, Address>>
-  /** Of their REST servers. */
+  /** The REST URL of each member. */
   readonly members: Readonly<Record<string, string>>
-  /** The primary; `null`: there is none, or it follows another cluster. */
+  /** The primary's name. `null` if there is no leader, or only a standby leader. */
   readonly leader: string | null
 }
 
@@ -81,14 +81,14 @@ export function parsePatroniCluster(body: string): PatroniCluster | null {
   }
 }
 
-/** A primary while another member has the lock: what clients write there is discarded. */
+/** Whether the server is a primary while another member has the lock. What clients write there will be discarded. */
 export function isBesideLeader({ server, member }: PatroniStatus, leader: string | null): boolean {
   return server === 'writable' && leader !== null && leader !== member
 }
 
 const NOT_FOR_WRITERS = { server: 'standby', timeline: null } as const
 
-/** The same as a Matriarch would say it. */
+/** Converts Patroni's answers to the picture that a Matriarch member would send. */
 export function pictureOf(
   status: PatroniStatus,
   { addresses, members, leader }: PatroniCluster,
@@ -99,6 +99,6 @@ export function pictureOf(
   const { scope, member, systemIdentifier, server, timeline, reads } = status
   const own = { seq: '', scope, member, systemIdentifier, epoch: 0, server, timeline, reads }
   const picture = { ...own, ...(isBesideLeader(status, leader) ? NOT_FOR_WRITERS : {}), ...address, members, handover }
-  // Addresses end up in the configuration of a pooler: they pass the same border as those of Matriarch.
+  // The addresses end up in a pooler's configuration, so they pass the same validation as those from Matriarch.
   return parseRoutingPicture(printRoutingPicture(picture))
 }

@@ -4,7 +4,7 @@ import type { Clock } from '../../ports/clock.ts'
 
 const LIMIT_MS = 300
 
-/** Whether nobody takes connections there, or not in time. */
+/** Whether a TCP connection to this address fails, or does not open in time. */
 export function refusesConnections(
   { host, port }: { readonly host: string; readonly port: number },
   clock: Clock,

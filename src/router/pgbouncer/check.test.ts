@@ -19,7 +19,7 @@ const rows = (settings: object) => Object.entries(settings).map(([key, value]) =
 
 test('the configuration that is recommended has no findings', () => assert.deepEqual(checkSettings(rows(GOOD)), []))
 
-test('the defaults of PgBouncer have some, the one that costs most first', () => {
+test('the defaults of PgBouncer give findings, the most harmful first', () => {
   const defaults = {
     ...GOOD,
     server_login_retry: '15',
@@ -38,7 +38,7 @@ test('the defaults of PgBouncer have some, the one that costs most first', () =>
   ])
 })
 
-test('a set-up that is half done is told before the primary moves', async (t) => {
+test('an incomplete setup is reported before the primary moves', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-ini-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const [main, include, other] = [join(folder, 'main.ini'), join(folder, 'ours.ini'), join(folder, 'other.ini')]

@@ -17,7 +17,7 @@ interface Rule {
 
 const seconds = (value: string): number => Number.parseFloat(value)
 
-/** What in the configuration of a pooler hurts its clients when the primary moves; the worst first. */
+/** These pooler settings hurt clients when the primary moves. The most harmful come first. */
 const RULES: readonly Rule[] = [
   {
     key: 'server_login_retry',
@@ -70,7 +70,10 @@ export function checkSettings(rows: readonly ConsoleRow[]): readonly CheckFindin
   })
 }
 
-/** Mistakes that clients notice only when the primary moves. @param main the path of `pgbouncer.ini` */
+/**
+ * Finds mistakes that clients would notice only when the primary moves.
+ * @param main the path of `pgbouncer.ini`
+ */
 export async function checkFiles(
   main: string,
   { include, databases, readers }: Omit<PoolerConfig, 'socket'>,
@@ -92,7 +95,10 @@ export async function checkFiles(
     }))
 }
 
-/** Asks one pooler for its configuration. @param primary as the members say; `null`: there is none */
+/**
+ * Checks one pooler's configuration through its console.
+ * @param primary the primary according to the members, or `null` if there is none
+ */
 export async function checkPooler(
   pooler: PoolerConfig,
   primary: Pick<Target, 'member' | 'host' | 'port'> | null,

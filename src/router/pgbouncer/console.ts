@@ -7,14 +7,14 @@ import { createClient } from '../../pg-client/client.ts'
 export type ConsoleRow = Readonly<Record<string, unknown>>
 
 /**
- * All commands but PAUSE are answered at once, unless the pooler is busy: with passwords in plain text it computes for some
- * milliseconds at each login, and answers nobody before it is done with all that have come together.
+ * PgBouncer answers every command but PAUSE at once, unless it is busy. With plain-text passwords it computes for some milliseconds at each
+ * login, and answers nothing until it has finished all logins that arrived together.
  */
 const ANSWER_MS = 10_000
 
 /**
- * A session at the console of a PgBouncer, through its Unix socket: who runs as the same user needs no password there
- * (documentation of PgBouncer, "Admin console").
+ * A session at PgBouncer's admin console, through its Unix socket. A process of the same user needs no password there (documentation of
+ * PgBouncer, "Admin console").
  */
 export class Console {
   readonly #client: Client
@@ -46,7 +46,10 @@ export class Console {
     return rows
   }
 
-  /** As `ask`, for a command that may be refused without harm. @returns the reason of the refusal */
+  /**
+   * Works like `ask`, for a command that may be refused without harm.
+   * @returns the reason for a refusal, or `null` on success
+   */
   async tell(command: string): Promise<string | null> {
     try {
       await this.#client.query(command)
@@ -61,7 +64,7 @@ export class Console {
   }
 }
 
-/** @returns `null`: there is none, or it is empty */
+/** @returns `null` if the setting is missing or empty */
 export function setting(rows: readonly ConsoleRow[], key: string): string | null {
   const value = rows.find((row) => row['key'] === key)?.['value']
   return typeof value === 'string' && value !== '' ? value : null

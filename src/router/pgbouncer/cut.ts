@@ -2,26 +2,27 @@ import type { Clock } from '../../ports/clock.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import { type Console, type ConsoleRow, setting } from './console.ts'
 
-/** What has ended by itself so soon needs no help. */
+/** Connections get this long to end by themselves before they are killed. */
 const PATIENCE_MS = 50
 const POLL_MS = 20
-/** Those who hang have done so for longer: since before there was a new primary. */
+/** This temporary timeout hits the hung clients, which have waited since before there was a new primary. */
 const HUNG_S = 1
-/** A client that has waited for half of that might reach the time limit too. It gets so long to be served first. */
+/** A queued client that has waited for half of `HUNG_S` might hit that timeout too, so it gets this long to be served first. */
 const SERVE_MS = 1000
-/** PgBouncer looks at its time limits three times a second. */
+/** PgBouncer checks its timeouts three times a second, so this is ample time for them to fire. */
 const LIMIT_MS = 5000
 const NEVER = new AbortController().signal
 
 /**
- * After a failover: clients whose server connection belongs to the lost primary wait for an answer that never comes, and keep
- * a place in the pool. @returns how many were ended
+ * Disconnects the clients whose server connection leads to the lost primary. They would wait for an answer that never comes, and keep a
+ * place in the pool.
  * @param spared databases whose servers are not lost
+ * @returns how many clients were disconnected
  */
 export async function cutConnections(console: Console, clock: Clock, spared: readonly string[]): Promise<number> {
   const found = (await stale(console, spared)).length
   if (found === 0) return 0
-  // From 1.24 on clients have numbers, and can be ended one by one.
+  // From PgBouncer 1.24 on, clients have IDs and can be killed one by one.
   if ((await console.ask('SHOW CLIENTS')).some(({ id }) => id === undefined || id === null)) {
     await endLongOnes(console, clock, spared, found)
     return found
@@ -33,7 +34,7 @@ export async function cutConnections(console: Console, clock: Clock, spared: rea
   return links.size
 }
 
-/** Before 1.24 a time limit ends them, for a moment. It would also end those who waited for the new primary, and wait still. */
+/** Before PgBouncer 1.24, a temporary timeout ends the hung clients. It would also end clients that are still queued for the new primary. */
 async function endLongOnes(console: Console, clock: Clock, spared: readonly string[], count: number): Promise<void> {
   const waitWhile = (holds: () => Promise<boolean>, limitMs: number): Promise<unknown> =>
     pollUntil(clock, { everyMs: POLL_MS, limitMs, signal: NEVER }, async () => !(await holds()))
@@ -44,7 +45,7 @@ async function endLongOnes(console: Console, clock: Clock, spared: readonly stri
     return console.tell(`SET ${key} = '${value}'`)
   }
   try {
-    // The hung connections may fill the pool. A size of 1 is that of a pause, and must not be what is put back.
+    // The hung connections may fill the pool, so it is enlarged. A size of 1 was set for a pause, and must not be restored afterwards.
     const poolSize = Number(setting(settings, 'default_pool_size'))
     if (poolSize > 1) await set('default_pool_size', poolSize + count)
     await waitWhile(() => hasLongWait(console), SERVE_MS)
@@ -60,7 +61,7 @@ async function hasLongWait(console: Console): Promise<boolean> {
   return (await console.ask('SHOW POOLS')).some((row) => Number(row['cl_waiting']) > 0 && waitedS(row) >= HUNG_S / 2)
 }
 
-/** Connections with a client to a server that the configuration no longer names. */
+/** Lists the server connections that serve a client, but lead to a server that the configuration no longer names. */
 async function stale(console: Console, spared: readonly string[]): Promise<readonly ConsoleRow[]> {
   const servers = (await console.ask('SHOW SERVERS')).filter(({ database }) => !spared.includes(String(database)))
   return servers.filter(({ close_needed: isOld, link }) => Number(isOld) === 1 && link !== '' && link !== null)

@@ -3,32 +3,35 @@ import { readdir, readFile } from 'node:fs/promises'
 import type { Clock } from '../../ports/clock.ts'
 
 /**
- * SIGHUP is RELOAD: it takes back what was set for the wait. SIGUSR2 is RESUME. The name is looked at: after a restart of the
- * pooler its number may belong to another process.
+ * SIGHUP is RELOAD, which undoes the settings for the pause, and SIGUSR2 is RESUME. The script checks the process name first, because after
+ * a restart of the pooler its PID may belong to another process.
  */
 const SCRIPT =
   'sleep "$1"; [ "$(cat "/proc/$2/comm" 2>/dev/null)" = pgbouncer ] && kill -HUP "$2" && sleep 0.1 && kill -USR2 "$2"'
 const NAME = 'matriarch-let-go'
-/** Enough for systemd to start the next router, which knows better where clients go. */
+/** This gives systemd time to start the next router, which knows better where clients should go. */
 const LEFT_S = 10
 const RENEW_MS = 3000
 
-/** Lets clients go some seconds after this program was killed or has stopped working. */
+/** A dead man's switch: it resumes the pooler some seconds after this program was killed or has stopped working. */
 export class DeadMan {
   readonly #socket: string
   readonly #clock: Clock
   #child: ChildProcess | null = null
   #armed = new AbortController()
-  /** A router that was killed while clients waited has left its process behind: it would end a later wait too early. */
+  /** Whether this router has looked for the script of a killed predecessor, which would end a later pause too early. */
   #isAlone = false
 
-  /** @param socket of the pooler: by it the next router finds the process */
+  /** @param socket the pooler's socket, by which the next router finds the script's process */
   constructor(socket: string, clock: Clock) {
     this.#socket = socket
     this.#clock = clock
   }
 
-  /** Until `disarm`. @param pid of the pooler */
+  /**
+   * Keeps postponing the resume until `disarm`.
+   * @param pid the pooler's process ID
+   */
   arm(pid: number): void {
     this.#armed.abort()
     this.#armed = new AbortController()
@@ -36,12 +39,12 @@ export class DeadMan {
     void this.#goOn(pid, this.#armed.signal)
   }
 
-  /** Clients should go on now: where the console does not take that order, the signals do it. */
+  /** Stops postponing the resume, so that the signals release the clients if the console does not accept RESUME. */
   runOut(): void {
     this.#armed.abort()
   }
 
-  /** Clients have been let go. */
+  /** Cancels the script, once the clients have been released. */
   disarm(): void {
     this.#armed.abort()
     const before = this.#child
@@ -76,7 +79,7 @@ export class DeadMan {
   async #endThoseLeftBehind(): Promise<void> {
     for (const entry of await readdir('/proc').catch(() => [])) {
       if (!/^\d+$/.test(entry)) continue
-      // Processes end while they are looked at.
+      // A process may exit while the list is read.
       const words = (await readFile(`/proc/${entry}/cmdline`, 'utf8').catch(() => '')).split('\0')
       const isOne = words[3] === NAME && words[6] === this.#socket
       if (isOne && Number(entry) !== this.#child?.pid) endGroup(Number(entry))
@@ -89,6 +92,6 @@ function endGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {
-    // It has done its work.
+    // The process has already exited.
   }
 }

@@ -3,7 +3,7 @@ import { putFile } from '../../files/put-file.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Target } from '../core/route.ts'
 
-/** The databases of a pooler that lead to the primary: name for clients to name on the server; `*` stands for all others. */
+/** Maps the name that clients use for a database to its name on the server. `*` stands for all other databases. */
 export type Databases = Readonly<Record<string, string | null>>
 
 const HEAD = '; Written by matriarch router, which replaces this file whenever the primary moves.\n[databases]\n'
@@ -25,13 +25,13 @@ export function includeText(
   )
 }
 
-/** Where the file leads clients, as an earlier run of the router has left it. */
+/** Reads the hosts that an earlier run of the router has left in the file. */
 export async function hostsInIncludeFile(path: string): Promise<readonly string[]> {
   const text = await readFile(path, 'utf8').catch(() => '')
   return [...text.matchAll(/ = host=(\S+)/g)].flatMap(([, hosts = '']) => hosts.split(','))
 }
 
-/** @returns whether it had to be changed */
+/** @returns whether the file had to be changed */
 export async function putIncludeFile(path: string, text: string): Promise<boolean> {
   const before = await readFile(path, 'utf8').catch(() => null)
   if (before === text) return false

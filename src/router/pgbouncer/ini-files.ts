@@ -4,7 +4,7 @@ import { isAbsolute } from 'node:path'
 /** What the operator's files of a PgBouncer say, without the file that the router writes. */
 export interface IniFiles {
   readonly includesOurs: boolean
-  /** Entries of the section `[databases]`. Only their names: the values may hold passwords. */
+  /** The entries of the section `[databases]`. Only their names are kept, because the values may hold passwords. */
   readonly databases: readonly { readonly name: string; readonly file: string }[]
 }
 

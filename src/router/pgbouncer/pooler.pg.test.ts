@@ -31,7 +31,7 @@ let standby: TestCluster
 let bouncer: ChildProcess | null = null
 let pooler: Pooler
 let port = 0
-/** Where clients are led; another one after the test that moves them. */
+/** The server that clients are sent to. It changes in the test that moves them. */
 let server: TestCluster
 
 const targetOf = (cluster: TestCluster, timeline = 1): Target => ({
@@ -125,8 +125,8 @@ async function untilOneWaits(): Promise<void> {
   await until('a client waits', waits).finally(() => console.close())
 }
 
-// The first test: with "*" a pooler does not know a database before somebody has used it.
-test('clients that only read go to another server, and that is no problem', { skip }, async () => {
+// This test must come first, because with "*" a pooler does not know a database before a client has used it.
+test('sending read-only clients to another server logs no error', { skip }, async () => {
   const log = new LogBook()
   const one = new Pooler({ ...pooler.config, readers: { reports: 'postgres' } }, { clock: systemClock, log })
   assert.equal(await one.lead(targetOf(primary), [{ member: 'r', host: '127.0.0.1', port: standby.port }]), true)
@@ -170,7 +170,7 @@ test('clients wait from the hold on, and go on when they are let go', { skip }, 
   await one.end()
 })
 
-test('a transaction that does not end is told in time; the others wait all the same', { skip }, async () => {
+test('a transaction that does not end is reported in time, and the other clients still wait', { skip }, async () => {
   const [open, other] = [await client(), await client()]
   await open.query('BEGIN; SELECT 1')
   assert.deepEqual(await holdBriefly(), { outcome: 'busy', open: 1 })
@@ -226,7 +226,7 @@ test('clients go from one server to the next without an error', { skip }, async 
   assert.match(readFileSync(join(primary.socketDir, 'databases.ini'), 'utf8'), new RegExp(`port=${standby.port}\n`))
 })
 
-/** A router lets clients wait, and is killed then. */
+/** Starts a router that holds the clients, and then kills it. */
 async function killHoldingRouter(): Promise<void> {
   const router = spawn(process.execPath, ['--input-type=module', '-e', HOLDING], {
     env: { ...process.env, POOLER: JSON.stringify(pooler.config) },
@@ -248,7 +248,7 @@ test('clients go on some seconds after their router was killed while they waited
   await one.end()
 })
 
-/** Processes that let the clients of this pooler go on later. */
+/** Lists the dead man's switches that would resume this pooler later. */
 const thoseThatLetGo = (): readonly string[] =>
   readdirSync('/proc').filter((pid) => {
     try {
@@ -264,7 +264,7 @@ async function nobodyLetsGo(): Promise<void> {
   assert.deepEqual(thoseThatLetGo(), [])
 }
 
-test('what a killed router left to let clients go does not end a later wait', { skip, timeout: 60_000 }, async () => {
+test('the switch that a killed router left behind does not end a later pause', { skip, timeout: 60_000 }, async () => {
   await killHoldingRouter()
   assert.notDeepEqual(thoseThatLetGo(), [])
   const next = new Pooler(pooler.config, { clock: systemClock, log: new LogBook() })
@@ -276,7 +276,7 @@ test('what a killed router left to let clients go does not end a later wait', { 
   await nobodyLetsGo()
 })
 
-test('an order to go on that PgBouncer did not hear is given again', { skip }, async (t) => {
+test('a RESUME that PgBouncer did not receive is sent again', { skip }, async (t) => {
   let isLost = true
   t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
     const isThisLost = command === 'RESUME' && isLost
@@ -319,7 +319,7 @@ test('a console that vanishes while clients wait neither ends the router nor kee
   }
 })
 
-test('an order that is still tried does not end a wait that was ordered after it', { skip }, async (t) => {
+test('the retries of an earlier order do not end a later pause', { skip }, async (t) => {
   let isLost = true
   t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
     const isThisLost = command === 'RESUME' && isLost
@@ -343,7 +343,7 @@ test('an order that is still tried does not end a wait that was ordered after it
   await one.end()
 })
 
-test('clients of a PgBouncer that is busy wait as well: many may log in at once', { skip }, async () => {
+test('a hold succeeds even if PgBouncer is busy, as it is when many clients log in at once', { skip }, async () => {
   const one = await client()
   bouncer?.kill('SIGSTOP')
   const held = pooler.hold({ because: 'test', answerMs: 60_000, limitMs: 60_000 })
@@ -355,7 +355,7 @@ test('clients of a PgBouncer that is busy wait as well: many may log in at once'
   await one.end()
 })
 
-test('where PgBouncer is about to log in at the server, clients that come after the wait see no error', {
+test('a hold during a server login of PgBouncer causes no error for clients that come after it', {
   skip,
   timeout: 60_000,
 }, async () => {
@@ -382,7 +382,7 @@ test('where PgBouncer is about to log in at the server, clients that come after 
   await Promise.all([one.end(), other.end(), late.end()])
 })
 
-test('a file that cannot be written keeps nobody waiting; the server is led to as soon as it can be', {
+test('an include file that cannot be written keeps no client waiting, and is written as soon as it can be', {
   skip,
 }, async () => {
   const log = new LogBook()
@@ -398,7 +398,7 @@ test('a file that cannot be written keeps nobody waiting; the server is led to a
   await waiting.query('SELECT 1')
   await waiting.end()
   mkdirSync(folder)
-  // PgBouncer reads another file: that is told too.
+  // PgBouncer includes another file than this one, which is logged too.
   for (let i = 0; i < 200 && !log.has('has not read'); i += 1) await sleep(50)
   assert.match(log.lines.join(), /PgBouncer has not read .*closed.databases\.ini/)
   one.close()
@@ -418,7 +418,7 @@ test('in session mode the primary is told at once that clients cannot wait', { s
   console.close()
 })
 
-test('a check tells that clients are led to a server that is not the primary', { skip }, async () => {
+test('the check reports that clients go to a server that is not the primary', { skip }, async () => {
   await pooler.lead(targetOf(standby, 2))
   const primaryAt = async (cluster: TestCluster) =>
     (await checkPooler(pooler.config, targetOf(cluster))).map(({ text }) => text).join()
@@ -426,7 +426,7 @@ test('a check tells that clients are led to a server that is not the primary', {
   assert.match(await primaryAt(primary), new RegExp(`led to 127.0.0.1:${standby.port}, but m .*${primary.port}`))
 })
 
-test('without a console nobody waits for an answer, and one line says so', { skip }, async () => {
+test('without a console the hold fails at once, and the failure to route is logged once', { skip }, async () => {
   const log = new LogBook()
   const nowhere = { ...pooler.config, socket: join(primary.socketDir, '.s.PGSQL.1') }
   const one = new Pooler(nowhere, { clock: systemClock, log })
@@ -440,7 +440,7 @@ test('without a console nobody waits for an answer, and one line says so', { ski
   assert.equal(log.lines.filter((line) => line.includes('are not led')).length, 1)
 })
 
-test('a client that hangs on a frozen primary is cut when the others go to the new one, and nobody else is', {
+test('a client that hangs on a frozen primary is cut when the others go to the new one, and no other client is', {
   skip,
   timeout: 60_000,
 }, async () => {

@@ -22,7 +22,7 @@ export interface PoolerConfig {
   readonly databases: Databases
   /** Databases for clients that only read. */
   readonly readers: Databases
-  /** With which PgBouncer verifies the servers, in the configuration that is printed for it. */
+  /** The generated configuration makes PgBouncer verify the servers with this CA. */
   readonly serverCa?: string
 }
 
@@ -33,39 +33,39 @@ export interface Held {
 }
 
 interface Pause {
-  /** The pooler takes the pause back when this session ends before all transactions have. */
+  /** This session must stay open, because the pooler cancels the pause if it closes before all transactions have ended. */
   readonly console: Console
-  /** When no transaction is left; with the reason where the pooler refused. */
+  /** Resolves when no transaction is left, or with the reason if the pooler refused. */
   readonly ended: Promise<string | null>
 }
 
 export interface HoldOrder {
   /** For the log. */
   readonly because: string
-  /** How long the primary waits for the transactions that run; `null`: it is lost, and waits for nobody. */
+  /** The primary waits this long for running transactions. `null` if the primary is lost, and so waits for no answer. */
   readonly answerMs: number | null
   /** How long clients wait at most. */
   readonly limitMs: number
 }
 
-/** A login that goes to a primary which is lost never ends. */
+/** The wait for logins is short if the primary is lost, because a login to it never ends. */
 const LOST_LOGINS_MS = 50
 const LOGINS_POLL_MS = 5
-/** After clients were let go the pooler tries a failed login again at once, for so long. */
+/** For this long after a resume, the pooler retries a failed login at once. */
 const EAGER_MS = 1000
-/** PAUSE may be answered until clients are let go. */
+/** The answer to PAUSE may take as long as the whole hold, so its timeout is the hold limit plus this margin. */
 const PAUSE_MARGIN_MS = 5000
-/** Transactions that keep a PAUSE from ending, where they cannot be counted. */
+/** This count is reported when transactions keep a PAUSE from ending, but cannot be counted. */
 const AT_LEAST_ONE = 1
 const NEVER = new AbortController().signal
 
-/** One PgBouncer, steered through its console. */
+/** Controls one PgBouncer through its admin console. */
 export class Pooler {
   readonly config: PoolerConfig
   readonly #clock: Clock
   readonly #log: Log
   readonly #deadMan: DeadMan
-  /** `null` in it: clients cannot wait. */
+  /** This resolves to `null` if the pause could not begin. */
   #pause: Promise<Pause | null> | null = null
   readonly #insistence: Insistence
 
@@ -77,12 +77,12 @@ export class Pooler {
     this.#deadMan = new DeadMan(config.socket, clock)
   }
 
-  /** It does not follow orders, or was stopped since the last one. */
+  /** The last order to the pooler has failed, or the pooler has stopped since. */
   get isFailing(): boolean {
     return this.#insistence.isFailing || !existsSync(this.config.socket)
   }
 
-  /** Lets clients wait: running transactions end, what comes next is parked. */
+  /** Holds the clients. Running transactions may finish, and new ones wait. */
   async hold(order: HoldOrder): Promise<Held> {
     const limit = this.#clock.deadline(later(this.#clock.now(), order.answerMs ?? order.limitMs))
     const late = new Promise<'late'>((resolve) =>
@@ -118,10 +118,10 @@ export class Pooler {
     const console = await Console.open(this.config.socket, limitMs + PAUSE_MARGIN_MS)
     try {
       const settings = await console.ask('SHOW CONFIG')
-      // Such a PAUSE ends when the last client has gone: the primary would wait for it in vain.
+      // In session mode a PAUSE ends only when the last client has gone, so the primary would wait for it in vain.
       if (setting(settings, 'pool_mode') === 'session')
         throw new Error('with pool_mode = session they cannot, and see one error each when the primary moves')
-      // They would wait for a server that nobody can lead them to.
+      // Without a writable include file, clients would wait for a server that the router cannot send them to.
       await access(dirname(this.config.include), constants.W_OK)
       await this.#armDeadMan(settings)
       await this.#endLogins(console, answerMs === null ? LOST_LOGINS_MS : answerMs / 2)
@@ -135,8 +135,8 @@ export class Pooler {
   }
 
   /**
-   * PAUSE breaks off a login to a server, and for that PgBouncer refuses the clients that come after the pause, until a login
-   * succeeds. So no login begins any more, and the last one ends. Clients share the connections that there are.
+   * PAUSE aborts a running server login, and PgBouncer then refuses the clients that come after the pause until a login succeeds. So the
+   * pool is shrunk to stop new logins, and the running ones may finish. Meanwhile the clients share the existing connections.
    */
   async #endLogins(console: Console, limitMs: number): Promise<void> {
     const deadline = later(this.#clock.now(), limitMs)
@@ -146,8 +146,9 @@ export class Pooler {
   }
 
   /**
-   * Leads clients to a server, the same or another one, and lets them go on. @returns false: that is still being tried
-   * @param readers for the databases of those that only read
+   * Sends clients to a server, which may be the same one, and ends their hold.
+   * @param readers the servers for the read-only databases
+   * @returns false if the first attempt failed and retries go on
    */
   lead(target: Target, readers: readonly Reader[] = []): Promise<boolean> {
     const pause = this.#pause
@@ -155,7 +156,7 @@ export class Pooler {
     return this.#insistence.carryOut(async () => {
       const { include } = this.config
       const written = putIncludeFile(include, includeText(this.config, target, readers))
-      // Where it cannot be written clients see errors, as they would without us: nobody waits for that.
+      // Clients are released even if the file cannot be written. They then see errors, as they would without a router.
       await written.catch(() => undefined)
       this.#deadMan.runOut()
       await this.#release((await pause)?.console)
@@ -182,12 +183,12 @@ export class Pooler {
     }
   }
 
-  /** Nothing is tried any more. */
+  /** Ends the retries. */
   close(): void {
     this.#insistence.close()
   }
 
-  /** PgBouncer says nothing to a file that it does not read. */
+  /** Checks where the pooler really sends clients, because PgBouncer gives no error for a file that it does not read. */
   async #verify({ host, port }: Target): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
@@ -200,8 +201,8 @@ export class Pooler {
   }
 
   /**
-   * Ends what clients still have open with another server than the one they are led to: it will never answer.
-   * @param whom `writers`: clients that only read were on other servers, and may finish there
+   * Ends the connections that clients still have to a former server, which will never answer.
+   * @param whom `writers` spares the read-only clients, which were on other servers and may finish there
    */
   async cut(whom: 'writers' | 'all'): Promise<void> {
     const console = await Console.open(this.config.socket)
@@ -228,17 +229,17 @@ export class Pooler {
     }
   }
 
-  /** Between these commands no time may pass: new logins would go to the old server, and fail. */
+  /** These commands must follow each other without delay, or new logins would go to the old server and fail. */
   async #release(paused: Console | undefined): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
-      // PgBouncer reads the file, and takes back what was set for the pause, also by a router that was killed.
+      // RELOAD reads the include file, and undoes the settings for the pause, even those of a router that was killed.
       const refusal = await console.tell('RELOAD')
       if (refusal !== null) this.#log.error(`${this.config.socket}: RELOAD was refused: ${refusal}`)
       const retry = setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
       await console.tell('SET server_login_retry = 0')
       const reason = await console.tell('RESUME')
-      // PgBouncer refuses it where clients do not wait. After any other answer they may wait still.
+      // PgBouncer refuses RESUME if it is not paused. After any other refusal the clients may still be waiting.
       if (reason !== null && !/not paused/.test(reason)) throw new Error(`RESUME was refused: ${reason}`)
       this.#deadMan.disarm()
       if (retry !== null) void this.#calmDown(retry)
@@ -252,12 +253,12 @@ export class Pooler {
     await this.#clock.sleep(EAGER_MS, NEVER)
     try {
       const console = await Console.open(this.config.socket)
-      // Otherwise PgBouncer has read its file since, which may have a newer value.
+      // Any other value means that PgBouncer has reloaded its file since, which may have a newer setting.
       if (setting(await console.ask('SHOW CONFIG'), 'server_login_retry') === '0')
         await console.tell(`SET server_login_retry = '${retry.replaceAll("'", '')}'`)
       console.close()
     } catch {
-      // The pooler has ended: the next one reads its configuration.
+      // The pooler has exited, and its successor reads the value from its configuration.
     }
   }
 
@@ -278,7 +279,7 @@ export class Pooler {
   }
 }
 
-/** Where PgBouncer leads clients that write. With "*" it may not know any database yet. */
+/** Lists the addresses to which PgBouncer sends writers. With "*" it may not know any database yet. */
 export async function placesOfWriters(
   console: Console,
   { readers }: Pick<PoolerConfig, 'readers'>,

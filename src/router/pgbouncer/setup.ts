@@ -21,7 +21,8 @@ export interface SetupRequest {
 
 /**
  * Configures a PgBouncer that serves no database yet. It cannot start without the included file, so that is written first.
- * @returns the files that were written @throws where `pgbouncer.ini` is in use, before anything is written
+ * @returns the files that were written
+ * @throws before anything is written, if `pgbouncer.ini` is in use
  */
 export async function setUpPooler({ main, text, pooler, primary, owner }: SetupRequest): Promise<readonly string[]> {
   const { include } = pooler
