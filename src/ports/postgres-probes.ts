@@ -1,7 +1,7 @@
 import { type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
 
-/** Tests of the local server and its disks. They run beside the HA cycle, which never waits for one: it may hang for hours. */
+/** Probes the local server and its disks. The HA cycle never waits for a probe, because one may hang for hours. */
 export interface ServerProbes {
   /** `null`: no postmaster runs. */
   read(): ProbeReadings | null
@@ -12,7 +12,7 @@ export interface ServerProbes {
   testConnection(): void
   /** Begins a complete login as the agent's superuser, unless one is under way. */
   testLogin(): void
-  /** Makes a primary that restarts after a crash begin its recovery again, if that has stood still at each of the recent calls. */
+  /** If a primary's crash recovery has made no progress at each of the recent calls, this makes the server begin that recovery again. */
   repeatHungRecovery?(): void
   /** What `archive_command` printed when it refused `file`; `null`: the server log does not tell, or is not read yet. */
   archiveError?(file: string): string | null
@@ -22,13 +22,13 @@ export interface ServerProbes {
 
 export interface ProbeReadings {
   readonly at: Instant
-  /** Of the postmaster. `stopped`: by a signal or a debugger (T); `blocked`: in the kernel (D). */
+  /** The postmaster's process state. `stopped` is state T (by a signal or a debugger), and `blocked` is state D (in the kernel). */
   readonly process: 'sleeping' | 'running' | 'stopped' | 'blocked'
   readonly disk: ProbeState
   readonly connection: ProbeState
-  /** Absent: the last login did not fail, or for a reason that other signals show. */
+  /** This is absent if the last login did not fail, or failed for a reason that other signals show. */
   readonly login?: LoginFailure
-  /** Only while the server starts. */
+  /** This is set only while the server starts. */
   readonly starting?: StartingProcesses
 }
 
@@ -41,9 +41,9 @@ export interface StartingProcesses {
 
 /** Consecutive logins that have failed by the same fault. */
 export interface LoginFailure {
-  /** `other`: perhaps not the server's, such as a password, pg_hba.conf, TLS or a setting. */
+  /** `other` may not be the server's fault. Examples are a password, pg_hba.conf, TLS or a setting. */
   readonly fault: 'shared memory' | 'files' | 'other'
-  /** Of the first and of the last of them. */
+  /** `since` is the time of the first failure, and `at` that of the last. */
   readonly since: Instant
   readonly at: Instant
   readonly error: string
@@ -54,7 +54,7 @@ export interface ProbeState {
   readonly openSince: Instant | null
   /** End of the last attempt that passed or could not run. */
   readonly settledAt: Instant
-  /** Of the last attempt that ended. */
+  /** The outcome of the last attempt that ended. */
   readonly last: ProbeOutcome | null
 }
 

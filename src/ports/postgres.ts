@@ -9,9 +9,9 @@ import type { ServerSql } from './postgres-sql.ts'
 import type { StandbyRole, Upstream } from './upstream.ts'
 
 /**
- * PostgreSQL beside the agent, a port for each subject. Facts are cheap and truthful; procedures take as long as they must
- * within their limit and end early when the signal aborts. Nothing here decides: whether to start, stop or promote is
- * the business of `ha/`.
+ * The agent reaches its PostgreSQL through one port for each subject. Facts are cheap to read and current. Procedures take as long as they
+ * must within their limit, and end early when the signal aborts. No port decides whether to start, stop or promote, because `ha/` does
+ * that.
  */
 export interface PostgresPorts {
   readonly postgres: LocalServer
@@ -27,42 +27,45 @@ export interface PostgresPorts {
   readonly configuration: ServerConfiguration
 }
 
-/** Whether the server of this member lives, and what it is to the cluster. */
+/** Whether this member's server runs, and which role it has in the cluster. */
 export interface LocalServer {
   readonly role: Role
-  /** Moved by the procedures of the other ports while they run. */
+  /** The procedures of the other ports change this while they run. */
   readonly state: InstanceState
   readonly stateSince: Instant
-  /** The cluster sees it in another role from now on, without anything being done to it. */
+  /** Changes the role that the cluster sees, without doing anything to the server. */
   becomes(role: Role): void
   /**
-   * Takes the state from whether it lives: nobody here has started or ended it.
-   * @param ended what it is where it does not; it can only have `crashed` if it was running or starting
+   * Derives the state from whether the postmaster runs, for a server that this agent has neither started nor stopped.
+   * @param ended the state if no postmaster runs. `crashed` applies only if the server was running or starting.
    */
   settle(ended: 'stopped' | 'crashed'): void
-  /** Whether a postmaster of this data directory lives. Watched, not guessed: also right within a cycle. */
+  /** Whether a postmaster of this data directory runs. The process is watched, so the answer is current even within a cycle. */
   isAlive(): boolean
-  /** It was killed, and some of its processes still hang in I/O. They serve no client; the data directory must be left alone. */
+  /** The server was killed, and some of its processes still hang in I/O. They serve no client, but the data directory must be left alone. */
   readonly hasKilledProcesses?: boolean
   /** The postmaster says that it was told to stop. Like one in crash recovery, it refuses connections. */
   readonly isShuttingDown?: boolean
-  /** Calls back when a server ended that nobody here was stopping. @returns what ends that */
+  /**
+   * Calls back when the server exits although this agent was not stopping it.
+   * @returns a function that unsubscribes
+   */
   onEnded(listener: () => void): () => void
 }
 
 /** Starting, stopping and promoting the server. */
 export interface ServerLifecycle {
-  /** Starts with the recovery configuration on disk untouched, as primary. */
+  /** Starts the server as a primary, and leaves the recovery configuration on disk untouched. */
   startAsPrimary(request: LaunchRequest, signal: AbortSignal): Promise<StartOutcome>
   /**
-   * Makes it follow `upstream` (or nobody): writes recovery configuration, then starts it, restarts it, or with
-   * `reload` only reloads it. Fires the callbacks of spec postgres.md 9.1. In a pause it fails for a standby that
-   * the DBA promotes: see `unlessPromoted`.
+   * Writes the recovery configuration for `upstream`, which may be `null`. Then it starts or restarts the server, or with `reload` only
+   * reloads it, and fires the callbacks of spec postgres.md 9.1. In a pause it fails for a standby that the DBA promotes: see
+   * `unlessPromoted`.
    */
   follow(request: FollowRequest, signal: AbortSignal): Promise<StartOutcome>
   stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'>
   restart(request: RestartRequest, signal: AbortSignal): Promise<StartOutcome>
-  /** Ends a start that is on its way: forgets a launch that has not happened, SIGQUITs one that has. */
+  /** Cancels a start in progress. A postmaster that has already been launched gets SIGQUIT. */
   cancelStart(): Promise<void>
   /** Makes the start that waits for a launched server return `starting` now. The server is not touched. */
   endStartWait(): void
@@ -73,25 +76,25 @@ export interface ServerLifecycle {
   prePromote(signal: AbortSignal): Promise<boolean>
   /**
    * Requests promotion, sets the role `promoted`, fires `on_role_change`, waits for the end of recovery up to `waitMs`.
-   * @param begins the number of the timeline that begins: at least the next one
+   * @param begins the number of the new timeline, which is at least the next one
    */
   promote(waitMs: number, signal: AbortSignal, begins?: Timeline): Promise<'promoted' | 'failed'>
 }
 
 export interface LaunchRequest {
-  /** How long to wait for it; `null`: `pg_ctl_timeout`. */
+  /** How long to wait for the start. With `null`, `pg_ctl_timeout` applies. */
   readonly timeoutMs: number | null
   readonly mayLaunch?: MayLaunch
   /** Called as soon as there is a process, long before it takes writes. */
   readonly launched?: () => void
 }
 
-/** Asked at the last moment before there is a process: a primary must not come up when its lease has ended meanwhile. */
+/** This is asked at the last moment before the launch, because a primary must not come up if its lease has ended meanwhile. */
 export type MayLaunch = () => boolean
 
 export type RestartRequest = LaunchRequest & Pick<StopRequest, 'beforeSignal' | 'stallLimitMs'>
 
-/** `starting`: the time was over before it was decided, the server is still coming up. */
+/** `starting` means that the wait ended while the server was still coming up. */
 export type StartOutcome = 'running' | 'starting' | 'failed'
 
 export interface FollowRequest {
@@ -108,30 +111,30 @@ export interface StopRequest {
   readonly mode: StopMode
   /** A CHECKPOINT before the signal keeps the shutdown itself short. */
   readonly checkpoint: boolean
-  /** `null`: wait as long as it takes. After the limit the stop is made harder, up to SIGKILL. */
+  /** After this time the stop escalates, up to SIGKILL. With `null` it may take any time. */
   readonly limitMs: number | null
   /** A stop that makes no progress for so long kills the server. */
   readonly stallLimitMs?: number | null
-  /** For an urgent stop: the most that the CHECKPOINT may take, and `before_stop` too. */
+  /** In an urgent stop, the CHECKPOINT may take at most this long, and so may `before_stop`. */
   readonly checkpointLimitMs?: number
-  /** It has just failed to answer: no CHECKPOINT, and it is killed unless its postmaster reacts at once. */
+  /** The server has just failed to answer. It gets no CHECKPOINT, and is killed unless its postmaster reacts at once. */
   readonly seemsHung?: boolean
   /** It counts as stopped as soon as no process can run again, even if some still exist: see `hasKilledProcesses`. */
   readonly untilFenced?: boolean
-  /** Whether the cluster takes no writes until this stop ends: then the archiver gets little time. Default: `forRestart`. */
+  /** Whether the cluster takes no writes until this stop ends, in which case the archiver gets little time. The default is `forRestart`. */
   readonly blocksWrites?: () => boolean
-  /** Awaited just before the server is told to stop; it must end by itself. */
+  /** This is awaited just before the server is told to stop, and must end by itself. */
   readonly beforeSignal?: (signal: AbortSignal) => Promise<void>
   /** Called once, as soon as no client can write any more. */
   readonly onSafePoint?: () => Promise<void>
   /**
-   * Called while the postmaster still lives but its shutdown checkpoint is written and sent; again after
-   * a moment while it answers `false`.
+   * This is called once the shutdown checkpoint is written and sent, while the postmaster still runs. For as long as it returns `false`, it
+   * is called again after a moment.
    */
   readonly onShutdownCheckpoint?: (positions: ShutdownPositions) => Promise<boolean>
   /** The role that `on_stop` is told. Default: the role at the end of the stop. */
   readonly callbackRole?: Role
-  /** A restart: the state stays `restarting`, no callback is fired. */
+  /** The stop is part of a restart, so the state stays `restarting` and no callback is fired. */
   readonly forRestart?: boolean
   /**
    * The caller takes the server for a standby. In a pause the stop fails if the DBA promotes that server: it is left running, or
@@ -144,8 +147,8 @@ export type CallbackName = 'on_start' | 'on_stop' | 'on_restart' | 'on_reload' |
 
 /** The operator's scripts for changes of the server (spec postgres.md 9). */
 export interface Callbacks {
-  /** Whether one was tried since the agent started, configured or not. `on_reload` does not count. */
+  /** Whether any callback but `on_reload` has been fired since the agent started, even one that is not configured. */
   readonly attempted: boolean
-  /** Runs it beside the agent; nobody waits for it. */
+  /** Runs the script in the background, without waiting for it. */
   fire(name: CallbackName, role: Role): void
 }

@@ -1,10 +1,10 @@
-/** PostgreSQL cuts names that are longer, between two characters. */
+/** PostgreSQL truncates a longer name at a character boundary. */
 const BYTES_MAX = 63
 
 /**
- * The `application_name` that a standby has at its leader, when it gives its member name: PostgreSQL shortens it and replaces what
- * is not ASCII. `synchronous_standby_names` has to list it so. Example: `zürich` is `z??rich` up to PostgreSQL 15.
- * @param version of the server, e.g. 150018
+ * Returns the `application_name` under which the leader sees a standby with this member name. PostgreSQL truncates the name and replaces
+ * non-ASCII bytes, and `synchronous_standby_names` has to list the result. For example, `zürich` is `z??rich` up to PostgreSQL 15.
+ * @param version the server's version number, such as 150018
  */
 export function applicationName(member: string, version: number): string {
   if (/^[\x20-\x7e]{0,63}$/.test(member)) return member

@@ -20,11 +20,11 @@ test('9.1 children of the agent never see the variables that configure it', () =
   })
 })
 
-test('1.5 the server sees neither the agent, nor Kubernetes, nor the socket of systemd, and gets its own malloc setting', () => {
+test("1.5 the server gets no variables of the agent, Kubernetes or systemd's socket, and has its own malloc setting", () => {
   assert.deepEqual(serverEnvironment(OWN), { PATH: '/bin', MALLOC_ARENA_MAX: '2' })
 })
 
-test('9.1 what an administrator set for his own psql does not change how PostgreSQL and its programs log in', () => {
+test('9.1 the variables that an administrator set for psql do not change how PostgreSQL and its programs log in', () => {
   const shell = { PATH: '/bin', PGPASSWORD: 'of the DBA', PGHOSTADDR: '10.0.0.9', PGOPTIONS: '-c statement_timeout=1' }
   const kept = { PATH: '/bin', PGHOST: '/run/postgresql', PGSSLROOTCERT: '/ca', PGPASSFILE: '/pgpass', PGDATA: '/data' }
   assert.deepEqual(childEnvironment({ ...shell, ...kept }), kept)

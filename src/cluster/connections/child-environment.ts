@@ -1,23 +1,24 @@
-/** As `process.env` has it. */
+/** This is the type of `process.env`. */
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** Variables by which the agent is configured; they hold passwords (spec postgres.md 1.5 and 9.1). */
+/** Variables with these prefixes configure the agent, and hold passwords (spec postgres.md 1.5 and 9.1). */
 const AGENTS = ['PATRONI_', 'MATRIARCH_']
 
 /**
- * What libpq would follow rather than what it is told: a password before the password file, an address before the host's
- * name. An administrator may have set them for a shell of his own, and started the agent there. Variables that only fill in
- * what is not said (PGHOST, PGSSLROOTCERT, PGPASSFILE, ...) stay: scripts may need them.
+ * libpq would prefer these variables to what the agent tells it, such as a password to the password file, or an address to the host name.
+ * An administrator may have set them in the shell that started the agent. Variables that only supply defaults (PGHOST, PGSSLROOTCERT,
+ * PGPASSFILE, ...) stay, because scripts may need them.
  */
 const OVERRIDING = 'PGPASSWORD PGHOSTADDR PGSERVICE PGOPTIONS PGTARGETSESSIONATTRS PGLOADBALANCEHOSTS'.split(' ')
 
 /**
- * For every tool whose output may be read: gettext then translates nothing, also in a temporary server with another `lc_messages`.
- * LC_ALL would change the locale that initdb gives a cluster too. Not for the member's server, whose messages are its users'.
+ * Every tool whose output may be parsed gets this, so that gettext translates nothing, even in a temporary server with another
+ * `lc_messages`. LC_ALL would also change the locale that initdb gives a cluster. The member's own server does not get it, because its
+ * messages are for its users.
  */
 export const UNTRANSLATED = { LANGUAGE: 'C' } as const
 
-/** The environment that programs of PostgreSQL and other commands get: they log in as they are told to. */
+/** Returns the environment for PostgreSQL's programs and other commands, without the variables that would override their login. */
 export function childEnvironment(
   own: Environment,
   added: Readonly<Record<string, string>> = {},
@@ -30,7 +31,7 @@ export function scriptEnvironment(own: Environment): Record<string, string> {
   return without(own, AGENTS)
 }
 
-/** What PostgreSQL itself is started with. It outlives the agent, so it must not speak to the agent's supervisor. */
+/** Returns the environment for the server. The server outlives the agent, so it must not get the socket of the agent's supervisor. */
 export function serverEnvironment(
   own: Environment,
   added: Readonly<Record<string, string>> = {},

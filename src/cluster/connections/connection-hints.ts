@@ -1,4 +1,4 @@
-/** What failures of the network and of TLS have in their texts, and what a person may do about them. */
+/** Maps the texts of network and TLS errors to advice for the operator. */
 const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string) => string)])[] = [
   [
     /self[- ]signed certificate|unable to get (local )?issuer|unable to verify the first certificate/i,
@@ -17,7 +17,7 @@ const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string
   ],
   [/socket hang up|ECONNRESET/, 'it ended the connection: was it stopped just now, or does it want https?'],
   [/ECONNREFUSED/, 'nothing listens there: does it run, and is this its address?'],
-  // Patroni's Raft takes the connection, and waits for a greeting of its own kind.
+  // Patroni's Raft accepts the connection, and then waits for a greeting in its own protocol.
   [
     /:\d+: (not connected yet|it does not answer|it does not speak the protocol of Matriarch)/,
     "check that the host is up. If Patroni runs there, use patronictl: Patroni's Raft has another protocol",
@@ -27,8 +27,8 @@ const HINTS: readonly (readonly [found: RegExp, hint: string | ((section: string
 ]
 
 /**
- * The reason with what to do about it, where anybody can say.
- * @param section of the configuration file where this connection is configured, such as `etcd3`; or `of the store`
+ * Appends advice to the reason, if there is any for it.
+ * @param section the section of the configuration file for this connection, such as `etcd3`, or the words `of the store`
  */
 export function withHint(reason: string, section: string): string {
   const hint = HINTS.find(([found]) => found.test(reason))?.[1]

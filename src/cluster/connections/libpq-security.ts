@@ -1,6 +1,6 @@
 type Keywords = Readonly<Record<string, string>>
 
-/** libpq's keywords for encryption and authentication that have a variable. `sslpassword` has none. */
+/** These libpq keywords for encryption and authentication have an environment variable. `sslpassword` has none. */
 const KEYWORDS = [
   'sslmode',
   'sslcert',
@@ -21,7 +21,7 @@ const KEYWORDS = [
 
 const variableOf = (keyword: string): string => `PG${keyword.replaceAll('_', '').toUpperCase()}`
 
-/** What PGSSLMODE and its kind say. As in libpq, they count for the keywords that a connection does not set. */
+/** Reads PGSSLMODE and the related variables. As in libpq, they apply to the keywords that a connection does not set. */
 export function securityKeywords(env: Readonly<Record<string, string | undefined>>): Keywords {
   const found: Record<string, string> = env['PGREQUIRESSL']?.startsWith('1') ? { sslmode: 'require' } : {}
   for (const keyword of KEYWORDS) {
@@ -31,7 +31,7 @@ export function securityKeywords(env: Readonly<Record<string, string | undefined
   return found
 }
 
-/** The reverse, for a program of PostgreSQL. */
+/** Converts keywords to environment variables, for a program of PostgreSQL. */
 export function securityVariables(keywords: Keywords = {}): Keywords {
   const known = Object.entries(keywords).filter(([keyword]) => KEYWORDS.includes(keyword))
   return Object.fromEntries(known.map(([keyword, value]) => [variableOf(keyword), value]))
@@ -72,7 +72,7 @@ export interface KeywordRefusal {
   readonly reason: string
 }
 
-/** A value that libpq does not know. */
+/** Finds a value that libpq would reject. */
 export function invalidKeyword(keywords: Keywords): KeywordRefusal | null {
   for (const [keyword, choices] of Object.entries(CHOICES)) {
     const value = choices === TLS_VERSIONS ? keywords[keyword]?.replace(/^tlsv/i, 'TLSv') : keywords[keyword]
@@ -83,7 +83,7 @@ export function invalidKeyword(keywords: Keywords): KeywordRefusal | null {
   return { keyword: 'require_auth', reason }
 }
 
-/** A demand that contradicts another, or that the built-in client cannot enforce. */
+/** Finds a requirement that contradicts another, or that the built-in client cannot enforce. */
 export function unenforceableKeyword(keywords: Keywords): KeywordRefusal | null {
   const { gssencmode, sslcertmode, sslnegotiation, sslrootcert, requirepeer, host = '' } = keywords
   if (gssencmode === 'require') return { keyword: 'gssencmode', reason: 'encryption by GSSAPI is not available here' }

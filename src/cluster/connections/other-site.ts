@@ -7,9 +7,9 @@ import { fields, hostNetwork, hostsIn, rulesIn } from './listed-hosts.ts'
  * The rules give the address with a netmask. In CIDR form every release would take them for the cluster's own hosts.
  */
 
-/** The same in both directions, as `swap-clusters` expects. */
+/** The slot has the same name in both sites, as `swap-clusters` expects. */
 export const OTHER_SITE_SLOT = 'other_site'
-/** For `matriarchctl` on a server of the second site. It lies beside the certificates. */
+/** `matriarchctl` on a server of the second site uses this file, which lies beside the certificates. */
 export const OTHER_SITE_FILE = 'other-site.yml'
 const MARK = ' # other site'
 

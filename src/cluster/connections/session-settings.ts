@@ -6,10 +6,10 @@
  */
 
 export interface SessionTarget {
-  /** Such as 17; 0 if unknown. A server refuses a login that names a parameter which it does not have. */
+  /** The major version, such as 17, or 0 if it is unknown. A server refuses a login that names a parameter which it does not have. */
   readonly major: number
   readonly isSuperuser: boolean
-  /** Parameters that stay the server's, because the session reports them. */
+  /** These parameters keep the server's values, because the session reports them. */
   readonly inherits?: readonly string[]
 }
 
@@ -22,7 +22,9 @@ const ESSENTIAL: Settings = {
   search_path: 'pg_catalog',
 }
 
-/** By the major version from which they are set. TimeZone stays: the REST API shows times in the server's zone. */
+/**
+ * The keys are the major versions from which the settings are sent. TimeZone is not set, because the REST API shows times in the server's zone.
+ */
 const SINCE: Readonly<Record<number, Settings>> = {
   0: {
     ...ESSENTIAL,
@@ -55,7 +57,10 @@ export function sessionSettings({ major, isSuperuser, inherits = [] }: SessionTa
   return { ...common, role: 'none', ...(major >= 17 ? { event_triggers: 'off' } : {}) }
 }
 
-/** For libpq's `options` or PGOPTIONS. @param own what this session needs besides, or instead */
+/**
+ * Formats the settings for libpq's `options` or PGOPTIONS.
+ * @param own further settings of this session, which override the common ones
+ */
 export function sessionOptions(target: SessionTarget, own: Settings = {}): string {
   return printOptions({ ...sessionSettings(target), ...own })
 }
@@ -65,7 +70,10 @@ export function singleUserSettings(major: number): Settings {
   return { ...sessionSettings({ major, isSuperuser: false }), session_preload_libraries: '' }
 }
 
-/** For a superuser's session that copies a server's parameters. It hides few, because no file has those of the command line. */
+/**
+ * A superuser's session that copies a server's parameters gets only these. Each setting hides the server's own value, and a value from the
+ * command line cannot be read from any file.
+ */
 export const SURVEY_OPTIONS = printOptions({ ...ESSENTIAL, role: 'none' })
 
 function printOptions(settings: Settings): string {
