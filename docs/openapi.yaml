@@ -1147,7 +1147,7 @@ paths:
         patroni_is_paused, patroni_postgres_state, patroni_failover_priority]
       responses:
         '200':
-          description: Prometheus text exposition; 26 metrics, two of them only if the server version is known to be >= 9.6
+          description: Prometheus text exposition; 26 metrics, two of them only while the server answers
           headers:
             Server: {$ref: '#/components/headers/Server'}
             Date: {$ref: '#/components/headers/Date'}

@@ -51,7 +51,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
           inPlaceRecordOf(memory.store.dynamicConfig),
           memory.bootstrap.systemIdentifier,
         ),
-        major: serverVersion >= 100000 ? String(Math.floor(serverVersion / 10000)) : '9',
+        major: String(Math.floor(serverVersion / 10000)),
         archiving: memory.report.archive?.now ?? null,
         timeline: seen?.timeline || (view && leaderMember(view)?.data.timeline) || null,
         replayedLsn: seen?.inRecovery ? seen.replayedLsn : null,

@@ -1,12 +1,11 @@
-import { execFile } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import { chown, mkdir, stat } from 'node:fs/promises'
 import { hostname, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
-import { promisify } from 'node:util'
 import { SURVEY_OPTIONS } from '../cluster/connections/session-settings.ts'
+import { tooOld } from '../cluster/supported-server.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { later } from '../cluster/time.ts'
@@ -24,9 +23,10 @@ import { isPrivateFolder } from '../files/own-folder.ts'
 import { sqlConnector } from '../postgres/connection/connection.ts'
 import { parseConninfo } from '../postgres/connection/conninfo.ts'
 import { replaceFile } from '../postgres/files.ts'
+import { majorName } from '../postgres/version.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Arguments } from './arguments.ts'
-import { findPostgres } from './installed-postgres.ts'
+import { findPostgres, supportedVersionOf } from './installed-postgres.ts'
 import { binDirOf, recordsOf, SETTINGS, settingsIn } from './running-server.ts'
 
 const QUERY_MS = 10_000
@@ -34,7 +34,6 @@ const USER_KEYS =
   'user password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation'
 /** Of keys that older servers do not know. */
 const SINCE: Readonly<Record<string, number>> = {
-  gssencmode: 120000,
   channel_binding: 130000,
   sslpassword: 130000,
   sslcrldir: 140000,
@@ -58,7 +57,7 @@ export async function generateConfiguration(args: Arguments): Promise<number> {
     const sample = args.mode === 'sample' ? withPrograms(base) : base
     const document =
       args.mode === 'sample'
-        ? sampleConfiguration(sample, await installedVersion(sample))
+        ? sampleConfiguration(sample, installedVersion(sample))
         : runningConfiguration(base, await inspect(args.dsn, environment), environment)
     await write(args.configPath, printGenerated(document))
     return 0
@@ -110,20 +109,12 @@ function withPrograms(base: JsonObject): JsonObject {
   return found === '' ? base : { ...base, postgresql: { ...postgresql, bin_dir: found } }
 }
 
-async function installedVersion(base: JsonObject): Promise<number> {
+function installedVersion(base: JsonObject): number {
   const postgresql = isObject(base['postgresql']) ? base['postgresql'] : {}
   const names = isObject(postgresql['bin_name']) ? postgresql['bin_name'] : {}
   const name = typeof names['postgres'] === 'string' ? names['postgres'] : 'postgres'
   const binDir = typeof postgresql['bin_dir'] === 'string' ? postgresql['bin_dir'] : ''
-  try {
-    const { stdout } = await promisify(execFile)(binDir === '' ? name : join(binDir, name), ['--version'])
-    const [, major = '0', minor = '0', patch = '0'] = /(\d+)(?:\.(\d+))?(?:\.(\d+))?/.exec(stdout) ?? []
-    return Number(major) >= 10
-      ? Number(major) * 10_000 + Number(minor)
-      : Number(major) * 10_000 + Number(minor) * 100 + Number(patch)
-  } catch (error) {
-    throw new GenerationError(`postgres --version cannot be run: ${errorText(error)}`)
-  }
+  return supportedVersionOf(binDir === '' ? name : join(binDir, name))
 }
 
 async function inspect(dsn: string | null, environment: JsonObject): Promise<RunningServer> {
@@ -162,6 +153,8 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
     if (about?.['super'] !== 'on')
       throw new GenerationError('Only a superuser can read all settings: name one in --dsn or PGUSER')
     const version = Number(about['version'])
+    const refusal = tooOld('The server', majorName(version))
+    if (refusal !== null) throw new GenerationError(refusal)
     const settings = settingsIn(await rows(SETTINGS))
     const { user = '', password = '', ...options } = keywords
     const known = Object.entries(options).filter(([key]) => version >= (SINCE[key] ?? 0))

@@ -1,5 +1,11 @@
+import { spawnSync } from 'node:child_process'
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
+import { OLDEST_MAJOR, tooOld } from '../cluster/supported-server.ts'
+import type { Config } from '../config/types.ts'
+import { dataDirectoryVersion, majorName, parseVersion, type ServerVersion } from '../postgres/version.ts'
+
+const VERSION_LIMIT_MS = 10_000
 
 /** Debian and its relatives; then Red Hat and its relatives. Neither puts `postgres` into PATH. */
 const PLACES = [
@@ -24,6 +30,44 @@ export function findPostgres(
     }),
   )
   return found.sort((one, other) => other.major - one.major)[0]?.bin ?? null
+}
+
+/** @throws where this `postgres` does not tell its version, or is too old */
+export function supportedVersionOf(program: string): ServerVersion {
+  const { version, answer } = askVersion(program)
+  if (version === '') throw new Error(`${program}: expected PostgreSQL ${OLDEST_MAJOR} or later, got: ${answer}`)
+  const refusal = tooOld(program, version)
+  if (refusal !== null) throw new Error(refusal)
+  return parseVersion(version)
+}
+
+/**
+ * Only reads. Data and programs that are missing are no reason to refuse: they may arrive later.
+ * @returns why the agent cannot manage this server; `null`: neither its data nor its programs are too old
+ */
+export function oldServer({
+  dataDir,
+  binDir,
+  binName,
+}: Pick<Config['postgresql'], 'dataDir' | 'binDir' | 'binName'>): string | null {
+  const name = binName['postgres'] ?? 'postgres'
+  const program = binDir === '' ? name : join(binDir, name)
+  return oldData(dataDir) ?? tooOld(program, askVersion(program).version)
+}
+
+export function oldData(dataDir: string): string | null {
+  return tooOld(`The data directory ${dataDir}`, majorName(dataDirectoryVersion(dataDir)))
+}
+
+/** The version is empty where the answer has none. */
+function askVersion(program: string): { readonly version: string; readonly answer: string } {
+  const { stdout, stderr, error } = spawnSync(program, ['--version'], {
+    encoding: 'utf8',
+    timeout: VERSION_LIMIT_MS,
+    killSignal: 'SIGKILL',
+  })
+  const answer = error?.message ?? `${stdout}${stderr}`.trim()
+  return { version: /\(PostgreSQL\) (\d\S*)/.exec(answer)?.[1] ?? '', answer }
 }
 
 function hasPostgres(folder: string): boolean {

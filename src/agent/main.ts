@@ -14,6 +14,7 @@ import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
 import { type Arguments, readArguments, USAGE } from './arguments.ts'
 import { assemble } from './assemble.ts'
 import { hasGuard } from './guard.ts'
+import { oldServer } from './installed-postgres.ts'
 import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
 import { survivor } from './survival.ts'
 
@@ -114,6 +115,11 @@ async function run(args: Arguments): Promise<number> {
   if (first.kind === 'broken') return complain(first.problems, first.exitCode)
   if (process.getuid?.() === 0) {
     process.stderr.write(AS_ROOT)
+    return 1
+  }
+  const refusal = oldServer(first.config.postgresql)
+  if (refusal !== null) {
+    process.stderr.write(`matriarch: ${refusal}. Nothing was changed.\n`)
     return 1
   }
   const minimumTiming = hasGuard(first.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING

@@ -31,6 +31,7 @@ import { defectsIn } from './checkup.ts'
 import { Disks } from './disks.ts'
 import { hasGuard } from './guard.ts'
 import { Host } from './host.ts'
+import { oldData } from './installed-postgres.ts'
 import { LostMembers } from './lost-members.ts'
 import { connectPeers } from './member-peers.ts'
 import { place } from './settings-source.ts'
@@ -146,6 +147,9 @@ async function serve(first: Config, local: LocalConfiguration, given: Given): Pr
   const { reader } = selected
   const end = new AbortController()
   let config = first
+  // The observer only reads, so it goes on and reports what an agent would say.
+  const refusal = oldData(first.postgresql.dataDir)
+  if (refusal !== null) log.warning(refusal)
   const server = serverReader(() => config, clock)
   const watch = new Watch({
     ...given,
@@ -159,7 +163,8 @@ async function serve(first: Config, local: LocalConfiguration, given: Given): Pr
     configure(dynamic: JsonObject) {
       const outcome = effectiveConfig({ local, dynamic, previous: null, place: place() })
       if (outcome.kind === 'ok') config = outcome.config
-      return fileOf(config, (outcome.kind === 'ok' ? outcome.warnings : outcome.problems).map(printProblem))
+      const found = (outcome.kind === 'ok' ? outcome.warnings : outcome.problems).map(printProblem)
+      return fileOf(config, refusal === null ? found : [refusal, ...found])
     },
   })
   const listen = first.restapi.listen.replace(/\d+$/, (port) => String(Number(port) + portOffset))

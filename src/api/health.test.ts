@@ -350,13 +350,6 @@ const READY: readonly (readonly [title: string, status: MemberStatus, look: Look
   ['not running', replicaStatus({ state: 'starting' }), NOT_ASKED, '', 'PostgreSQL is not running'],
   ['no answer', replicaStatus(), FAILED, '', 'PostgreSQL replication state is not streaming'],
   ['from the archive', replicaStatus(), seen(archive), '', 'PostgreSQL replication state is not streaming'],
-  [
-    'before 9.6',
-    replicaStatus({ serverVersion: 90524 }),
-    seen(replicaSeen()),
-    '',
-    'PostgreSQL replication state is not streaming',
-  ],
   ['no store', replicaStatus({ view: null }), seen(noPosition), '', 'DCS is not accessible'],
   ['no store, failsafe', replicaStatus({ view: null, failsafeActive: true }), seen(noPosition), '', 'ready'],
   ['at the limit', replicaStatus(), seen(replicaSeen({ replayedLsn: lsn(OPTIME - 1048576) })), '', 'ready'],

@@ -276,9 +276,8 @@ test('8 a standby leader', () => {
   assert.deepEqual([standby_leader, primary, replica, postgres_in_archive_recovery], ['1', undefined, undefined, '1'])
 })
 
-test('8 without data the two states of replication are not shown at all, and before 9.6 neither', () => {
-  const old = text(replicaStatus({ serverVersion: 90524 }), { kind: 'observed', observation: replicaSeen() })
-  for (const shown of [text(statusOf(), FAILED), text(statusOf({ state: 'stopped' }), NOT_ASKED), old]) {
+test('8 without data the two states of replication are not shown at all', () => {
+  for (const shown of [text(statusOf(), FAILED), text(statusOf({ state: 'stopped' }), NOT_ASKED)]) {
     assert.equal(shown.includes('patroni_postgres_streaming'), false)
     assert.equal(shown.includes('patroni_postgres_in_archive_recovery'), false)
   }

@@ -128,12 +128,12 @@ export const METRICS: readonly Metric[] = [
     ({ observation }) => observation?.inRecovery === true && observation.replayPaused,
   ),
   gauge('patroni_postgres_streaming', '1 while the WAL receiver of this standby streams.', (p) =>
-    knowsReplicationState(p) ? p.replicationState === 'streaming' : null,
+    p.observation ? p.replicationState === 'streaming' : null,
   ),
   gauge(
     'patroni_postgres_in_archive_recovery',
     '1 while this standby does not stream and has a restore_command.',
-    (p) => (knowsReplicationState(p) ? p.replicationState === 'in archive recovery' : null),
+    (p) => (p.observation ? p.replicationState === 'in archive recovery' : null),
   ),
   gauge(
     'patroni_postgres_server_version',
@@ -379,10 +379,6 @@ function paddedVersion(version: string): string {
 function epochSeconds(text: string | null | undefined): number {
   const at = text ? parseTimestamp(text) : null
   return ((at && epochMs(at)) ?? 0) / 1000
-}
-
-function knowsReplicationState({ observation, status }: Picture): boolean {
-  return observation !== null && status.serverVersion >= 90600
 }
 
 export function failsafeTopology(status: MemberStatus): MemberStatus['failsafeTopology'] {

@@ -146,11 +146,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(document(statusOf({ localTimeline: timeline(7) }), seen(primarySeen()))['timeline'], 1)
   })
 
-  test('there is no replication state before 9.6, nor without a way to get WAL', () => {
-    assert.equal(
-      keys(replicaStatus({ serverVersion: 90524 }), seen(replicaSeen())).includes('replication_state'),
-      false,
-    )
+  test('there is no replication state without a way to get WAL', () => {
     assert.equal(keys(replicaStatus(), seen(replicaSeen({ walReceiver: null }))).includes('replication_state'), false)
     assert.equal(keys(statusOf(), seen(primarySeen({ hasRestoreCommand: true }))).includes('replication_state'), false)
   })

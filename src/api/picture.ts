@@ -51,13 +51,13 @@ export function takePicture(status: MemberStatus, look: Look): Picture {
     state: status.state,
     role,
     observation,
-    replicationState: replicationState(status, observation),
+    replicationState: replicationState(observation),
     standby: role === 'replica' ? standbyKind(status) : null,
   }
 }
 
-function replicationState(status: MemberStatus, { inRecovery, walReceiver, hasRestoreCommand }: Observation) {
-  if (!inRecovery || status.serverVersion < 90600) return null
+function replicationState({ inRecovery, walReceiver, hasRestoreCommand }: Observation) {
+  if (!inRecovery) return null
   if (walReceiver?.status === 'streaming') return 'streaming'
   return hasRestoreCommand ? 'in archive recovery' : null
 }

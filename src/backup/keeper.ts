@@ -40,7 +40,7 @@ export interface BackupFacts {
   readonly systemIdentifier: string | null
   /** What this cluster had before an upgrade in place, or before the way back. */
   readonly formerSystemIdentifier?: string | null
-  /** `15`, `9.6`. */
+  /** For example `15`. */
   readonly major: string
   /** `null`: this server archives nothing. */
   readonly archiving: Archiving | null

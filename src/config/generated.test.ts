@@ -13,9 +13,8 @@ describe('10 generated configurations', () => {
     assert.match(sample(150018), /wal_keep_size: 128MB/)
     assert.match(sample(150018), /- host all all all scram-sha-256/)
     assert.match(sample(150018), /username: rewind_user/)
-    assert.match(sample(90500), /wal_keep_segments: 8/)
-    assert.match(sample(90500), /wal_level: hot_standby/)
-    assert.doesNotMatch(sample(90500), /rewind_user/)
+    assert.match(sample(120022), /wal_keep_segments: 8/)
+    assert.doesNotMatch(sample(120022), /wal_keep_size/)
   })
 
   test('10.1 the environment counts more than the template, and bootstrap.dcs less than the defaults', () => {

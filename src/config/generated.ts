@@ -54,37 +54,23 @@ export function template(host: Host, environment: JsonObject): JsonObject {
   return mergePatch({ ...merged, bootstrap: { ...objectAt(merged, 'bootstrap'), dcs: null } }, { bootstrap: { dcs } })
 }
 
-/** The sample is written for a current PostgreSQL. */
-const SAMPLE: JsonObject = {
-  local: { password_encryption: 'scram-sha-256' },
-  shared: { wal_keep_size: '128MB', wal_level: 'replica' },
-  users: { rewind: { username: 'rewind_user', password: FIXME } },
-}
-
-/** Each patch takes back what a version introduced, for the servers before it. */
-const BEFORE_VERSION: readonly (readonly [number, JsonObject])[] = [
-  [130000, { shared: { wal_keep_size: null, wal_keep_segments: 8 } }],
-  [110000, { users: { rewind: null } }],
-  [100000, { local: { password_encryption: 'md5' } }],
-  [90600, { shared: { wal_level: 'hot_standby' } }],
-]
+const PASSWORD_METHOD = 'scram-sha-256'
 
 /** @param serverVersion e.g. 150018 */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
-  const sample = BEFORE_VERSION.reduce(
-    (newer, [version, patch]) => (serverVersion < version ? mergePatch(newer, patch) : newer),
-    SAMPLE,
-  )
-  const parameters = objectAt(sample, 'local')
-  const authentication = { ...objectAt(sample, 'users'), ...objectAt(objectAt(base, 'postgresql'), 'authentication') }
+  const kept = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
+  const authentication = {
+    rewind: { username: 'rewind_user', password: FIXME },
+    ...objectAt(objectAt(base, 'postgresql'), 'authentication'),
+  }
   const clients = [
     'all all',
     `replication ${textForm(objectAt(authentication, 'replication')['username'] ?? 'replicator')}`,
   ]
-  const rules = clients.map((client) => `host ${client} all ${textForm(parameters['password_encryption'] ?? '')}`)
+  const rules = clients.map((client) => `host ${client} all ${PASSWORD_METHOD}`)
   return mergePatch(base, {
-    postgresql: { parameters, authentication, pg_hba: rules },
-    bootstrap: { dcs: { postgresql: { use_pg_rewind: true, parameters: objectAt(sample, 'shared') } } },
+    postgresql: { parameters: { password_encryption: PASSWORD_METHOD }, authentication, pg_hba: rules },
+    bootstrap: { dcs: { postgresql: { use_pg_rewind: true, parameters: { ...kept, wal_level: 'replica' } } } },
   })
 }
 

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 
@@ -12,7 +11,7 @@ export async function historyFiles(wal: string): Promise<readonly string[]> {
 }
 
 export function walFolder(dataDir: string): string {
-  return join(dataDir, existsSync(join(dataDir, 'pg_xlog')) ? 'pg_xlog' : 'pg_wal')
+  return join(dataDir, 'pg_wal')
 }
 
 /** @returns the name of the history file of the highest timeline that these data know; `null`: they know only the first */

@@ -27,7 +27,7 @@ export function parseWalRecord(line: string): WalRecord | null {
 }
 
 export function isSegmentSwitch({ resourceManager, description }: WalRecord): boolean {
-  return resourceManager === 'XLOG' && /^(?:xlog )?switch$/i.test(description)
+  return resourceManager === 'XLOG' && /^switch$/i.test(description)
 }
 
 /** The time of a commit or rollback; `null`: the record is neither. */

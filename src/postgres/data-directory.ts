@@ -4,6 +4,7 @@ import type { Role } from '../cluster/instance.ts'
 import { isSystemIdentifier } from '../cluster/keys/view.ts'
 import { localTimestamp, printTimestamp } from '../cluster/text/timestamp.ts'
 import { historyFileName, parseTimelineHistory, type Timeline } from '../cluster/wal/timeline.ts'
+import { walFolder } from '../pg-tools/history-files.ts'
 import type {
   ControlData,
   DataDirectory,
@@ -20,7 +21,7 @@ import type { WatchedServer } from './processes/watched-server.ts'
 import { dataDirectoryVersion } from './version.ts'
 import { shutdownPositions } from './wal/shutdown-positions.ts'
 
-/** recovery.conf before PostgreSQL 12, a signal file since. */
+/** An old restore script may still write recovery.conf. Such data are no primary's either. */
 const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as const
 
 /** The data directory of this member. */
@@ -116,15 +117,9 @@ export class LocalDataDirectory implements DataDirectory {
   }
 }
 
-/** `pg_wal`, or `pg_xlog` before PostgreSQL 10. */
-export function walDirectory(dataDir: string): string {
-  const version = dataDirectoryVersion(dataDir)
-  return join(dataDir, version !== 0 && version < 100000 ? 'pg_xlog' : 'pg_wal')
-}
-
 /** The time of the file is the moment of the promotion. */
 export async function readTimelineHistory(dataDir: string, timeline: Timeline): Promise<TimelineHistory | null> {
-  const path = join(walDirectory(dataDir), historyFileName(timeline))
+  const path = join(walFolder(dataDir), historyFileName(timeline))
   try {
     const [text, found] = await Promise.all([readFile(path, 'utf8'), stat(path)])
     return { switches: parseTimelineHistory(text), modifiedAt: printTimestamp(localTimestamp(found.mtimeMs)) }

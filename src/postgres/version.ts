@@ -27,6 +27,11 @@ export function majorNumber(version: ServerVersion): number {
   return Math.floor(version / 10000)
 }
 
+/** As `PG_VERSION` has it. Data of an unsupported server are named too: `15`, `9.6`. */
+export function majorName(version: ServerVersion): string {
+  return version >= 100000 ? String(majorNumber(version)) : `${majorNumber(version)}.${Math.floor(version / 100) % 100}`
+}
+
 /** The major version that `PG_VERSION` names; 0 where there is no such file. */
 export function dataDirectoryVersion(dataDir: string): ServerVersion {
   try {

@@ -13,7 +13,7 @@ import { mergePatch } from '../../config/merge.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { inspectDataDirectory } from '../../postgres/files.ts'
-import { findPostgres } from '../installed-postgres.ts'
+import { findPostgres, oldData, oldServer } from '../installed-postgres.ts'
 import { at, firstConfiguration, joiningConfiguration } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 import { agentReport, findCluster } from './find-cluster.ts'
@@ -120,6 +120,7 @@ async function inspectHost(options: AdoptOptions): Promise<Found> {
   const owner = new ServerOwner(await ownerOf(dataDir))
   const hasService = await startsAgentWith(path)
   owner.become()
+  refuse(oldData(dataDir))
 
   const connection = running === null ? null : connectLocally(running, owner.name)
   try {
@@ -144,6 +145,10 @@ async function inspectHost(options: AdoptOptions): Promise<Found> {
     connection?.close()
     throw error
   }
+}
+
+function refuse(reason: string | null): void {
+  if (reason !== null) throw new Error(`${reason}. Nothing was changed.`)
 }
 
 async function readDocument(path: string): Promise<JsonObject | null> {
@@ -204,6 +209,7 @@ function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }:
     const same = textForm(at(other, 'postgresql')['bin_dir'] ?? '')
     const binDir = server?.running.binDir ?? (existsSync(join(same, 'postgres')) ? same : findPostgres(''))
     if (binDir === null) throw new Error('PostgreSQL is not installed here')
+    if (!server) refuse(oldServer({ dataDir, binDir, binName: {} }))
     const host = { name, address, dataDir, binDir, server: isKept ? server : null, voters: cluster?.voters ?? [] }
     return mergePatch(joiningConfiguration(other, host), environment)
   }

@@ -74,7 +74,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
     throw new UnknownServerError('A superuser is needed: name one by PGUSER, and its password by PGPASSWORD')
   const text = (key: string): string => textForm(about[key] ?? '')
   const version = Number(about['number'])
-  const receiver = about['standby'] === true && version >= 120000 ? await one(RECEIVER) : {}
+  const receiver = about['standby'] === true ? await one(RECEIVER) : {}
   const conninfo = parseConninfo(textForm(receiver['conninfo'] ?? ''))
   const settings = settingsIn(await rowsOf(connection, SETTINGS))
   const [configFile, hbaFile, identFile] = [text('config_file'), text('hba_file'), text('ident_file')]

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
@@ -8,6 +7,7 @@ import { textAt } from '../../config/document-path.ts'
 import { MB, memoryParameters } from '../../config/memory-parameters.ts'
 import { certificatesIn } from '../../config/tls/certificates.ts'
 import { printYaml } from '../../config/yaml/yaml-print.ts'
+import { majorName } from '../../postgres/version.ts'
 import {
   type HostCertificate,
   hostCertificate,
@@ -25,7 +25,7 @@ import {
 } from '../../system/host-files.ts'
 import { usableMemoryBytes } from '../../system/memory.ts'
 import { newAuthority } from '../../system/x509.ts'
-import { findPostgres } from '../installed-postgres.ts'
+import { findPostgres, supportedVersionOf } from '../installed-postgres.ts'
 import { prometheusFile, routerFile } from './client-files.ts'
 import { type FirstCluster, readFirstCluster } from './first-cluster.ts'
 import { isStrict, memberFile, type NewCluster } from './member-file.ts'
@@ -52,8 +52,6 @@ interface ClusterTls {
 /** Without them a client waits for a suspended or lost primary, and never tries the next host. */
 export const CLIENT_TIMEOUTS = 'connect_timeout=3 keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000'
 
-const VERSION_LIMIT_MS = 10_000
-const OLDEST_MAJOR = 12
 const NEXT_LINE = `\n${' '.repeat(16)}`
 const HEADER = '# bootstrap.dcs is read once, at the first start. Afterwards use: matriarchctl edit-config\n'
 
@@ -128,12 +126,7 @@ function installedBinDir(): string {
 }
 
 function majorOf(binDir: string): string {
-  const program = join(binDir, 'postgres')
-  const { stdout, stderr, error } = spawnSync(program, ['--version'], { encoding: 'utf8', timeout: VERSION_LIMIT_MS })
-  const answer = error?.message ?? `${stdout}${stderr}`.trim()
-  const major = /\(PostgreSQL\) (\d+)/.exec(answer)?.[1]
-  if (major !== undefined && Number(major) >= OLDEST_MAJOR) return major
-  throw new Error(`${program}: expected PostgreSQL ${OLDEST_MAJOR} or later, got: ${answer}`)
+  return majorName(supportedVersionOf(join(binDir, 'postgres')))
 }
 
 async function tlsOf(

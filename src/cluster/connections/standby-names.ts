@@ -89,23 +89,19 @@ export interface WantedStandbyNames {
 
 /**
  * Prints the parameter so that it is the same text for the same wish: names sorted, no blanks.
- * @param version e.g. 150018: 9.6 has no `ANY`, older ones know only one name
+ * @param version e.g. 150018
  * @returns `null`: the parameter is to be removed
  */
 export function printStandbyNames(wanted: WantedStandbyNames, version: number): string | null {
-  const given = [...wanted.members]
-  const names = given.toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0))
-  const any = version >= 100000 ? 'ANY ' : ''
+  const names = [...wanted.members].toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0))
   if (names.includes('*') || (names.length === 0 && (wanted.count ?? 0) >= 1)) {
-    return wanted.kind === 'quorum' && version >= 90600 ? `${any}1 (${STRICT_PLACEHOLDER})` : STRICT_PLACEHOLDER
+    return wanted.kind === 'quorum' ? `ANY 1 (${STRICT_PLACEHOLDER})` : STRICT_PLACEHOLDER
   }
-  const [only] = given
-  if (only === undefined) return null
+  if (names.length === 0) return null
   const shown = (name: string): string => quoteStandbyName(applicationName(name, version))
-  if (version < 90600) return shown(only)
   const count = wanted.count ?? names.length
   const list = names.map(shown).join(',')
-  if (wanted.kind === 'quorum') return `${any}${count} (${list})`
+  if (wanted.kind === 'quorum') return `ANY ${count} (${list})`
   return names.length === 1 ? list : `${count} (${list})`
 }
 

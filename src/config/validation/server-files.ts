@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { tooOld } from '../../cluster/supported-server.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { type Check, type Context, type Issue, issue, wrong } from './check.ts'
@@ -27,7 +28,8 @@ export const binary: Check = async (value, { world, document }) => {
 }
 
 /** The directory of PostgreSQL's programs; empty: PATH has them. */
-export const binDir: Check = async (value, { world, document }) => {
+export const binDir: Check = async (value, context) => {
+  const { world, document } = context
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
   if (value !== '') {
     const kind = await world.kind(value)
@@ -41,7 +43,8 @@ export const binDir: Check = async (value, { world, document }) => {
     if ((await world.findExecutable(name, value)) === null)
       found.push(...wrong(value, `does not contain '${name}' in '${value || '$PATH'}'`))
   }
-  return found
+  const refusal = tooOld('its postgres', (await programVersion(context)) ?? '')
+  return refusal === null ? found : [...found, ...wrong(value, refusal)]
 }
 
 /** A data directory that PostgreSQL can be started on, or an empty or absent place for one. */
@@ -56,9 +59,10 @@ export const dataDir: Check = async (value, context) => {
   if (entries.length === 0 && (await world.kind(join(value, 'global/pg_control'))) === 'missing') return []
   const version = (await world.read(join(value, 'PG_VERSION')))?.trim()
   if (version === undefined) return wrong(value, "doesn't look like a valid data directory")
-  const walDir = Number.parseFloat(version) >= 10 ? 'pg_wal' : 'pg_xlog'
-  if ((await world.kind(join(value, walDir))) !== 'directory')
-    return wrong(value, `data dir for the cluster is not empty, but doesn't contain "${walDir}" directory`)
+  const refusal = tooOld('it', version)
+  if (refusal !== null) return wrong(value, refusal)
+  if ((await world.kind(join(value, 'pg_wal'))) !== 'directory')
+    return wrong(value, `data dir for the cluster is not empty, but doesn't contain "pg_wal" directory`)
   const program = await programVersion(context)
   return program === null || program === version
     ? []
@@ -73,7 +77,5 @@ async function programVersion({ world, document }: Context): Promise<string | nu
   const { directory, names } = binaries(document)
   const program = await world.findExecutable(programName(names, 'postgres'), directory)
   const printed = program === null ? null : await world.versionOf(program)
-  const [, first, second] = /(\d+)(?:\.(\d+))?/.exec(printed ?? '') ?? []
-  if (first === undefined) return null
-  return Number(first) >= 10 || second === undefined ? first : `${first}.${second}`
+  return /\d+/.exec(printed ?? '')?.[0] ?? null
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tooOld } from '../../cluster/supported-server.ts'
 import { type ValidationResult, validation } from './validate.ts'
 import type { World } from './world.ts'
 
@@ -306,9 +307,10 @@ test('9.2 data directories', async () => {
     [{ files: { '/bin': null, '/data': 'x' } }, 'is not a directory'],
     [{ files: { ...base, '/data/x': '' } }, "doesn't look like a valid data directory"],
     [
-      { files: { ...base, '/data/PG_VERSION': '9.6' } },
-      'data dir for the cluster is not empty, but doesn\'t contain "pg_xlog" directory',
+      { files: { ...base, '/data/PG_VERSION': '15' } },
+      'data dir for the cluster is not empty, but doesn\'t contain "pg_wal" directory',
     ],
+    [{ files: { ...base, '/data/PG_VERSION': '9.6' } }, tooOld('it', '9.6')],
     [{ files: initialized, version: 'postgres (PostgreSQL) 15.4 (Debian 15.4-1)' }, null],
     [
       { files: initialized, version: 'postgres (PostgreSQL) 16.1' },
@@ -322,6 +324,11 @@ test('9.2 data directories', async () => {
   assert.deepEqual(await linesAfter('data_dir: /data', "data_dir: ''"), [
     `postgresql.data_dir  ${FAILED} is an empty string`,
   ])
+})
+
+test('programs before PostgreSQL 12 are an error', async () => {
+  const lines = await linesAfter('bin_dir: /bin', 'bin_dir: /bin', { version: 'postgres (PostgreSQL) 11.22' })
+  assert.match(lines.join('\n'), /^postgresql.bin_dir \/bin .* is of PostgreSQL 11, and Matriarch needs PostgreSQL 12/m)
 })
 
 const PARTNERS = '{self_addr: a:2380, partner_addrs: [a:2380, b:2380, c:2380]}'

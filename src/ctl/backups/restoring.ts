@@ -8,6 +8,7 @@ import { backupTool } from '../../backup/tools/choose.ts'
 import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../../backup/tools/port.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
+import { tooOld } from '../../cluster/supported-server.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -105,6 +106,9 @@ export async function findOrigin(
     throw new CtlError(
       `That target needs a backup of PostgreSQL ${repository.database?.version} from before a major upgrade or its rollback, which cannot replace the cluster's data. matriarchctl clone restores it as a separate instance`,
     )
+  // A clone is no member, and may be the only way to read a backup from before an upgrade.
+  const refusal = given.isClone ? null : tooOld('The backup', repository.database?.version ?? '')
+  if (refusal !== null) throw new CtlError(refusal)
   const binDir = await programsFor(repository.database?.version ?? '', given.binDir, session)
   const unarchived = group && !isEarlier ? await archiveNow(session, group) : null
   const isOwn = group !== null && !isForeign && !isEarlier && tool.stanza === (plan?.stanza ?? cluster)

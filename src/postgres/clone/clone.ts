@@ -208,9 +208,8 @@ export class ReplicaCopies implements Copies {
     const major = majorOf(await binaryVersion(commands, signal))
     const { args, problems } = toolArguments('basebackup', postgresql.basebackup, major)
     for (const problem of problems) log.error(problem)
-    const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args]
     // The agent syncs what any method has made.
-    if (major >= 100000) all.push('--no-sync')
+    const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args, '--no-sync']
     // By its label the next agent tells this copy from a backup that a DBA has restored in its place.
     const label = args.some((arg) => arg.startsWith('--label')) ? null : `matriarch-${randomBytes(8).toString('hex')}`
     if (label !== null) all.push(`--label=${label}`)

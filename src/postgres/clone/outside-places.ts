@@ -27,7 +27,7 @@ const WAL_ENTRY =
 
 /** The WAL directory that the options of pg_basebackup name; `null`: it is in the data directory. */
 export function walDirectoryOf(args: readonly string[]): string | null {
-  const option = args.findLast((arg) => /^--(?:wal|xlog)dir=\//.test(arg))
+  const option = args.findLast((arg) => arg.startsWith('--waldir=/'))
   return option === undefined ? null : normalize(option.slice(option.indexOf('=') + 1))
 }
 

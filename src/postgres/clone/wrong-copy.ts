@@ -1,6 +1,6 @@
 import type { Config } from '../../config/types.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
-import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts'
+import { dataDirectoryVersion, majorName, majorOf, type ServerVersion } from '../version.ts'
 
 /**
  * A backup tool restores what it was told to: after a major upgrade the old version, with a wrong stanza another cluster. Started as a
@@ -20,10 +20,4 @@ export async function wrongCopy(
   if (expected !== null && found !== null && found !== expected)
     return `it has made a copy of another cluster (system identifier ${found} instead of ${expected})`
   return null
-}
-
-function majorName(version: ServerVersion): string {
-  return version >= 100000
-    ? String(Math.floor(version / 10000))
-    : `${Math.floor(version / 10000)}.${Math.floor(version / 100) % 100}`
 }

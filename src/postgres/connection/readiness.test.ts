@@ -28,8 +28,8 @@ test('half a message decides nothing, bytes of another protocol are no response'
   assert.equal(readFirstMessage(Buffer.from('HTTP/1.1 400')), 'no-response')
 })
 
-const notThere = (status: string | null, state: InstanceState, major = 150000): boolean =>
-  isNotThereYet(status === null ? null : ({ status } as PostmasterFile), state, major)
+const notThere = (status: string | null, state: InstanceState): boolean =>
+  isNotThereYet(status === null ? null : ({ status } as PostmasterFile), state)
 
 test('nobody connects to a server that has not yet written its file: he would arrive while it starts', () => {
   assert.equal(notThere(null, 'starting'), true)
@@ -39,5 +39,4 @@ test('nobody connects to a server that has not yet written its file: he would ar
 test('nobody connects to a server that says that it lets nobody in yet', () => {
   for (const status of ['starting', 'standby', '']) assert.equal(notThere(status, 'starting'), true, status)
   assert.equal(notThere('ready', 'starting'), false)
-  assert.equal(notThere('', 'starting', 90600), false, 'before PostgreSQL 10 it never says')
 })

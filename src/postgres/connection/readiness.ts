@@ -4,7 +4,6 @@ import { type SessionTarget, sessionOptions } from '../../cluster/connections/se
 import { type InstanceState, isStarting } from '../../cluster/instance.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { PostmasterFile } from '../processes/postmaster-file.ts'
-import type { ServerVersion } from '../version.ts'
 
 /** What pg_isready would answer with 0, 1 and 2. */
 export type Readiness = 'accepting' | 'rejecting' | 'no-response'
@@ -13,11 +12,11 @@ export type Readiness = 'accepting' | 'rejecting' | 'no-response'
 const NOT_YET: readonly string[] = ['starting', 'standby']
 
 /** The server says itself that it lets nobody in yet. @param file what it has written about itself */
-export function isNotThereYet(file: PostmasterFile | null, state: InstanceState, major: ServerVersion): boolean {
+export function isNotThereYet(file: PostmasterFile | null, state: InstanceState): boolean {
   // It writes the file before it listens: whoever is on his way now arrives while it starts.
   if (!file) return isStarting(state)
-  // Servers before 10 never say how far they are, others do some moments after their sockets are there.
-  return file.status === '' ? major >= 100000 : NOT_YET.includes(file.status)
+  // It writes its status some moments after its sockets are there.
+  return file.status === '' || NOT_YET.includes(file.status)
 }
 
 /** `cannot_connect_now`: starting, shutting down, recovering. */

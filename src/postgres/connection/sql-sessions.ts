@@ -224,9 +224,7 @@ export class SqlSessions implements ServerSql {
 
   /** Whether each attempt to connect would only leave a FATAL line in the log of the server. */
   isNotThereYet(): boolean {
-    const { dataDir } = this.#context.config().postgresql
-    const file = this.#server.file()
-    return file?.status !== 'ready' && isNotThereYet(file, this.#server.state, dataDirectoryVersion(dataDir))
+    return isNotThereYet(this.#server.file(), this.#server.state)
   }
 
   // -- looks

@@ -20,7 +20,7 @@ export function resolved(path: string): Promise<string> {
 export async function linkedPlaces(dataDir: string): Promise<{ readonly link: string; readonly target: string }[]> {
   const oids = await readdir(join(dataDir, 'pg_tblspc')).catch(() => [])
   const places = []
-  for (const name of ['pg_wal', 'pg_xlog', ...oids.map((oid) => join('pg_tblspc', oid))]) {
+  for (const name of ['pg_wal', ...oids.map((oid) => join('pg_tblspc', oid))]) {
     const link = join(dataDir, name)
     const target = await readlink(link).catch(() => null)
     if (target !== null) places.push({ link, target: resolve(dirname(link), target) })

@@ -3,10 +3,11 @@ import { join } from 'node:path'
 import { type Lsn, lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import { type Ancestry, historyFileName, type Timeline, timeline } from '../../cluster/wal/timeline.ts'
 import { segmentStart } from '../../cluster/wal/wal-segment.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import type { WalSizes } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import { walSizes } from '../control-data.ts'
-import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import type { Segment, SegmentRun } from '../wal/waldump.ts'
 import { spansFrom } from './fork.ts'
 
@@ -25,7 +26,7 @@ export async function readLocalWal(
   dataDirectory: Pick<LocalDataDirectory, 'path' | 'timelineHistory'>,
   control: ControlData | null,
 ): Promise<LocalWal | null> {
-  const path = walDirectory(dataDirectory.path)
+  const path = walFolder(dataDirectory.path)
   const names = (await readdir(path)).sort()
   const files = names.filter((name) => /^[0-9A-F]{8}000[0-9A-F]{5}00000[0-9A-F]{3}$/.test(name))
   if (!control && files.length === 0) return null

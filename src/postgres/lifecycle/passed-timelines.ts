@@ -1,8 +1,7 @@
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MARK, MOST_PASSED_OVER, type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
-import { historyFiles } from '../../pg-tools/history-files.ts'
-import { walDirectory } from '../data-directory.ts'
+import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
 /**
@@ -16,7 +15,7 @@ export async function passTimelines(
 ): Promise<{ readonly undo: () => Promise<void> } | { readonly refusal: string }> {
   if (begins <= own) return { refusal: `it is on timeline ${own} and cannot begin timeline ${begins}` }
   if (begins - own > MOST_PASSED_OVER) return { refusal: `timeline ${begins} is too far from its own, ${own}` }
-  const directory = walDirectory(dataDir)
+  const directory = walFolder(dataDir)
   const written: string[] = []
   for (let number = own + 1; number < begins; number++) {
     const path = join(directory, `${timelineHex(number as Timeline)}.history`)
@@ -44,7 +43,7 @@ export async function passedOverFiles(wal: string): Promise<readonly string[]> {
  * standby would take the highest for its goal and could not start.
  */
 export async function forgetPassedTimelines(dataDir: string): Promise<void> {
-  const directory = walDirectory(dataDir)
+  const directory = walFolder(dataDir)
   const passed = await passedOverFiles(directory)
   for (const name of (await historyFiles(directory)).toReversed()) {
     if (!passed.includes(name)) return

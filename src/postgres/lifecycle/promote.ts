@@ -2,11 +2,10 @@ import { unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import { C_LOCALE, peekClusterState, readControlData } from '../control-data.ts'
+import { peekClusterState, readControlData } from '../control-data.ts'
 import { dataDirectoryModes, errorText, exists } from '../files.ts'
 import { forgetFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { dataDirectoryVersion } from '../version.ts'
 import { passTimelines } from './passed-timelines.ts'
 import { forgetPromotion, notePromotion } from './promotion-note.ts'
 import type { LifecycleParts } from './start.ts'
@@ -16,7 +15,7 @@ const WAKE_EVERY_MS = 60
 
 /**
  * Ends the recovery of a standby: the file `promote` and a signal, which is all that
- * `pg_ctl promote` does from PostgreSQL 12 on, without the time that starting a program takes. Before 12 the program.
+ * `pg_ctl promote` does, without the time that starting a program takes.
  * @param begins the timeline that the promotion will begin; by default PostgreSQL chooses by the files it has
  * @returns `failed` when promotion was not requested, or the server ended before it was over; `promoted` also while
  *          recovery still goes on after `waitMs` (the role stays `promoted` then)
@@ -70,8 +69,8 @@ export async function promoteServer(
 }
 
 /** PostgreSQL removes the file when its replay has ended. From then on a reload only makes every session read the configuration. */
-async function isInStandbyMode(dataDir: string): Promise<boolean> {
-  return (await exists(join(dataDir, 'standby.signal'))) || exists(join(dataDir, 'recovery.conf'))
+function isInStandbyMode(dataDir: string): Promise<boolean> {
+  return exists(join(dataDir, 'standby.signal'))
 }
 
 /** @returns why it could not be requested; `null`: it was */
@@ -98,7 +97,6 @@ async function requestPromotion(
 /** @returns why it could not be done; `null`: it was */
 async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: AbortSignal): Promise<string | null> {
   const { server } = parts
-  if (dataDirectoryVersion(dataDir) < 120000) return requestByProgram(parts, dataDir, signal)
   const running = server.current()
   if (!running || running.singleUser) return 'PostgreSQL is not running'
   const [state, { file: mode }] = await Promise.all([clusterState(parts, dataDir, signal), dataDirectoryModes(dataDir)])
@@ -116,12 +114,6 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   }
   await forgetPromotion(dataDir)
   return signal.aborted ? 'it was cancelled' : 'PostgreSQL cannot be signalled'
-}
-
-async function requestByProgram(parts: LifecycleParts, dataDir: string, signal: AbortSignal): Promise<string | null> {
-  const args = ['promote', '-D', dataDir, '-W']
-  const { code, stderr } = await parts.commands.tool('pg_ctl', args, { env: C_LOCALE, signal })
-  return code === 0 ? null : `pg_ctl promote ended with ${code}: ${stderr.trim()}`
 }
 
 async function clusterState(parts: LifecycleParts, dataDir: string, signal: AbortSignal): Promise<string | null> {

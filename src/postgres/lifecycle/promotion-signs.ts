@@ -7,7 +7,7 @@ import { exists } from '../files.ts'
 export async function promotionSigns(dataDir: string): Promise<PromotionSigns> {
   const has = (name: string): Promise<boolean> => exists(join(dataDir, name))
   const isRequested = await has('promote')
-  if ((await has('standby.signal')) || (await has('recovery.conf'))) return { isRequested, hasLeftRecovery: false }
+  if (await has('standby.signal')) return { isRequested, hasLeftRecovery: false }
   if (!(await has('recovery.signal'))) return { isRequested, hasLeftRecovery: true }
   // A server that was promoted with both signal files keeps this one.
   const state = await peekClusterState(dataDir)

@@ -248,7 +248,7 @@ async function waitUntilRunning(
       return 'exited'
     }
     const status = server.file()?.status ?? ''
-    // Servers before 10 write no status; a server that recovers without hot standby never gets ready by itself.
+    // A server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') launch.end('running')
     else if (launch.isWaitOver) return 'starting'
     else {

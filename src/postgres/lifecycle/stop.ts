@@ -7,7 +7,6 @@ import { peekClusterState, readControlData } from '../control-data.ts'
 import { killAfterMs, SUSPECT_HOOK_MS } from '../core/stop-plan.ts'
 import { signalProcess } from '../processes/process-table.ts'
 import { isUserBackend, type Postmaster } from '../processes/watched-server.ts'
-import { dataDirectoryVersion } from '../version.ts'
 import { shutdownPositions } from '../wal/shutdown-positions.ts'
 import { type LifecycleParts, runHook } from './start.ts'
 import { askSenders, stoppingProcesses } from './stop-progress.ts'
@@ -182,14 +181,11 @@ interface Step {
 }
 
 /** Until the postmaster has taken note of the signal: from then on it admits nobody. */
-async function shutdownBegins({ parts, postmaster, request, signal }: Step): Promise<boolean> {
-  const { clock, config, sql, server } = parts
-  // Before 10 the file says nothing: our own session, which a fast shutdown ends, tells.
-  const silent =
-    dataDirectoryVersion(config().postgresql.dataDir) < 100000 && request.mode === 'fast' && sql.heartbeat.isOpen
+async function shutdownBegins({ parts, postmaster, signal }: Step): Promise<boolean> {
+  const { clock, server } = parts
   while (!signal.aborted) {
     if (!isRunning(parts, postmaster)) return false
-    if (silent ? !sql.heartbeat.isOpen : ['stopping', ''].includes(server.file()?.status ?? '')) return true
+    if (['stopping', ''].includes(server.file()?.status ?? '')) return true
     await clock.sleep(POLL_MS, signal)
   }
   return false

@@ -12,7 +12,7 @@ export interface PostmasterFile {
   /** Empty until it listens there, or where it does not. */
   readonly socketDirectory: string
   readonly listenAddress: string
-  /** `starting`, `stopping`, `standby` (recovers and takes no connections), `ready`; from PostgreSQL 10 on, when it listens. */
+  /** `starting`, `stopping`, `standby` (recovers and takes no connections), `ready`; empty until it listens. */
   readonly status: string
 }
 

@@ -9,11 +9,11 @@ import { link, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { historyFileName, type Timeline } from '../../cluster/wal/timeline.ts'
-import { historyFiles } from '../../pg-tools/history-files.ts'
+import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { valueOf } from '../configuration/parameters.ts'
-import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, exists, readText, updateFile } from '../files.ts'
 import { forgetPassedTimelines } from '../lifecycle/passed-timelines.ts'
 import { argumentsOf, identityText } from '../processes/process-table.ts'
@@ -109,7 +109,7 @@ export class TimelineLimit {
     await this.#write()
     await forgetPassedTimelines(dataDirectory.path)
     const limit = await this.#limit()
-    const wal = walDirectory(dataDirectory.path)
+    const wal = walFolder(dataDirectory.path)
     if (Number.parseInt((await historyFiles(wal)).at(-1) ?? '0', 16) <= (limit ?? NO_LIMIT)) return
     const control = await dataDirectory.controlData(signal)
     for (const name of control && limit ? await setForeignTimelinesAside(wal, limit, control) : [])
@@ -127,7 +127,7 @@ export class TimelineLimit {
     const [command, name] = [this.#command, historyFileName(cluster.current)]
     const isAvailable =
       cluster.current <= cluster.parent + 1 ||
-      (await exists(join(walDirectory(this.#parts.dataDirectory.path), name))) ||
+      (await exists(join(walFolder(this.#parts.dataDirectory.path), name))) ||
       (command && (await fetchFromArchive(this.#parts, { command, name }, exists, signal)).kind === 'delivered')
     if (isAvailable) this.#available = cluster.current
   }

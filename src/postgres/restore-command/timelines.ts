@@ -12,12 +12,11 @@ import {
   type Timeline,
   timeline,
 } from '../../cluster/wal/timeline.ts'
-import { historyFiles } from '../../pg-tools/history-files.ts'
+import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { valueOf } from '../configuration/parameters.ts'
 import type { Context } from '../context.ts'
-import { walDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import { passedOverFiles } from '../lifecycle/passed-timelines.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
@@ -71,7 +70,7 @@ export class ArchivedTimelines {
     if (server.state !== 'running') return
     const command = valueOf(files.inForce.recoveryConf, 'restore_command')
     if (!command) return void problems.report('foreign_timeline', null)
-    const wal = walDirectory(config().postgresql.dataDir)
+    const wal = walFolder(config().postgresql.dataDir)
     const own = timeline(Number.parseInt((await historyFiles(wal)).at(-1) ?? '1', 16))
     if (server.role === 'primary') await this.#compare(command, wal, own, signal)
     else problems.report('timeline_collision', null)

@@ -1,11 +1,12 @@
 import { readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import { isSameProcessAlive, type ProcessIdentity } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
@@ -170,7 +171,7 @@ export class RestoreWatch {
   }
 
   async #fetched({ file }: RestoreCall): Promise<Fetched> {
-    const wal = walDirectory(this.#parts.dataDirectory.path)
+    const wal = walFolder(this.#parts.dataDirectory.path)
     const found = (name: string) => stat(join(wal, name)).catch(() => null)
     const segment = file === null || file.endsWith('.history') ? null : await found(file)
     return { bytes: (await found('RECOVERYXLOG'))?.size ?? 0, inode: segment?.ino ?? 0 }

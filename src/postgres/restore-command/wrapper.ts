@@ -56,7 +56,7 @@ const OLD_BYTES_MAX = 1020
 const LONGEST_NAME = '0'.repeat(24)
 
 export function wrapped(command: string, version: ServerVersion): string {
-  if (command.trim() === '' || version < 120000) return command
+  if (command.trim() === '') return command
   const lines = HEADS.map((head) => `${head}${unwrapped(command).replaceAll("'", QUOTE)}${TAIL}`)
   const fits = (line: string): boolean => Buffer.byteLength(line.replace(/%[fpr]/g, LONGEST_NAME)) <= OLD_BYTES_MAX
   return lines.find((line) => version >= 140000 || fits(line)) ?? command

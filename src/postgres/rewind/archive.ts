@@ -1,8 +1,8 @@
 import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import type { Context } from '../context.ts'
-import { walDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
@@ -39,7 +39,7 @@ export async function archiveSegment(
   command: string,
   name: string,
   signal: AbortSignal,
-  folder = walDirectory(config().postgresql.dataDir),
+  folder = walFolder(config().postgresql.dataDir),
 ): Promise<string | null> {
   const words = inDataDirectory(config().postgresql.dataDir, substituted(command, folder, name))
   const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
@@ -65,7 +65,7 @@ export async function archiveSnapshot(
   signal: AbortSignal,
   { places, mayReadInPlace }: Snapshots,
 ): Promise<string | null> {
-  const wal = walDirectory(context.config().postgresql.dataDir)
+  const wal = walFolder(context.config().postgresql.dataDir)
   const errors: string[] = []
   for (const place of places) {
     let folder: string | null = null
@@ -118,7 +118,7 @@ export async function archiveReadySegments(
   snapshots?: Snapshots,
 ): Promise<boolean> {
   const { config, log } = context
-  const wal = walDirectory(config().postgresql.dataDir)
+  const wal = walFolder(config().postgresql.dataDir)
   const queue = await readySegments(wal)
   const command = queue.length > 0 ? await archiveCommand(context, signal) : null
   if (command === null) return true

@@ -11,10 +11,11 @@ import { join } from 'node:path'
 import { clusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { pollUntil, withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'
-import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import { archiveCommand, archiveReadySegments, markOf, rangeText, readySegments } from './archive.ts'
 import { type CopiesParts, type Unarchived, WalCopies } from './wal-copies.ts'
@@ -55,7 +56,7 @@ export class ArchiveBacklog {
   }
 
   get #wal(): string {
-    return walDirectory(this.#parts.dataDirectory.path)
+    return walFolder(this.#parts.dataDirectory.path)
   }
 
   get #reportsGaps(): boolean {

@@ -8,7 +8,7 @@ import { readWalRecord } from '../wal/waldump.ts'
  * to 16 MB lie between the last change and the end.
  */
 const BOOKKEEPING: Readonly<Record<string, RegExp>> = {
-  XLOG: /^(checkpoint|xlog switch|switch|end_of_recovery|parameter_change|fpw_change)/i,
+  XLOG: /^(checkpoint|switch|end_of_recovery|parameter_change|fpw_change)/i,
   Standby: /^running_xacts/i,
 }
 

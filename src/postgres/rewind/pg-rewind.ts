@@ -2,15 +2,14 @@ import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { configuredValue } from '../configuration/binary-facts.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { mainFilePath } from '../configuration/main-file.ts'
-import { valueOf } from '../configuration/parameters.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
-import { walDirectory } from '../data-directory.ts'
 import { exists } from '../files.ts'
 import { childrenOfOne, killTree, titleOf } from '../processes/process-table.ts'
 import { MISSING_WAL_FACTOR } from '../restore-command/patience.ts'
@@ -46,7 +45,8 @@ export async function runPgRewind(
 ): Promise<SourceToolResult> {
   const { log, passwordFile } = context
   const config = context.config()
-  const restoreCommand = await wantedRestoreCommand(context, version, signal)
+  const configured = await configuredValue('restore_command', config, context.commands, signal)
+  const restoreCommand = configured ? unwrapped(configured) : null
   const options = serverOptions(config, version, restoreCommand)
   const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of own.problems) log.error(problem)
@@ -60,7 +60,7 @@ export async function runPgRewind(
     conninfo,
     ...progress,
     // The agent syncs afterwards, when it has put its note back into the data directory.
-    ...(majorOf(version) >= 120000 ? ['--no-sync'] : []),
+    '--no-sync',
     ...own.args,
   ]
   return passwordFile.lend(source, async (passfile) => {
@@ -119,26 +119,13 @@ async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<
   const segment = late[0] ?? (wasCutOff ? lastFetched : null)
   if (segment === null || result.code === 0) return result
   // pg_rewind restores under the final name, so the next one would take a part of the segment for the segment.
-  await rm(join(walDirectory(context.config().postgresql.dataDir), segment), { force: true })
+  await rm(join(walFolder(context.config().postgresql.dataDir), segment), { force: true })
   return late.length > 0 ? withLateArchive(context, result, segment) : result
 }
 
 /** Whether this output shows that pg_rewind had finished looking and begun to write. */
 export function hasBegunToWrite(result: RunResult): boolean {
   return /need to copy \d+ MB/.test(result.stderr) || /need to copy \d+ MB/.test(result.stdout)
-}
-
-/** Before 12 the server does not know it. */
-async function wantedRestoreCommand(
-  { commands, config, files }: RewindContext,
-  version: ServerVersion,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const command =
-    majorOf(version) >= 120000
-      ? await configuredValue('restore_command', config(), commands, signal)
-      : valueOf(files.inForce.recoveryConf, 'restore_command')
-  return command ? unwrapped(command) : null
 }
 
 /**
@@ -173,10 +160,8 @@ export function lastLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
 }
 
 /** The segment without which pg_rewind could not follow the local history back. */
-export function missingSegment({ stderr, stdout }: Pick<RunResult, 'stderr' | 'stdout'>): string | null {
-  const pattern = /could not open file "(?:[^"]*\/)?pg_(?:wal|xlog)\/([0-9A-F]{24})": /
-  const match = pattern.exec(stderr) ?? pattern.exec(stdout)
-  return match?.[1] ?? null
+export function missingSegment({ stderr }: Pick<RunResult, 'stderr'>): string | null {
+  return /could not open file "(?:[^"]*\/)?pg_wal\/([0-9A-F]{24})": /.exec(stderr)?.[1] ?? null
 }
 
 /**
@@ -191,7 +176,7 @@ async function fillGap(
 ): Promise<'filled' | 'late' | 'open'> {
   const { clock, commands, config, log } = context
   const { dataDir } = config().postgresql
-  const wal = walDirectory(dataDir)
+  const wal = walFolder(dataDir)
   const [arriving, target] = [join(wal, ARRIVING), join(wal, segment)]
   if (await exists(target)) return 'open'
   log.info(`pg_wal lacks segment ${segment}, so the agent asks the archive for it`)

@@ -58,12 +58,6 @@ const ENDS: readonly (readonly [string, string, string, string])[] = [
     '0/50000A0',
   ],
   [
-    '9.5',
-    RECORD,
-    'pg_xlogdump: FATAL:  error in WAL record at 0/5000028: invalid record length at 0/50000A0\n',
-    '0/50000A0',
-  ],
-  [
     '19',
     RECORD,
     'pg_waldump: error: error in WAL record at 0/05000028: invalid record length at 0/050000A0: expected\n',
@@ -91,9 +85,8 @@ for (const [name, stdout, stderr, expected] of ENDS)
 test('6.5 the segment that pg_rewind misses is read from its complaint', () => {
   const segment = '00000001000000000000001F'
   const stderr = `pg_rewind: error: could not open file "/pgdata/pg_wal/${segment}": No such file or directory\n`
-  assert.equal(missingSegment({ stderr, stdout: '' }), segment)
-  assert.equal(missingSegment({ stderr: '', stdout: stderr.replace('/pgdata/pg_wal', 'pg_xlog') }), segment)
-  assert.equal(missingSegment({ stderr: 'could not open file "/pgdata/base/1": x', stdout: '' }), null)
+  assert.equal(missingSegment({ stderr }), segment)
+  assert.equal(missingSegment({ stderr: 'could not open file "/pgdata/base/1": x' }), null)
 })
 
 test('6.4 archive and restore commands are filled in', () => {

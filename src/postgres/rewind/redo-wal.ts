@@ -2,8 +2,8 @@ import { type FileHandle, open, readdir, rename, rm, writeFile } from 'node:fs/p
 import { join } from 'node:path'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import type { Log } from '../../ports/log.ts'
-import { walDirectory } from '../data-directory.ts'
 import { errorText, exists, readText } from '../files.ts'
 
 /** Each takes a file descriptor. */
@@ -17,7 +17,7 @@ const UNFINISHED = 'pgsql_tmp.matriarch_redo'
  * Invariant: only segments that end before the common checkpoint are put back, so all their WAL is in both histories.
  */
 export async function keepingRedoWal<T>(dataDir: string, log: Log, rewind: () => Promise<T>): Promise<T> {
-  const wal = walDirectory(dataDir)
+  const wal = walFolder(dataDir)
   const held = new Map<string, FileHandle>()
   try {
     const names = (await readdir(wal).catch(() => [])).filter((name) => SEGMENT_NAME.test(name))
@@ -37,7 +37,7 @@ export async function keepingRedoWal<T>(dataDir: string, log: Log, rewind: () =>
 }
 
 async function putBack(dataDir: string, held: ReadonlyMap<string, FileHandle>, log: Log): Promise<void> {
-  const wal = walDirectory(dataDir)
+  const wal = walFolder(dataDir)
   const label = (await readText(join(dataDir, 'backup_label'))) ?? ''
   const redo = parseLsn(/^START WAL LOCATION: (\S+)/m.exec(label)?.[1])
   const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)/m.exec(label)?.[1])

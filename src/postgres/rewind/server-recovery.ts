@@ -1,11 +1,10 @@
-import { readdir, rm } from 'node:fs/promises'
-import { join } from 'node:path'
 import { isStarting } from '../../cluster/instance.ts'
 import type { DivergedWal } from '../../cluster/wal/diverged-wal.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
 import { type Ancestry, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type {
   DivergedWalRequest,
@@ -31,7 +30,7 @@ import {
 } from '../core/rewind-outcome.ts'
 import { stoppedPosition } from '../core/stopped-position.ts'
 import { syncData } from '../data-change/sync-data.ts'
-import { type LocalDataDirectory, walDirectory } from '../data-directory.ts'
+import type { LocalDataDirectory } from '../data-directory.ts'
 import { DivergedWalKeeper } from '../diverged/keeper.ts'
 import { errorText } from '../files.ts'
 import { examineFormerPrimary } from '../former-primary/prepare-standby.ts'
@@ -246,7 +245,6 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       const hasBackupLabel = await dataDirectory.hasBackupLabel()
       const unfinished = judgeCompletion({ wasHalfDone: earlier !== null, hasBackupLabel }, this)
       if (unfinished) return this.#carryOut(unfinished)
-      await this.#dropOldSlots()
       // pg_rewind has deleted the note inside. A sync is never repeated, because Linux drops the pages that it could not write.
       // Cancelling it would therefore cost a new copy.
       await note.write(BEYOND_REPAIR)
@@ -278,14 +276,6 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     return outcome
   }
 
-  /** Before 11 pg_rewind copies the source's slots: they would hold back WAL for nobody. */
-  async #dropOldSlots(): Promise<void> {
-    const { dataDirectory, files } = this.#parts
-    if (files.majorVersion >= 110000) return
-    const slots = join(dataDirectory.path, 'pg_replslot')
-    for (const name of await readdir(slots)) await rm(join(slots, name), { recursive: true, force: true })
-  }
-
   async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
     try {
       await this.#parts.guard.tidyUp()
@@ -301,7 +291,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   async countUnarchived(signal: AbortSignal): Promise<number> {
-    const { length } = await readySegments(walDirectory(this.#parts.dataDirectory.path))
+    const { length } = await readySegments(walFolder(this.#parts.dataDirectory.path))
     // A crash recovery in single-user mode leaves marks also where nothing is archived.
     return length > 0 && (await this.isArchiving(signal)) ? length : 0
   }

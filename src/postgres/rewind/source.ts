@@ -16,7 +16,6 @@ import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
 import { WRITE_WAL } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { dataDirectoryVersion, type ServerVersion } from '../version.ts'
 
 const ANSWER_LIMIT_MS = 3000
 const CHECKPOINT_LIMIT_MS = 3_600_000
@@ -160,19 +159,12 @@ export class UpstreamQuestions {
     return keywords && keywords['host']?.includes(',') ? { ...keywords, target_session_attrs: 'read-write' } : keywords
   }
 
-  get #major(): ServerVersion {
-    return dataDirectoryVersion(this.#context.config().postgresql.dataDir)
-  }
-
   #rewindUser(): PgUser {
     return rewindUser(this.#context.config())
   }
 
   async #askRecovery(upstream: Upstream, signal: AbortSignal): Promise<boolean | NoAnswer> {
-    const { replication, removeOnDivergedTimelines, useRewind } = this.#context.config().postgresql
-    // Without pg_rewind there may be no other user than the replication one.
-    const isReplicationOnly = !useRewind && removeOnDivergedTimelines && this.#major < 110000
-    const keywords = this.#keywords(upstream, isReplicationOnly ? replication : this.#rewindUser())
+    const keywords = this.#keywords(upstream, this.#rewindUser())
     if (!keywords) return new NoAnswer(NO_ADDRESS)
     const asked = { ...keywords, options: OPTIONS }
     const rows = await this.#ask(asked, (query) => query('SELECT pg_is_in_recovery() AS r'), signal)

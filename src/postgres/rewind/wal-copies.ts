@@ -11,12 +11,12 @@ import { mkdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { bytesText } from '../../cluster/text/quantities.ts'
 import { checkOwnFolder, ownFolder } from '../../files/own-folder.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { valueOf } from '../configuration/parameters.ts'
 import type { Context } from '../context.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
-import { walDirectory } from '../data-directory.ts'
 import { copyDurably, saveLimit } from '../diverged/saved-wal.ts'
 import { errorText, exists, syncDirectory } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
@@ -80,7 +80,7 @@ export class WalCopies {
    * @throws where there is no room for all, or one cannot be copied
    */
   async save(names: readonly string[], signal: AbortSignal, onSaved: (name: string) => unknown): Promise<void> {
-    const wal = walDirectory(this.#parts.config().postgresql.dataDir)
+    const wal = walFolder(this.#parts.config().postgresql.dataDir)
     const folder = await this.#makeFolder()
     const { bavail, bsize } = await statfs(folder)
     const { size } = await stat(join(wal, names.at(-1) ?? ''))

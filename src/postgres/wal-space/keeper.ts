@@ -4,12 +4,12 @@ import { lockOwner } from '../../cluster/keys/view.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { backoff, type Instant, later } from '../../cluster/time.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
+import { walFolder } from '../../pg-tools/history-files.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { type TaskOutcome } from '../../ports/scheduler.ts'
 import { failureText, type SqlConnection, type SqlOutcome } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
-import { walDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { archiveReadySegments } from '../rewind/archive.ts'
@@ -117,7 +117,7 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   get #directory(): string {
-    return walDirectory(this.#parts.config().postgresql.dataDir)
+    return walFolder(this.#parts.config().postgresql.dataDir)
   }
 
   /** @returns the free bytes */
