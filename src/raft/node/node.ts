@@ -19,7 +19,7 @@ import { atMost } from './limits.ts'
 import type { Successor } from './lineage.ts'
 import { folderOf, type NodeDeps, type NodeOptions } from './options.ts'
 import { Outsiders } from './outsiders.ts'
-import { isPortFree } from './port.ts'
+import { portObstacle } from './port.ts'
 import { type HostRequest, parseSubmitAnswer, printRequest, type Request } from './requests.ts'
 import { Service } from './service.ts'
 import { Succession, storedSuccessor } from './succession.ts'
@@ -130,7 +130,7 @@ export class RaftNode implements KeyAccess {
   /** Reads what the disk has and begins to listen. */
   static async start(options: NodeOptions, deps: NodeDeps): Promise<NodeStart> {
     const { bind, selfAddress, password } = options
-    const busy = await isPortFree(bind)
+    const busy = await portObstacle(bind)
     if (busy !== null) return { kind: 'impossible', text: `raft: ${busy}` }
     const tls = openTls(options.tls, deps)
     if (typeof tls === 'string') return { kind: 'impossible', text: `raft: ${tls}` }

@@ -6,7 +6,7 @@ import { refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
 import { keepCopy } from '../storage/files.ts'
 import { Storage } from '../storage/storage.ts'
 import { folderOf, type NodeOptions } from './options.ts'
-import { isPortFree } from './port.ts'
+import { portObstacle } from './port.ts'
 
 /**
  * Makes a stopped member the only voter of a new group. If the member has a log, the new group replaces the group of that log.
@@ -16,7 +16,7 @@ export async function foundOffline(
   options: NodeOptions,
   keys: Readonly<Record<string, string>>,
 ): Promise<string | null> {
-  const busy = await isPortFree(options.bind)
+  const busy = await portObstacle(options.bind)
   if (busy !== null) return busy
   const [group, life] = [randomBytes(8).toString('hex'), randomBytes(6).toString('hex')]
   const folder = folderOf(options)

@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
  * The port serves as the lock of the data directory, which two processes would corrupt.
  * @returns why the port cannot be bound, or `null` if it is free
  */
-export function isPortFree({
+export function portObstacle({
   host,
   port,
 }: {
