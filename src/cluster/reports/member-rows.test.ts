@@ -147,7 +147,7 @@ test('7.2 a position that is missing or 0 is unknown, and a lag is never negativ
   assert.equal(row('n2', {})['lsn'], 'unknown')
 })
 
-test('7.2 the lag of a member that was left on another timeline is unknown, not 0; one that streams is on its way', () => {
+test('7.2 a member on another timeline has an unknown lag instead of 0, unless it streams', () => {
   const behind = { timeline: 4, receive_lsn: 184549584, replay_lsn: 184550623, xlog_location: 184550623 }
   const lags = (member: JsonObject) => {
     const { receive_lag, replay_lag, lag, replay_lsn } = row('n2', member)
