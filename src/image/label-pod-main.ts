@@ -2,7 +2,6 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { labelPod } from './label-pod.ts'
 
-/** The callback of members in Kubernetes whose store is another one. */
 const [action = '', role = '', scope = ''] = process.argv.slice(2)
 
 labelPod({ action, role, scope }, process.env, systemClock).then(

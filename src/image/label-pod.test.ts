@@ -2,15 +2,37 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { FakeKubernetes } from '../../test/support/fake-kubernetes.ts'
+import { ROLES } from '../cluster/instance.ts'
+import { later } from '../cluster/time.ts'
+import type { Clock } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
-import { labelPod } from './label-pod.ts'
+import { labellingFor, labelPod } from './label-pod.ts'
+import type { Environment } from './variables.ts'
 
-const POD = '/api/v1/namespaces/databases/pods'
+const POD = '/api/v1/namespaces/databases/pods/orders-0'
 const ENDPOINTS = '/api/v1/namespaces/databases/endpoints/orders'
 
-test('a pod gets the label that Services of Spilo select, and the Endpoints of the cluster its address', async (t) => {
+/** Each sleep of this clock returns at once and counts as a minute, so that a test reaches the deadline in a few requests. */
+function skippingClock(): Clock {
+  let skippedMs = 0
+  return {
+    now: () => later(systemClock.now(), skippedMs),
+    wallMs: () => systemClock.wallMs(),
+    sleep: async () => {
+      skippedMs += 60_000
+    },
+    deadline: (at, parent) => systemClock.deadline(later(at, 60_000 - skippedMs), parent),
+  }
+}
+
+interface Pod {
+  readonly api: FakeKubernetes
+  readonly call: (action: string, role: string, more?: Environment) => Promise<string | null>
+}
+
+async function startPod(t: TestContext): Promise<Pod> {
   const folder = await mkdtemp(join(tmpdir(), 'mt-label-'))
   const api = new FakeKubernetes()
   await api.start()
@@ -18,27 +40,78 @@ test('a pod gets the label that Services of Spilo select, and the Endpoints of t
     api.close()
     await rm(folder, { recursive: true })
   })
-  let failures = 1
-  api.fault = () => (failures-- > 0 ? { status: 503 } : undefined)
-  api.patch(`${POD}/orders-0`, {})
+  api.patch(POD, {})
   const env = {
     KUBECONFIG: api.kubeconfig(folder),
     POD_NAMESPACE: 'databases',
     POD_IP: '192.0.2.11',
     HOSTNAME: 'orders-0',
   }
+  return {
+    api,
+    call: (action, role, more) => labelPod({ action, role, scope: 'orders' }, { ...env, ...more }, skippingClock()),
+  }
+}
+
+test("a pod gets the label that Spilo's Services select, and the cluster's Endpoints get the primary's address", async (t) => {
+  const { api, call } = await startPod(t)
+  let failures = 1
+  api.fault = () => (failures-- > 0 ? { status: 503 } : undefined)
   const tell = async (action: string, role: string): Promise<unknown> => {
-    assert.equal(await labelPod({ action, role, scope: 'orders' }, env, systemClock), null)
-    return api.object(`${POD}/orders-0`)?.metadata.labels
+    assert.equal(await call(action, role), null)
+    return api.object(POD)?.metadata.labels
   }
   assert.deepEqual(await tell('on_start', 'replica'), { 'spilo-role': 'replica' })
-  // There are no Endpoints yet: nobody needs them.
+  // Missing Endpoints are no error.
   assert.deepEqual(await tell('on_role_change', 'primary'), { 'spilo-role': 'master' })
   api.patch(ENDPOINTS, {})
   assert.deepEqual(await tell('on_role_change', 'primary'), { 'spilo-role': 'master' })
   const subset = { addresses: [{ ip: '192.0.2.11' }], ports: [{ name: 'postgresql', port: 5432 }] }
   assert.deepEqual(api.object(ENDPOINTS)?.['subsets'], [subset])
   assert.deepEqual(await tell('on_stop', 'primary'), {})
-  const stranger = { ...env, HOSTNAME: 'nobody' }
-  assert.equal(await labelPod({ action: 'on_start', role: 'replica', scope: 'x' }, stranger, systemClock), 'status 404')
+  assert.equal(await call('on_start', 'replica', { HOSTNAME: 'unknown' }), 'status 404')
+})
+
+test("a demoted member leaves the new primary's address in the Endpoints", async (t) => {
+  const { api, call } = await startPod(t)
+  const subsets = [{ addresses: [{ ip: '192.0.2.12' }] }]
+  api.patch(ENDPOINTS, { subsets })
+  assert.equal(await call('on_role_change', 'demoted'), null)
+  assert.deepEqual(api.object(ENDPOINTS)?.['subsets'], subsets)
+  assert.deepEqual(api.object(POD)?.metadata.labels, { 'spilo-role': 'demoted' })
+})
+
+test('only a primary or a standby leader takes the Endpoints, and not when it stops', () => {
+  const takers = (action: string): readonly string[] =>
+    ROLES.filter((role) => labellingFor({ action, role }, {}).takesEndpoints)
+  // The agent tells a callback `primary` in place of `promoted`.
+  assert.deepEqual(takers('on_start'), ['primary', 'standby_leader'])
+  assert.deepEqual(takers('on_role_change'), ['primary', 'standby_leader'])
+  assert.deepEqual(takers('on_stop'), [])
+})
+
+test('variables name the labels of the two kinds of leader, and an empty one means the default', () => {
+  const label = (role: string, env: Environment): unknown => labellingFor({ action: 'on_start', role }, env).label
+  const env = { KUBERNETES_LEADER_LABEL_VALUE: 'writer', KUBERNETES_STANDBY_LEADER_LABEL_VALUE: 'relay' }
+  assert.equal(label('primary', env), 'writer')
+  assert.equal(label('standby_leader', env), 'relay')
+  assert.equal(label('standby_leader', { ...env, KUBERNETES_STANDBY_LEADER_LABEL_VALUE: '' }), 'master')
+})
+
+test('a refusal is final, an overloaded API server is retried until the deadline, and both leave the Endpoints alone', async (t) => {
+  const { api, call } = await startPod(t)
+  api.fault = () => ({ status: 403 })
+  assert.equal(await call('on_start', 'primary'), 'status 403')
+  assert.deepEqual(api.requests, [`PATCH ${POD}`])
+  api.fault = () => ({ status: 429 })
+  assert.equal(await call('on_start', 'primary'), 'status 429')
+  assert.ok(api.requests.length > 2)
+  assert.ok(api.requests.every((request) => request === `PATCH ${POD}`))
+})
+
+test('a leader that cannot change the Endpoints says why', async (t) => {
+  const { api, call } = await startPod(t)
+  api.fault = ({ path }) => (path === ENDPOINTS ? { status: 403 } : undefined)
+  assert.equal(await call('on_start', 'primary'), 'status 403 (Endpoints orders)')
+  assert.match((await call('on_start', 'primary', { POD_IP: '' })) ?? '', /^POD_IP is not set/)
 })
