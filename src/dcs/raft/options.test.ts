@@ -62,14 +62,19 @@ test('TLS needs the authority and a certificate; the key may be in the file of t
   assert.match(problem({ cacert: '/ca', key: '/key' }), /need raft\.cert/)
 })
 
-test('3.8 addresses without a port and times that contradict each other are named', () => {
+test('3.8 the error for an address without a valid port names its key and value', () => {
   assert.match(problem({ self_addr: 'host' }), /raft\.self_addr: host is not of the form host:port/)
   assert.match(problem({ partner_addrs: ['a:99999'] }), /raft\.partner_addrs: a:99999/)
-  assert.match(
-    problem({ min_timeout: 0.2 }),
-    /min_timeout 0\.2 must be more than three times append_entries_period 0\.1 \(default\)/,
-  )
-  assert.match(problem({ max_timeout: 0.4, min_timeout: 0.4 }), /max_timeout 0\.4 must be more than min_timeout 0\.4/)
-  assert.match(problem({ connection_timeout: 1 }), /connection_timeout 1 must be at least max_timeout 1\.4 \(default\)/)
-  assert.equal(problem({ min_timeout: 0.5, connection_retry_time: 1 }), '')
+})
+
+test("3.8 the timeouts of Patroni's Raft are accepted in any combination, and change nothing", () => {
+  const timeouts = {
+    min_timeout: 0.2,
+    max_timeout: 0.1,
+    connection_timeout: 0.05,
+    append_entries_period: 1,
+    connection_retry_time: 0,
+    leader_fallback_timeout: 0.5,
+  }
+  assert.deepEqual(options(timeouts), options({}))
 })

@@ -1,6 +1,6 @@
 import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
-import { isTruthy, parseReal, textForm } from '../../cluster/text/values.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
 
@@ -18,17 +18,6 @@ export interface RaftOptions {
 export type RaftOptionsOutcome =
   | { readonly kind: 'options'; readonly options: RaftOptions }
   | { readonly kind: 'problems'; readonly problems: readonly Problem[] }
-
-/** Existing files may set them, so they are checked as ever; the timing of our own protocol is fixed. */
-const TIMES = {
-  min_timeout: 0.4,
-  max_timeout: 1.4,
-  connection_timeout: 3.5,
-  append_entries_period: 0.1,
-  connection_retry_time: 5,
-  leader_fallback_timeout: 30,
-} as const
-type Time = keyof typeof TIMES
 
 export function raftDataDir(section: JsonObject): string {
   return isTruthy(section['data_dir']) ? textForm(section['data_dir']) : '.'
@@ -49,7 +38,6 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   const selfAddress = address('self_addr', section['self_addr'])
   const bindAddress = address('bind_addr', section['bind_addr'])
   const partners = partnerList(section['partner_addrs']).flatMap((value) => address('partner_addrs', value) ?? [])
-  checkTimes(section, complain)
   const tls = tlsPaths(section, complain)
   if (problems.length > 0) return { kind: 'problems', problems }
   const bind = splitHostPort(bindAddress ?? selfAddress ?? '', 0)
@@ -85,30 +73,4 @@ function partnerList(value: Json | undefined): readonly Json[] {
 
 function isPort(text: string | null): boolean {
   return text !== null && /^\d{1,5}$/.test(text) && Number(text) > 0 && Number(text) < 65536
-}
-
-function checkTimes(section: JsonObject, complain: (key: string, message: string) => void): void {
-  const names = Object.keys(TIMES) as Time[]
-  if (!names.some((name) => section[name] !== undefined)) return
-  const value = (name: Time): number => parseReal(section[name]) ?? TIMES[name]
-  const shown = (name: Time): string => `${name} ${value(name)}${section[name] === undefined ? ' (default)' : ''}`
-  const rules: readonly (readonly [holds: boolean, first: Time, relation: string, second: Time])[] = [
-    [
-      value('min_timeout') > 3 * value('append_entries_period'),
-      'min_timeout',
-      'more than three times',
-      'append_entries_period',
-    ],
-    [value('max_timeout') > value('min_timeout'), 'max_timeout', 'more than', 'min_timeout'],
-    [value('connection_timeout') >= value('max_timeout'), 'connection_timeout', 'at least', 'max_timeout'],
-    [
-      value('leader_fallback_timeout') > value('append_entries_period'),
-      'leader_fallback_timeout',
-      'more than',
-      'append_entries_period',
-    ],
-  ]
-  for (const [holds, first, relation, second] of rules) {
-    if (!holds) complain(first, `raft: ${shown(first)} must be ${relation} ${shown(second)}`)
-  }
 }
