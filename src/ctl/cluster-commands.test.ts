@@ -141,8 +141,8 @@ test('8.9 pause --wait names members that wrote their key and still do not say s
 test('10 history in its forms', async () => {
   const history = [
     [1, 31457912, 'no recovery target specified'],
-    [2, 50331864, 'no recovery target specified', '2030-03-02T08:15:30.125527+00:00', 'db2'],
-    [3, 83886704, 'before 2030-03-02 09:00:00+00', '2030-03-02T09:52:26.948134+00:00', 'db1'],
+    [2, 58721416, 'no recovery target specified', '2030-03-02T08:15:30.125527+00:00', 'db2'],
+    [3, 92276152, 'before 2030-03-02 09:00:00+00', '2030-03-02T09:52:26.948134+00:00', 'db1'],
   ]
   const world = testWorld({ orders: { ...ORDERS, history } })
   assert.equal(
@@ -152,8 +152,8 @@ test('10 history in its forms', async () => {
 | TL |      LSN | Reason                        | Timestamp                        | New Leader |
 +----+----------+-------------------------------+----------------------------------+------------+
 |  1 | 31457912 | no recovery target specified  |                                  |            |
-|  2 | 50331864 | no recovery target specified  | 2030-03-02T08:15:30.125527+00:00 | db2        |
-|  3 | 83886704 | before 2030-03-02 09:00:00+00 | 2030-03-02T09:52:26.948134+00:00 | db1        |
+|  2 | 58721416 | no recovery target specified  | 2030-03-02T08:15:30.125527+00:00 | db2        |
+|  3 | 92276152 | before 2030-03-02 09:00:00+00 | 2030-03-02T09:52:26.948134+00:00 | db1        |
 +----+----------+-------------------------------+----------------------------------+------------+
 `,
   )

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { isOneHost, splitHostPort } from './host-port.ts'
 
 const CASES: readonly (readonly [string, string, string | null])[] = [
-  ['127.0.0.1,www.x,[fe80::1], ::1:5400', '127.0.0.1,www.x,fe80::1,::1', '5400'],
+  ['db.example,[2001:db8::7], ::1:6432', 'db.example,2001:db8::7,::1', '6432'],
   [':5432', '', '5432'],
   ['db', 'db', '5432'],
   ['0.0.0.0:6000', '0.0.0.0', '6000'],
