@@ -13,9 +13,14 @@ const FIRST_RELEASES: Readonly<Record<BackupToolName, ReadonlyMap<number, string
     [16, '2.46'],
     [17, '2.53.1'],
     [18, '2.55'],
+    // 2.59.0 and 2.59.1 know only the WAL of earlier betas.
+    [19, '2.59.2'],
   ]),
   'wal-g': new Map([[15, '2.0.1']]),
 }
+
+/** The makers of WAL-G test this release with PostgreSQL up to this version. Earlier releases may work with it too. */
+const WAL_G_TESTED = { release: [3, 0, 9], major: 18 } as const
 
 export type Support = { readonly kind: 'supported' | 'unknown' } | { readonly kind: 'too old'; readonly needed: string }
 
@@ -25,7 +30,8 @@ export function supportOf(tool: BackupToolName, version: string, major: number):
   // What is too old for one major version is too old for the later ones.
   const [, needed] = [...releases].findLast(([known]) => known <= major) ?? []
   if (needed !== undefined && isVersionBelow(version, needed.split('.').map(Number))) return { kind: 'too old', needed }
-  return { kind: major > Math.max(...releases.keys()) ? 'unknown' : 'supported' }
+  const isTested = tool === 'wal-g' && !isVersionBelow(version, WAL_G_TESTED.release)
+  return { kind: major > (isTested ? WAL_G_TESTED.major : Math.max(...releases.keys())) ? 'unknown' : 'supported' }
 }
 
 /** For an error of pgBackRest after an upgrade, which does not name the version as the cause. */
