@@ -17,7 +17,9 @@ const MEASURE_MS = 500
 /** Of a standby before its promotion. A wrong yes, as with replay lag, costs one cycle. */
 export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>): Promise<boolean> {
   const seen = await observation(c)
-  if (!seen || c.view.status.shutdownLsn !== undefined) return false
+  // A clean shutdown can leave a standby behind, as under `wal_sender_shutdown_timeout`.
+  const { shutdownLsn = Number.POSITIVE_INFINITY } = c.view.status
+  if (!seen || Math.max(seen.receivedLsn, seen.replayedLsn) >= shutdownLsn) return false
   const segmentOf = (position: number): number =>
     Math.floor(position / (seen.archiver?.segmentBytes ?? LEAST_SEGMENT_BYTES))
   if (seen.receivedLsn > 0) return segmentOf(seen.receivedLsn) > segmentOf(seen.replayedLsn)
