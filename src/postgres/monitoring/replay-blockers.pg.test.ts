@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { after, test } from 'node:test'
 import pg from 'pg'
+import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 
@@ -13,6 +14,14 @@ after(() => herd.removeAll())
 function hasPendingSigusr1(pid: number): boolean {
   const mask = /^ShdPnd:\s*(\w+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]
   return (BigInt(`0x${mask}`) & (1n << BigInt(constants.signals.SIGUSR1 - 1))) !== 0n
+}
+
+async function clientOf(member: TestMember): Promise<pg.Client> {
+  const { username, password } = member.config().postgresql.superuser
+  const client = new pg.Client({ host: '127.0.0.1', port: member.port, user: username ?? '', password: password ?? '' })
+  client.on('error', () => {})
+  await client.connect()
+  return client
 }
 
 test('a query that blocks replay is spared where max_standby_streaming_delay was raised, and otherwise ended at once', async () => {
@@ -32,15 +41,7 @@ test('a query that blocks replay is spared where max_standby_streaming_delay was
       event,
     )
   await setDelay('1h')
-  const { username, password } = standby.config().postgresql.superuser
-  const reader = new pg.Client({
-    host: '127.0.0.1',
-    port: standby.port,
-    user: username ?? '',
-    password: password ?? '',
-  })
-  reader.on('error', () => {})
-  await reader.connect()
+  const reader = await clientOf(standby)
   const isEnded = assert.rejects(reader.query('SELECT pg_sleep(600) FROM locked'))
   await waitsFor('PgSleep')
   await primary.ask('TRUNCATE public.locked')
@@ -69,4 +70,26 @@ test('a query that blocks replay is spared where max_standby_streaming_delay was
   }
   await isEnded
   await hasReplayed(standby, primary)
+})
+
+test('a cursor that pins a buffer against the replay of VACUUM is ended', async () => {
+  await leaveRoot()
+  const primary = await herd.primary()
+  await primary.ask(
+    'CREATE TABLE public.pinned WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 100) AS id',
+  )
+  // The rows are dead before the cursor has its snapshot, so only the pin conflicts.
+  await primary.ask('DELETE FROM public.pinned WHERE id > 50')
+  const standby = await herd.replicaOf(primary, 'node-2')
+  await standby.ask("ALTER SYSTEM SET max_standby_streaming_delay = '1h'")
+  await standby.ask('SELECT pg_reload_conf()')
+  await hasReplayed(standby, primary)
+  const reader = await clientOf(standby)
+  await reader.query('BEGIN; DECLARE open CURSOR FOR TABLE pinned; FETCH open')
+  await primary.ask('VACUUM public.pinned')
+  const waits = "SELECT true FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event_type LIKE 'Buffer%'"
+  await until(async () => (await standby.ask(waits)) === true, 'replay waits for the buffer')
+  await until(async () => (await standby.sql.unblockReplay(never, 'always')).length === 1, 'the session is terminated')
+  await hasReplayed(standby, primary)
+  await assert.rejects(reader.query('FETCH open'))
 })

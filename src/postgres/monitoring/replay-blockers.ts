@@ -8,7 +8,7 @@ const WAKE_AFTER_MS = [20, 80, 200]
 /**
  * Terminates the sessions that the startup process may be waiting for. PostgreSQL names them only for a lock; for the other recovery
  * conflicts these are the sessions with a snapshot or an open transaction. Version 12 has no wait event for a snapshot conflict.
- * pg_blocking_pids() knows nothing of the startup process.
+ * Version 19 has renamed the wait for a pinned buffer. pg_blocking_pids() knows nothing of the startup process.
  */
 export const TERMINATE_REPLAY_BLOCKERS = `SELECT a.pid, s.pid AS startup, pg_catalog.pg_terminate_backend(a.pid) AS terminated
 FROM pg_catalog.pg_stat_activity s, pg_catalog.pg_stat_activity a
@@ -18,7 +18,7 @@ WHERE s.backend_type = 'startup' AND a.backend_type = 'client backend' AND a.pid
       SELECT held.pid FROM pg_catalog.pg_locks held JOIN pg_catalog.pg_locks wanted USING (locktype, database, relation)
       WHERE wanted.pid = s.pid AND NOT wanted.granted AND held.granted)
     WHEN s.wait_event = 'RecoveryConflictSnapshot' THEN a.backend_xmin IS NOT NULL
-    WHEN s.wait_event = 'RecoveryConflictTablespace' OR s.wait_event_type = 'BufferPin' THEN a.xact_start IS NOT NULL
+    WHEN s.wait_event IN ('RecoveryConflictTablespace', 'BufferPin', 'BufferCleanup') THEN a.xact_start IS NOT NULL
     ELSE s.wait_event IS NULL AND pg_catalog.current_setting('server_version_num')::int < 130000 AND a.backend_xmin IS NOT NULL
   END`
 
