@@ -4,7 +4,7 @@ import { meaningOf } from '../kubernetes/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 
-/** An object in the API: the path of its kind and its names. */
+/** Identifies one object in the Kubernetes API. */
 export interface Reference {
   readonly apiVersion: string
   readonly kind: string
@@ -15,7 +15,7 @@ export interface Reference {
 export type ApiOutcome =
   | { readonly kind: 'done'; readonly object: JsonObject }
   | { readonly kind: 'absent' }
-  /** The API server will not do it; `reason`: what it says. */
+  /** The API server has rejected the request, and `reason` is its message. */
   | { readonly kind: 'refused'; readonly status: number; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
@@ -37,13 +37,13 @@ const PLURALS: Readonly<Record<string, string>> = {
   PodDisruptionBudget: 'poddisruptionbudgets',
 }
 
-/** Objects in one answer: all pods of a large site would be too much for it. */
+/** Lists come in pages of this size, because all pods of a large site would exceed the size limit of one response. */
 const PAGE = 250
 
-/** Under this name the API server knows which fields are ours. */
+/** The API server records this field manager as the owner of the fields that the operator applies. */
 const MANAGER = 'matriarch-operator'
 
-/** A list or watch of all Secrets must not bring their data. */
+/** Asks for metadata alone, because a list or watch of all Secrets must not transfer their data. */
 const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
   headers: { accept: `application/json;as=${as};g=meta.k8s.io;v=v1,application/json` },
 })
@@ -54,7 +54,7 @@ export function operatorMeaning(answer: Parameters<typeof meaningOf>[0] & { read
   return /typed patch object|webhook/.test(message) ? 'settled' : meaningOf(answer, [])
 }
 
-/** Objects of Kubernetes, whatever their kind. What we want of an object is applied on the server: fields of others stay. */
+/** Reads and writes Kubernetes objects of any kind. It uses server-side apply, which keeps the fields of other managers. */
 export class KubernetesApi {
   readonly #gateway: Gateway
 
@@ -66,13 +66,16 @@ export class KubernetesApi {
     return this.#call({ method: 'GET', path: pathOf(reference) }, budget)
   }
 
-  /** Makes the object be as `wanted` says; creates it where it is not there. @param manager its earlier fields that `wanted` lacks are removed */
+  /**
+   * Applies `wanted`, and creates the object if it is missing.
+   * @param manager the API server removes the fields that this manager applied earlier and that `wanted` lacks
+   */
   apply(wanted: JsonObject, budget: Budget, manager = MANAGER): Promise<ApiOutcome> {
     const request = patch(pathOf(referenceOf(wanted)), 'apply-patch+yaml', wanted)
     return this.#call({ ...request, query: { fieldManager: manager, force: 'true' } }, budget)
   }
 
-  /** Where it is there already, it stays as it is. */
+  /** If the object exists already, this returns it unchanged. */
   async create(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
     const reference = referenceOf(object)
     const path = collectionOf(reference)
@@ -80,7 +83,7 @@ export class KubernetesApi {
     return outcome.kind === 'refused' && outcome.status === 409 ? this.get(reference, budget) : outcome
   }
 
-  /** Whether the API server would create such an object, under another name. Nothing is stored. */
+  /** Asks in a dry run whether the API server would create the object. It uses another name, because the object may exist. */
   rehearse(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
     const trial = { ...object, metadata: { ...mapAt(object, 'metadata'), name: `${MANAGER}-trial` } }
     const path = collectionOf(referenceOf(object))
@@ -90,7 +93,7 @@ export class KubernetesApi {
     )
   }
 
-  /** @param part such as `status` */
+  /** @param part a subresource, such as `status` */
   merge(reference: Reference, changes: JsonObject, budget: Budget, part = ''): Promise<ApiOutcome> {
     return this.#call(
       patch(`${pathOf(reference)}${part === '' ? '' : `/${part}`}`, 'merge-patch+json', changes),
@@ -98,12 +101,12 @@ export class KubernetesApi {
     )
   }
 
-  /** Whether the API server would take these changes. Nothing is stored. */
+  /** Asks in a dry run whether the API server would accept these changes. */
   rehearseMerge(reference: Reference, changes: JsonObject, budget: Budget): Promise<ApiOutcome> {
     return this.#call({ ...patch(pathOf(reference), 'merge-patch+json', changes), query: { dryRun: 'All' } }, budget)
   }
 
-  /** @param uid only if it is still this one */
+  /** @param options `uid` makes the deletion fail if another object has taken the name */
   delete(reference: Reference, budget: Budget, options: { uid?: string; orphan?: boolean } = {}): Promise<ApiOutcome> {
     const body = {
       kind: 'DeleteOptions',
@@ -114,7 +117,10 @@ export class KubernetesApi {
     return this.#call({ method: 'DELETE', path: pathOf(reference), ...json(body) }, budget)
   }
 
-  /** @param namespace empty: in all of them. @returns why they are not known, as text */
+  /**
+   * @param namespace an empty name means all namespaces
+   * @returns the objects, or the reason for a failure
+   */
   async list(
     kind: WatchedKind,
     namespace: string,
@@ -145,7 +151,10 @@ export class KubernetesApi {
     }
   }
 
-  /** Tells each change after `revision`. Ends when the server ends it; whoever asks lists again then. @returns why, as text */
+  /**
+   * Passes each change after `revision` to `tell`, until the server ends the watch. The caller then has to list again.
+   * @returns the reason why the watch has ended
+   */
   async watch(
     kind: WatchedKind,
     at: { readonly namespace: string; readonly selector: Readonly<Record<string, string>>; readonly revision: string },
@@ -191,7 +200,7 @@ export class KubernetesApi {
 const EVENT_MAX = 8 * 1024 * 1024
 const REASON_MAX = 500
 
-/** They are most of an object's size, and a list may have thousands of objects. */
+/** Managed fields are most of an object's size, and a list may have thousands of objects. */
 function withoutManagedFields(object: JsonObject): JsonObject {
   const { managedFields: _, ...metadata } = mapAt(object, 'metadata')
   return { ...object, metadata }
@@ -219,7 +228,7 @@ export function referenceOf(object: JsonObject): Reference {
   }
 }
 
-/** A request that was not carried out, in words. */
+/** Describes a failed request for the status or the log. */
 export function troubleOf({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
   return `${kind} ${name}: ${outcome.kind === 'absent' ? 'not found' : outcome.reason}`
 }

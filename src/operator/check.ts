@@ -8,7 +8,10 @@ import { yamlValue } from './parts/yaml-value.ts'
 const INPUT_MAX = 256 * 1024 * 1024
 const USAGE_ERROR = 2
 
-/** `matriarch operator check`. It reads what kubectl has printed, so it needs no credentials and can change nothing. @returns the exit code */
+/**
+ * Runs `matriarch operator check`. It reads what kubectl has printed, so it needs no credentials and can change nothing.
+ * @returns the exit code
+ */
 export async function checkAdoption(settingsFile: string | undefined): Promise<number> {
   const refuse = (message: string): number => {
     process.stderr.write(`matriarch operator check: ${message}\n`)

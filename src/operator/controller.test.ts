@@ -13,7 +13,7 @@ import type { Reconciler } from './reconciler.ts'
 
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
-/** Its address is the name of its node. */
+/** The pod's IP address is the name of its node, so that the fake probe knows the node. */
 const pod = (name: string, node: string, labels: JsonObject): JsonObject => ({
   metadata: { namespace: 'a', name, uid: `uid of ${name}`, labels },
   spec: { nodeName: node },

@@ -30,9 +30,9 @@ interface Deps {
   readonly reconciler: Reconciler
   readonly vitals: Vitals
   readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
-  /** An empty name stands for all. */
+  /** An empty name means all namespaces. */
   readonly namespaces: readonly string[]
-  /** Only objects with this value of the annotation are this operator's; empty: those without it. */
+  /** This operator manages only the clusters whose controller annotation has this value. An empty value selects those without the annotation. */
   readonly controllerId: string
 }
 
@@ -42,16 +42,16 @@ const NODES = { apiVersion: 'v1', kind: 'Node' } as const
 const CONTROLLER = 'acid.zalan.do/controller'
 const LIST_MS = 30_000
 const PAUSE_MS = 2000
-/** For a pooler on a silent node. Later, that node may be back. */
+/** The deletion of a pooler pod on a silent node has a short deadline, because that node may be back later. */
 const DELETE_MS = 5000
-/** A watch that ends at once would list everything again and again. */
+/** Without this pause, a watch that ends at once would make the operator list everything in a tight loop. */
 const ROUND_MS = 1000
-/** For an installation whose RBAC is older than the operator. */
+/** A kind is polled at this interval if the installation's RBAC is older than the operator and forbids the watch. */
 const ROUND_MAX_MS = 60_000
 
 /**
- * Looks at a cluster when its manifest or one of its pods changes, when a node is drained or silent, and now and then. It keeps nothing that the API
- * server does not have: it can be killed at any moment, and there may be none for days while the agents go on by themselves.
+ * Reconciles a cluster when its manifest or one of its pods changes, when a node is drained or silent, and periodically. It keeps nothing that
+ * the API server does not have, so it can be killed at any moment. The agents go on without it, even for days.
  */
 export class Controller {
   readonly #deps: Deps
@@ -174,7 +174,7 @@ export class Controller {
     const { api, clock, log } = this.#deps
     let complaint = ''
     let roundMs = ROUND_MS
-    // In a function of its own, so that the objects are not held for as long as the watch lasts.
+    // This is a separate function, so that the listed objects can be garbage-collected while the watch lasts.
     const tellAll = async (): Promise<{ readonly revision: string } | ApiFailure> => {
       const listed = await api.listOrFailure(kind, namespace, selector, budgetOf(clock, LIST_MS, signal))
       if ('reason' in listed) return listed
@@ -195,7 +195,7 @@ export class Controller {
         continue
       }
       complaint = ''
-      // A drain may have evicted the operator before this one, and the lists come in any order.
+      // A drain may have evicted the previous operator, and the lists come in any order. So each list rechecks the cordoned nodes.
       if (!kind.isMetadataOnly) this.#lookAtNodes(this.#cordoned)
       const end = await api.watch(kind, { namespace, selector, revision: listed.revision }, tell, signal).catch(String)
       const isRefused = end.endsWith('status 403')
@@ -223,7 +223,7 @@ export class Controller {
     }
     this.#clusters.set(key, reference)
     this.#uids.set(key, textAt(object, 'metadata', 'uid'))
-    // What we write into the status ourselves is no reason to look again, except for the reports of the backup controller.
+    // The operator's own writes to the status cause no reconcile, except for the reports of the backup controller.
     const evidence = backupEvidence(mapAt(object, 'status'))
     const { uid, generation, deletionTimestamp, annotations, labels } = mapAt(object, 'metadata')
     const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations, labels, evidence])
@@ -231,7 +231,7 @@ export class Controller {
     if (this.#isNew(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
   }
 
-  /** In an event too: the owner of a cluster seldom reads the operator's log. */
+  /** The warning also becomes an Event, because the owner of a cluster seldom reads the operator's log. */
   async #warnOfLeftovers(reference: Reference, object: JsonObject): Promise<void> {
     const event = leftoversEvent(reference, this.#deps.settings)
     this.#deps.log.warning(`${keyOf(reference)} is deleted. ${event.message}`)
@@ -244,7 +244,7 @@ export class Controller {
     await api.create(eventObject(about, event, nowIso), budgetOf(clock, LIST_MS, new AbortController().signal))
   }
 
-  /** A Service drops an ending pod at once. If the pod runs after all, it serves its clients for the grace period, as in a drain. */
+  /** A Service drops a terminating pod at once. If the pod runs after all, it serves its clients for the grace period, as in a drain. */
   async #deletePooler(pod: PlacedPod): Promise<void> {
     const { api, clock, log } = this.#deps
     const { namespace, name, cluster, node, pooler } = pod
@@ -259,7 +259,7 @@ export class Controller {
     await this.#note({ ...CLUSTERS, namespace, name: cluster, uid: this.#uids.get(key) ?? '' }, event)
   }
 
-  /** Mappings are transitive, so any cluster may be concerned. */
+  /** Team mappings are transitive, so a changed PostgresTeam may affect any cluster. */
   #team(object: JsonObject, isGone: boolean): void {
     const name = `team ${keyOf(referenceOf(object))}`
     const { uid, generation } = mapAt(object, 'metadata')
@@ -277,7 +277,7 @@ export class Controller {
     this.#queue.add(key, cluster, 'urgent')
   }
 
-  /** Agents write into their pods with every cycle. Only what decides about a next step counts. */
+  /** Agents update their pod's annotation in every cycle, so only the fields that can change the next step cause a reconcile. */
   #pod(object: JsonObject, isGone: boolean): void {
     const labels = mapAt(object, 'metadata', 'labels')
     const { namespace, name } = namesOf(object)
@@ -338,7 +338,10 @@ export class Controller {
   }
 }
 
-/** Of a manifest that this operator has not seen before. Many new clusters at once must not hold up the change of one that runs. */
+/**
+ * Chooses the queue lane for a manifest that this process sees for the first time. Many new clusters at once must not delay a change to a
+ * running one.
+ */
 function firstLane(object: JsonObject): Lane {
   const { observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
   if (observedGeneration === undefined) return 'progress'

@@ -56,7 +56,7 @@ export class Provisioning {
   changes = 0
   readonly failures: string[] = []
 
-  /** @param work returns how much it has changed */
+  /** @param work returns the number of changes that it made */
   async attempt(subject: string, work: () => Promise<number | undefined>): Promise<void> {
     try {
       const changed = (await work()) ?? 0
@@ -68,8 +68,8 @@ export class Provisioning {
 }
 
 /**
- * Creates the users and databases of the manifest that the leader lacks, and gives the users the passwords of their Secrets.
- * @param passwords by user
+ * Creates the manifest's users and databases that the leader lacks, and gives the users the passwords of their Secrets.
+ * @param passwords by user name
  */
 async function syncDatabases(
   { manifest, settings, clock }: Pick<ReconcileScope, 'manifest' | 'settings' | 'clock'>,
@@ -105,17 +105,20 @@ async function syncDatabases(
   })
 }
 
-/** @param stored as in `pg_authid` @returns 1 if it has changed */
+/**
+ * @param stored the verifier in `pg_authid`
+ * @returns 1 if the password has changed, and otherwise 0
+ */
 export async function setPassword(client: Client, login: string, password: string, stored: string): Promise<number> {
   if (password === '' || isPasswordOf(stored, password)) return 0
-  // What the server stores, rather than the password: a statement may stand in its log.
+  // The statement carries a SCRAM verifier rather than the password, because the server may log it.
   const secret = scramSecret(password)
   if (secret === null) throw new Error(`the Secret of ${login} has a password with characters outside of ASCII`)
   await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(secret)}`)
   return 1
 }
 
-/** What belongs inside of the databases. The pooler comes first: its clients must not wait for an extension that is missing. */
+/** Provisions the inside of each database. The pooler's grant comes first, because its clients must not wait for a missing extension. */
 async function furnishDatabases(
   { spec: { pooler, prepared } }: Manifest,
   access: Access,
@@ -136,7 +139,7 @@ async function furnishDatabases(
   }
 }
 
-/** @returns how many were missing */
+/** @returns how many provisions were missing */
 export async function provide(client: Client, provisions: readonly Provision[]): Promise<number> {
   let made = 0
   for (const { isThere, make } of provisions) {
@@ -162,7 +165,7 @@ async function serverFacts(client: Client, roles: readonly Role[]): Promise<Serv
   }
 }
 
-/** Whether the server knows this password already: else it would be set, logged and replicated at each reconcile. */
+/** Compares the password with the stored verifier. Otherwise it would be set, logged and replicated in each reconcile. */
 function isPasswordOf(secret: string, password: string): boolean {
   const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(secret)?.[1]
   return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === secret

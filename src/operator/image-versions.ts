@@ -7,7 +7,10 @@ import { listOf, type Settings } from './core/settings.ts'
 
 const MAJORS = '/usr/lib/matriarch-image/majors'
 
-/** The major versions in `docker_image`. The operator can see them only if it runs that image itself. @returns none: not known */
+/**
+ * Finds the major versions in `docker_image`. The operator can see them only if it runs that image itself.
+ * @returns an empty list if they are not known
+ */
 export async function imageVersions(
   api: KubernetesApi,
   settings: Settings,

@@ -11,7 +11,7 @@ interface Deps {
   readonly log: Log
   /** The name of this operator's pod. */
   readonly identity: string
-  /** What the holder publishes on the Lease; `null` removes an entry. */
+  /** The holder publishes these on the Lease. A `null` removes an entry. */
   readonly annotations?: Readonly<Record<string, string | null>>
   readonly vitals?: Pick<Vitals, 'noteClaim'>
 }
@@ -22,7 +22,7 @@ const LEASE_MS = 30_000
 const WORK_MS = 20_000
 const ROUND_MS = 3000
 
-/** Of the operators that look after the same clusters one works, and the others wait: two would each take a member away. */
+/** Elects one of the operators that manage the same clusters, while the others stand by. Two at work would each take down a member. */
 export class Lease {
   readonly #deps: Deps
   readonly #reference: Reference
@@ -63,7 +63,10 @@ export class Lease {
     }
   }
 
-  /** Takes or renews it. @returns why not */
+  /**
+   * Takes or renews the Lease.
+   * @returns the reason for a failure, or `null`
+   */
   async #claim(deadline: Instant, signal: AbortSignal): Promise<string | null> {
     const { api, clock, identity, vitals, annotations } = this.#deps
     const noted = (trouble: string | null): string | null => {
@@ -94,7 +97,7 @@ export class Lease {
     return noted(written.kind === 'done' ? null : troubleOf(this.#reference, written))
   }
 
-  /** So that the next operator need not wait. */
+  /** Releases the Lease at shutdown, so that the next operator need not wait for it to expire. */
   async #release(): Promise<void> {
     const { api, clock, identity } = this.#deps
     const budget = budgetOf(clock, ROUND_MS, new AbortController().signal)

@@ -54,7 +54,10 @@ const START_MS = 60_000
 const END_MS = 1000
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
 
-/** The program `matriarch operator`. @returns the exit code */
+/**
+ * Runs `matriarch operator`.
+ * @returns the exit code
+ */
 async function perform(args: readonly string[]): Promise<number> {
   if (args[0] === 'definition') {
     process.stdout.write(`${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: definitions() }, null, 2)}\n`)
@@ -82,7 +85,7 @@ async function perform(args: readonly string[]): Promise<number> {
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
   const vitals = new Vitals(systemClock)
-  // No name with _PORT or _HOST: a kubelet sets such variables for the Services of the namespace.
+  // The variable's name has no _PORT or _HOST, because a kubelet sets such variables for the Services of the namespace.
   const address = process.env['OPERATOR_LISTEN']
   if (address) await serveVitals(address, vitals)
   const api = connect(log, end.signal)
@@ -98,7 +101,8 @@ async function perform(args: readonly string[]): Promise<number> {
   // Operators with the same clusters share a Lease.
   const share = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
   const versions = await imageVersions(api, settings, own, budgetOf(systemClock, START_MS, end.signal))
-  // The form of `kubectl matriarch ui` makes clusters without the annotation of a controller.
+  // Only the default operator publishes its versions, because the form of `kubectl matriarch ui` creates clusters without a controller
+  // annotation.
   const annotations = { [IMAGE_VERSIONS]: (controllerId === '' && versions.join()) || null }
   const lease = new Lease(
     { ...common, identity: hostname(), annotations },
@@ -145,7 +149,7 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
   return new KubernetesApi(gateway)
 }
 
-/** @returns `null` where they cannot be read: with the default ones every pod might be replaced */
+/** @returns `null` if the settings cannot be read, since falling back to the defaults might replace every pod */
 async function readSettings(api: KubernetesApi, own: string, log: Log, signal: AbortSignal): Promise<Settings | null> {
   const object = process.env['POSTGRES_OPERATOR_CONFIGURATION_OBJECT'] ?? ''
   const map = process.env['CONFIG_MAP_NAME'] ?? ''

@@ -1,6 +1,6 @@
 /*
- * A namespace that is deleted takes the operator's RoleBinding with it, and then the operator could never remove its finalizers. Kubernetes
- * waits five seconds before it empties such a namespace. The operator uses that time: everything of the clusters goes anyway.
+ * A deleted namespace takes the operator's RoleBinding with it, and then the operator could never remove its finalizers. Kubernetes waits five
+ * seconds before it empties such a namespace. The operator removes the finalizers in that time, since the clusters' objects go anyway.
  */
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
@@ -10,16 +10,13 @@ import { abandon } from './removal.ts'
 
 type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings'>
 
-/** A Role can grant `get` on its own namespace, but no `watch`. */
+/** The namespace is polled, because a Role can grant `get` on its own namespace but no `watch`. */
 const POLL_MS = 1500
-/** For an installation whose RBAC lacks that right. */
+/** The operator asks this rarely if its RBAC lacks that permission. */
 const REFUSED_MS = 60_000
 const REQUEST_MS = 10_000
 
-/**
- * @param clusters those of the namespace that this operator manages
- * @param terminating has the namespace for as long as it is being deleted
- */
+/** `clusters` lists those of the namespace that this operator manages. The set `terminating` holds the namespace while it is being deleted. */
 export async function followNamespace(
   deps: Deps,
   name: string,

@@ -22,59 +22,62 @@ import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 
 export interface ReachablePod extends Pod {
   readonly ip: string
-  /** It mounts the certificate of the cluster's own authority. A pod from before an adoption, or with `spec.tls`, has another. */
+  /** The pod mounts the certificate of the cluster's own CA. A pod from before an adoption, or with `spec.tls`, has another. */
   readonly hasOwnCertificate: boolean
   readonly hasRestTls: boolean
   readonly problems: readonly MemberProblem[]
-  /** Empty: its agent has published none. */
+  /** It is empty if the agent has published none. */
   readonly agentVersion: string
 }
 
-/** A cluster as it is: what Kubernetes and the agents say of it. */
+/** Holds what Kubernetes and the agents report about a cluster. */
 export interface Observation {
   readonly pods: readonly ReachablePod[]
   /** Why a node could not be read. */
   readonly unreadNodes: string | null
-  /** `null`: no agent answers. */
+  /** It is `null` if no agent answers. */
   readonly members: readonly Member[] | null
-  /** The agent of the leader, or of another member where there is none. */
+  /** The leader's agent, or another member's if there is no leader. */
   readonly agent: MatriarchClient | null
-  /** By name of the pod. */
+  /** The key is the pod's name. */
   readonly agents: ReadonlyMap<string, MatriarchClient>
   readonly restarts: readonly WaitingMember[]
   readonly isPaused: boolean
-  /** Of the PostgreSQL that runs, such as `17`. */
+  /** The major version of the running PostgreSQL, such as `17`. */
   readonly majorVersion: string | null
   readonly leader: ReachablePod | null
-  /** Of the members whose pods have the template as it is now. */
+  /** Only the members whose pods have the current template contribute these. */
   readonly problems: readonly MemberProblem[]
   readonly configuration: JsonObject | null
   /** Why the operator refuses the certificate of an agent that it has asked. */
   readonly distrust: string | null
-  /** `null`: a single member is not meant to fail over. */
+  /** It is `null` for a single member, which is not meant to fail over. */
   readonly failover?: Condition | null
-  /** `null`: no member is known to lead. */
+  /** It is `null` if no member is known to lead. */
   readonly verdict: WriteVerdict | null
 }
 
-/** On a pod: it is replaced in a rolling update. Zalando's operator leaves it on those that it has not replaced yet. */
+/** This annotation marks a pod for replacement. Zalando's operator leaves it on the pods that its rolling update has not replaced yet. */
 export const UPDATE_REQUIRED = 'zalando-postgres-operator-rolling-update-required'
 
 const AGENT_PORT = 8008
 const AGENT_MS = 3000
-/** Each agent that does not answer costs its time limit. */
+/** Only this many agents are asked, because each one that does not answer costs a timeout. */
 const ASKED_MAX = 5
-/** The most that Kubernetes keeps in annotations, where the configuration is. Parsed, an answer can take 30 times its size. */
+/**
+ * Kubernetes keeps at most this much in annotations, where the configuration is. The limit matters because a parsed answer can take 30 times
+ * its size.
+ */
 const ANSWER_MAX = 256 * 1024
 const KEEPS_DOWN = /^(cannot_|data_unusable|disk_full)/
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface Known {
-  /** As the API has them. */
+  /** These are the objects from the API. */
   readonly pods: readonly JsonObject[]
-  /** Of pods that need no replacement; `null`: not known. */
+  /** Pods of these revisions need no replacement. It is `null` if they are not known. */
   readonly revisions: readonly string[] | null
-  /** Of the agents' REST servers. */
+  /** The password of the agents' REST API. */
   readonly password: string
 }
 
@@ -92,7 +95,7 @@ export async function observe(
     .map((item) => ({ ...readPod(item, manifest.name, revisions, nodes), heldAs: heldAs(item, settings) }))
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
-  // A pod that is not ready may be cut off: it answers late, or with an old view.
+  // Ready pods are asked first, because one that is not ready may be cut off and answer late or with a stale view.
   const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
   const scope = { api, namespace: manifest.namespace, budget }
   const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(errorText) : null
@@ -157,9 +160,12 @@ interface RestTrust {
   readonly servername: string
 }
 
-/** What the REST certificates of a cluster are verified against. @throws when that is not known */
+/**
+ * Reads the CA and the server name against which a cluster's REST certificates are verified.
+ * @throws if the CA is not known
+ */
 export async function restTrust(scope: Scope, cluster: string): Promise<RestTrust> {
-  // A deleted Secret is not restored while the manifest is invalid.
+  // The CA's own Secret is the fallback, because a deleted Secret is not restored while the manifest is invalid.
   const ca =
     (await readData(scope, 'Secret', restSecret(cluster)))['ca.crt'] ||
     (await readData(scope, 'Secret', authoritySecret(cluster)))['tls.crt']
@@ -167,7 +173,10 @@ export async function restTrust(scope: Scope, cluster: string): Promise<RestTrus
   return { ca, servername: podsService(cluster) }
 }
 
-/** @param password for requests that change something: `agentPassword` has it @param tls `null`: the pod has plain HTTP */
+/**
+ * @param password only requests that change something need it
+ * @param tls `null` if the pod has plain HTTP
+ */
 export function agentAt(ip: string, password: string, tls: RestTrust | null): MatriarchClient {
   const url = `${tls ? 'https' : 'http'}://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
   return new MatriarchClient({
@@ -214,7 +223,7 @@ export function readPod(
   }
 }
 
-/** From the member key in the pod. An agent's topology is as old as its last cycle, up to `loop_wait`. */
+/** Reads the problems from the pod's member key, because an agent's topology is as old as its last cycle, up to `loop_wait`. */
 function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
   return parseProblems(valueAt(memberKeyOf(pod), 'problems'))
 }
@@ -240,7 +249,7 @@ function withReport(member: Member, state: Json, pods: readonly Pod[]): Member {
 
 const leads = (role: TopologyMember['role']): boolean => role === 'leader' || role === 'standby_leader'
 
-/** @param hasSource a leader runs, from which replicas can stream */
+/** @param hasSource whether a leader runs, from which replicas can stream */
 function readMember(member: TopologyMember, hasSource: boolean): Member {
   const { name, role, state, lag, problems, tags, unready_slots: slots } = member
   const isLeader = leads(role)
@@ -277,7 +286,7 @@ function waitingMembers({ members }: ClusterTopology): readonly WaitingMember[] 
     }))
 }
 
-/** By name. Without RBAC for nodes there are none. */
+/** Reads the pods' nodes by name. Without RBAC for nodes the map is empty. */
 async function readNodes(
   api: KubernetesApi,
   pods: readonly JsonObject[],

@@ -2,7 +2,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { WatchedKind } from './api.ts'
 import { textAt } from './core/fields.ts'
 
-/** Objects of a cluster whose deletion is noticed at once. */
+/** The operator watches these kinds, so that it notices at once when such an object of a cluster is deleted. */
 export const OWNED_KINDS: readonly WatchedKind[] = [
   { apiVersion: 'v1', kind: 'Service' },
   { apiVersion: 'v1', kind: 'Secret' },
@@ -18,7 +18,7 @@ export interface OwnedObject {
   readonly cluster: string
 }
 
-/** Tells of the changes and deletions among the objects of one watch, also of those that happen between two watches. */
+/** Reports changes and deletions among the objects of one kind, including those that happen between two watches. */
 export class OwnedObjects {
   readonly #kind: string
   readonly #clusterLabel: string
@@ -33,7 +33,7 @@ export class OwnedObjects {
 
   notice(object: JsonObject, isGone: boolean): void {
     const field = (...path: readonly string[]): string => textAt(object, 'metadata', ...path)
-    // Only these two have no status that changes all the time.
+    // Edits are noticed only for these two kinds, because the others have a status that changes all the time.
     const isEditNoticed = this.#kind === 'Secret' || this.#kind === 'Service'
     const now = {
       kind: this.#kind,

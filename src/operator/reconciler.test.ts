@@ -32,7 +32,7 @@ function created(key: string, body: unknown): JsonObject {
   return { data: Object.fromEntries(entries.map(([name, text]) => [name, btoa(text)])) }
 }
 
-/** A namespace with the manifest `shop` and these objects, by the end of their paths. It takes every write, and keeps none. */
+/** Fakes a namespace with the manifest `shop` and these objects, keyed by the end of their paths. It accepts every write, and stores none. */
 function site(more: JsonObject, objects: Readonly<Record<string, JsonObject | null>> = {}, metadata: JsonObject = {}) {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
   const object = {
@@ -91,13 +91,13 @@ for (const taken of [
   'pods/shop-1',
   'secrets/shop.tls',
 ])
-  test(`${taken} of an application is not changed, and the pods get no right to it`, async () => {
+  test(`${taken} of an application is not changed, and the pods get no permission for it`, async () => {
     const writes = await site(taken.startsWith('secrets') ? {} : TLS, { [taken]: {} }).writesOfLook()
     assert.doesNotMatch(writes, /^(roles|secrets)/m)
     assert.match(writes, /is not part of this cluster/)
   })
 
-test('another subPath would hide the data from each new pod: the StatefulSet stays', async () => {
+test('a changed subPath leaves the StatefulSet as it is, because it would hide the data from each new pod', async () => {
   const running = {
     'statefulsets/shop': statefulSet(site(TLS).manifest(), settings, { replicas: 2, firstConfiguration: '' }),
   }
@@ -129,18 +129,21 @@ test('the old manifest of a promoted standby cluster does not demote it', async 
   assert.equal(mock.callCount(), 1)
 })
 
-test('two users do not share a Secret, and so a password', async () => {
+test('two users whose Secrets would have the same name are refused', async () => {
   assert.match(await site({ users: { a_b: ['superuser'], 'a-b': [] } }).writesOfLook(), /spec.users.* a_b and a-b/)
 })
 
 for (const key of ['synchronous_mode', 'slots', 'standby_cluster', 'upgrade_in_place'])
-  test(`${key} in dynamicConfig is refused: it would be dropped without a word, or get around a safeguard`, async () => {
+  test(`${key} in dynamicConfig is refused, because it would be dropped silently or bypass a safeguard`, async () => {
     const writes = await site({ patroni: { dynamicConfig: { [key]: true } } }).writesOfLook()
     assert.match(writes, new RegExp(`spec.patroni.dynamicConfig.${key}\\b[^"]*cannot be set here`))
     assert.doesNotMatch(writes, /^(statefulsets|secrets|services|roles)/m)
   })
 
-/** Two members; `shop-0` leads on `node0`. @returns their objects, and the switchovers that are ordered */
+/**
+ * Fakes two members, of which `shop-0` leads on `node0`.
+ * @returns their objects, and the switchovers that the operator orders
+ */
 function members(t: TestContext, configuration: JsonObject = {}, problems: readonly JsonObject[] = []) {
   const agent = MatriarchClient.prototype
   const topology = [
@@ -176,7 +179,7 @@ for (const mistake of [INVALID, { tls: { secretName: 'own', caFile: 'missing' } 
 const UPGRADE = { step: 1, phase: 'preparing', leader: 'shop-0', old: { major: 17, system: '1' }, new: { major: 18 } }
 
 for (const configuration of [{ synchronous_mode: 'quorum' }, { upgrade_in_place: UPGRADE }])
-  test(`a mistake in the manifest does not get around ${Object.keys(configuration).join()} in a drain`, async (t) => {
+  test(`a mistake in the manifest does not let a drain bypass ${Object.keys(configuration).join()}`, async (t) => {
     const { objects, switchovers } = members(t, configuration)
     await site(INVALID, { ...objects, ...DRAIN }).writesOfLook()
     assert.deepEqual(switchovers(), [])
@@ -265,7 +268,7 @@ test('a leader that gives no verdict is Writable only when its promotion has end
   assert.match(await writesWith('primary'), /"type":"Writable","status":"True"/)
 })
 
-test('while a change spreads, a new complaint is named at once, and one from before the change is not', async (t) => {
+test('while a change spreads, the status reports a new problem at once, but not one from before the change', async (t) => {
   const spec = { ...TLS, postgresql: { version: '17', parameters: { work_mem: 'lots' } } }
   const problem = { code: 'parameter_refused', text: 'no such parameter or value: work_mem' }
   const changed = site(spec, members(t, { ttl: 30 }, [problem]).objects)
@@ -324,7 +327,7 @@ test('a deleted cluster is removed only with the annotations that the settings d
   }
 })
 
-test('a step that uses up its time, or throws, keeps neither the status nor a drain from going on', async (t) => {
+test('a step that times out or throws blocks neither the status nor a drain', async (t) => {
   for (const throws of [false, true]) {
     const { objects, switchovers } = members(t)
     const { deps, call, writesOfLook } = site(TLS, { ...objects, ...DRAIN })
@@ -367,7 +370,7 @@ test('a system password is never invented for existing data: it is restored, or 
   assert.match(await site(TLS, { ...objects, ...applied }).writesOfLook(), /^secrets .*"password":"as before"/m)
 })
 
-test('a guard against deletion gets the finalizer that it needs, and no owner reference', async () => {
+test('a cluster with deletion protection gets the finalizer, and its objects get no owner reference', async () => {
   const given = { enable_finalizers: false, enable_owner_references: true }
   const open = await site(TLS).writesWith(given)
   assert.doesNotMatch(open, /finalizers/)
@@ -399,7 +402,7 @@ test('an infrastructure role gets a Secret with its password, and cannot replace
   assert.match(writes, /postgres is a system user/)
 })
 
-test('a logical backup is a CronJob without keys in it; switched off, it is deleted', async () => {
+test('a logical backup is a CronJob that contains no keys, and switching it off deletes the CronJob', async () => {
   const given = { logical_backup_docker_image: 'dumper', logical_backup_s3_secret_access_key: 'hidden' }
   const writes = await site({ ...TLS, enableLogicalBackup: true, logicalBackupSchedule: '7 7 * * *' }).writesWith(given)
   assert.match(writes, /^cronjobs\/logical-backup-shop .*"schedule":"7 7 \* \* \*"/m)
@@ -408,7 +411,7 @@ test('a logical backup is a CronJob without keys in it; switched off, it is dele
   assert.match(await site(TLS, job).writesWith(given), /^cronjobs\/logical-backup-shop .*DeleteOptions/m)
 })
 
-test("a new password for a user of a cluster with data is an event: the user's Secret may have been deleted", async () => {
+test("a new password for a user of a cluster with data causes an Event, because the user's Secret may have been deleted", async () => {
   const spec = { ...TLS, users: { app: [] } }
   const missing = { 'secrets/app.shop.credentials.postgresql.acid.zalan.do': null }
   const store = { metadata: { labels: { 'cluster-name': 'shop' }, annotations: { initialize: '1' } } }
@@ -418,7 +421,7 @@ test("a new password for a user of a cluster with data is an event: the user's S
   assert.doesNotMatch(await site(spec, { 'configmaps/shop-config': store }).writesOfLook(), event)
 })
 
-/** A node whose condition Ready has had this status for so many seconds. */
+/** Builds a node whose condition Ready has had this status for `forS` seconds. */
 function nodeObject(i: number, status: string, forS: number): Readonly<Record<string, JsonObject>> {
   const ready = { type: 'Ready', status, lastTransitionTime: new Date(clock.wallMs() - forS * 1000).toISOString() }
   return { [`/api/v1/nodes/node${i}`]: { metadata: { name: `node${i}` }, status: { conditions: [ready] } } }
@@ -465,7 +468,7 @@ for (const [what, ofLeader, ofReplica, code, count] of [
 
 const SHOP = { apiVersion: API_VERSION, kind: 'postgresql', namespace: 'a', name: 'shop' }
 
-/** A namespace in which Kubernetes has observed the StatefulSet, and the operator runs no SQL. */
+/** Fakes a namespace in which Kubernetes has observed the StatefulSet, and the operator runs no SQL. */
 function settledSite(t: TestContext, nodes: Readonly<Record<string, JsonObject>>, spec: JsonObject = TLS) {
   const { objects, switchovers } = members(t, dynamicConfiguration(site(TLS).manifest(), settings))
   reports(t, { verdict: { code: 'writable', sentence: 'shop-0 leads.' } })
@@ -520,7 +523,7 @@ test('evictions leave one replica where commits need it, and no other cluster ha
 
 const WRITABLE = { verdict: { code: 'writable', sentence: 'shop-0 leads, for 2 min.' } }
 
-/** The status and the message of a condition that was written. */
+/** Returns the status and the message of a condition that the operator has written. */
 function conditionIn(writes: string, type: string): string | undefined {
   return new RegExp(`"type":"${type}","status":"(\\w+)","reason":"\\w+","message":"([^"]*)"`)
     .exec(writes)
@@ -557,7 +560,7 @@ test('the leader of a standby cluster is not Writable, and the cluster is health
   assert.match(writes, /"phase":"Healthy"/)
 })
 
-test('the member key of a leader that does not answer proves no writes', async (t) => {
+test('Writable is unknown while the leader does not answer, whatever its member key says', async (t) => {
   const { objects } = members(t)
   t.mock.method(MatriarchClient.prototype, 'state', () => Promise.reject(new Error('no answer')))
   assert.match(
@@ -566,7 +569,7 @@ test('the member key of a leader that does not answer proves no writes', async (
   )
 })
 
-test('a primary that its Service does not lead to is not Writable', async (t) => {
+test("a primary that is missing from its Service's endpoints is not Writable", async (t) => {
   const { objects } = members(t)
   reports(t, WRITABLE)
   const writesWith = (subset: JsonObject): Promise<string> =>
@@ -673,7 +676,7 @@ test('an operator that cannot list budgets makes none for the standby, and drops
   assert.doesNotMatch(await writesWith(500, { [STANDBY_BUDGET]: OUR_BUDGET }), /^poddisruptionbudgets\S*shop\.standby/m)
 })
 
-test('a primary without the lock, as in a pause, is not Writable while its Service leads nowhere', async (t) => {
+test('a primary without the lock, as in a pause, is not Writable while its Service has no endpoints', async (t) => {
   const { objects } = members(t)
   const topology = [{ name: 'shop-0', role: 'replica', state: 'running' }]
   t.mock.method(MatriarchClient.prototype, 'cluster', async () => ({ members: topology, pause: true }))
@@ -716,7 +719,7 @@ test('the agents learn the zones of the nodes that are their sites, and nothing 
   assert.deepEqual(await patchesWith(['a', 'b'], {}, 'node', TLS), [])
 })
 
-test('a drain that a label holds up is named: that of a copy under way, or of a leader that is gone', async (t) => {
+test('the status reports a drain that is blocked by the label of a running copy or of a leader that is gone', async (t) => {
   const { objects } = members(t)
   const topology = [{ name: 'shop-1', role: 'replica', state: 'stopped' }]
   t.mock.method(MatriarchClient.prototype, 'cluster', async () => ({ members: topology }))

@@ -64,16 +64,16 @@ type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'working
 
 const NO_IMAGE = 'no image is named: set docker_image in the settings of the operator, or spec.dockerImage'
 
-/** For the objects of a cluster. Short, since a drain and the status wait behind a request that hangs. */
+/** This deadline for applying a cluster's objects is short, since a drain and the status wait behind a request that hangs. */
 const OBJECTS_MS = 30_000
-/** For SQL and volumes, and again for the step that follows, such as a switchover. */
+/** This deadline covers SQL and volumes, and begins again for the step that follows, such as a switchover. */
 const RECONCILE_MS = 120_000
-/** Until the next reconcile while something is under way. */
+/** The next reconcile comes this soon while something is under way. */
 const SOON_MS = 2000
-/** Until the next reconcile after a failure. */
+/** The next reconcile comes this long after a failure. */
 const RETRY_MS = 9000
 
-/** Makes one cluster as its manifest says. Each call reads everything anew and takes at most one step that members notice. */
+/** Brings one cluster in line with its manifest. Each call reads everything anew and takes at most one step that members notice. */
 export class Reconciler {
   readonly #deps: Deps
   readonly #recent: RecentWork
@@ -82,21 +82,21 @@ export class Reconciler {
   /** Namespaces that are being deleted. Their clusters must not get the finalizer back. */
   readonly terminating = new Set<string>()
 
-  /** @param namespaces that the operator watches; an empty name stands for all */
+  /** @param namespaces those that the operator watches; an empty name means all */
   constructor(deps: Deps, namespaces: readonly string[] = ['']) {
     this.#deps = deps
     this.teams = new TeamDirectory({ ...deps, namespaces })
     this.#recent = new RecentWork(deps.clock)
   }
 
-  /** An object of the cluster with this uid has changed or is gone: the next reconcile applies it again. */
+  /** An object of the cluster with this UID has changed or is gone, so the next reconcile has to apply it again. */
   forget(uid: string, object: Pick<Reference, 'kind' | 'name'>): void {
     this.#recent.forget(workKey(uid, object))
     if (object.kind !== 'Secret') return
     for (const work of ['certificates', 'REST certificate']) this.#recent.forget(`${uid} ${work}`)
   }
 
-  /** @returns when to reconcile again, in milliseconds; `null`: when something changes */
+  /** @returns the milliseconds until the next reconcile, or `null` to wait for a change */
   async reconcile(reference: Reference, signal: AbortSignal): Promise<number | null> {
     const { api, clock, log, settings } = this.#deps
     const scope = { ...this.#deps, recent: this.#recent, budget: budgetOf(clock, RECONCILE_MS, signal) }
@@ -109,7 +109,7 @@ export class Reconciler {
     if (this.terminating.has(reference.namespace)) return RETRY_MS
     const { object } = found
     const report = new Report(scope, object)
-    // A manifest with a mistake can be deleted too. A protected cluster is reconciled as before.
+    // The deletion comes before the parsing, so that an invalid manifest can be deleted too. A protected cluster is reconciled as before.
     if (textAt(object, 'metadata', 'deletionTimestamp') !== '' && deletionAwaits(object, settings).length === 0) {
       const obstacle = await remove(scope, object)
       if (obstacle === null) return null
@@ -141,14 +141,14 @@ function withTime<T extends Pick<ReconcileScope, 'clock' | 'budget'>>(scope: T, 
   return { ...scope, budget: budgetOf(scope.clock, limitMs, scope.budget.signal) }
 }
 
-/** What the pods depend on, once it is in place. */
+/** Holds what the pods depend on, once it is in place. */
 interface Foundation {
   readonly store: Store
   readonly pods: readonly JsonObject[]
   readonly set: StatefulSetState
   readonly connections: Connections
   readonly stoppedWith: number
-  /** By user. */
+  /** Maps each login to its password. */
   readonly known: ReadonlyMap<string, string>
   readonly secrets: Omit<UserSecrets, 'passwords'>
   readonly system: SystemPasswords
@@ -156,9 +156,9 @@ interface Foundation {
 }
 
 /**
- * Secrets, RBAC, Services and the StatefulSet.
+ * Applies the Secrets, RBAC, Services and the StatefulSet.
  * @param lastVersion the major version that was last seen running
- * @returns why the pods cannot follow the manifest, as text
+ * @returns what is in place, or a text that says why the pods cannot follow the manifest
  */
 async function keepFoundation(
   scope: ReconcileScope,
@@ -218,8 +218,8 @@ async function keepFoundation(
 }
 
 /**
- * Everything that the cluster consists of, and then the next step for its members.
- * @returns when to reconcile again; as text: why this reconcile has ended early
+ * Applies all objects of the cluster, and then takes the next step for its members.
+ * @returns when to reconcile again, or a text that says why this reconcile has ended early
  */
 async function make(
   given: ReconcileScope,
@@ -250,7 +250,7 @@ async function make(
     { password: system.agent, previous: applied?.previousAgent || applied?.agent || '' },
     scope.budget.signal,
   )
-  // What follows can wait for a lost leader, and the whole status comes after it.
+  // `Writable` is updated first, because the following work may hang on a lost leader, and the full status comes only after it.
   await report.tell((previous, now) => endOfWrites(seen, previous, now))
   if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return SOON_MS
   return advance(scope, report, { ...foundation, seen, failures, directory })
@@ -263,7 +263,7 @@ interface ClusterState extends Foundation {
   readonly directory: TeamDirectory
 }
 
-/** The parts that need the members, the status, and at most one step. No failure of a part stops another. */
+/** Reconciles the parts that need running members, writes the status, and takes at most one step. No failure of a part stops another. */
 async function advance(scope: ReconcileScope, report: Report, state: ClusterState): Promise<number | null | string> {
   const { manifest, clock } = scope
   const { seen } = state
@@ -297,7 +297,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   const facts = { ...seen, ...parts.status, nodes, majorVersion, manifest, step, failures }
   // Without an answer from the agents, nothing is known about pending restarts.
   const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
-  // Before the step: a switchover is answered when it is over.
+  // The status is written before the step, because a switchover request returns only when the switchover is over.
   await report.tell(
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
@@ -305,10 +305,11 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   const isTaken = await takeStep(last, report, state, step, judged)
   if (!isTaken || failures.length > 0) return RETRY_MS
   if (waitsFor(facts) !== null) return SOON_MS
-  // Only in a cluster that is well, so that a new password works at once.
+  // Passwords rotate only in a healthy cluster, so that a new one works at once.
   const rotated = await rotatePasswords(last, state.secrets.references)
   if (rotated) return typeof rotated === 'string' ? rotated : 0
-  // A kubelet can report a pod as ready on a node that is not, and then no event ends the node's minute or tells of its return.
+  // A kubelet can report a pod as ready on a node that is not. No watched object then shows that the node counts as lost or is back, so this
+  // polls.
   if (seen.pods.some(({ node }) => isNotReady(node))) return SOON_MS
   return writesRecheckMs(seen.verdict) ?? failoverRecheckMs(report.status, last.clock.wallMs()) ?? parts.againMs
 }
@@ -329,7 +330,7 @@ interface Parts {
   readonly againMs: number | null
 }
 
-/** Disruption budgets, dynamic configuration, volumes, passwords, databases, team roles, poolers and optional objects. */
+/** Reconciles disruption budgets, dynamic configuration, volumes, passwords, databases, team roles, poolers and optional objects. */
 async function keepParts(
   scope: ReconcileScope,
   report: Report,
@@ -347,7 +348,7 @@ async function keepParts(
     { ...seen, contents },
     report,
   )
-  // SQL can hang for minutes, and a drain or a full disk waits.
+  // A drain skips the SQL, which can hang for minutes. For the same reason the volumes have grown before it.
   const isDraining = drainStep(members).kind === 'switchover'
   const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
   const hasNewPassword = isDraining ? false : await applySystemPasswords(scope, seen, applied, state.system, areCurrent)
@@ -356,7 +357,7 @@ async function keepParts(
     isDraining || hasNewPassword
       ? null
       : ((await keepDatabases(scope, seen, known)) ?? (await runBootstrapSql(scope, seen, known, report)))
-  // Without a leader it only says whether the cluster has team roles.
+  // Without a leader, `keepTeamRoles` runs no SQL and only says whether the cluster has team roles.
   const forTeams = isDraining || hasNewPassword ? { leader: null, members: null } : seen
   const teams = await keepTeamRoles(withTime(scope, OBJECTS_MS), state.directory, forTeams, known)
   const rest = withTime(scope, OBJECTS_MS)
@@ -375,7 +376,7 @@ async function keepParts(
     refusedFields: typeof configured === 'string' ? [] : refusedFields(manifest, configured.problems),
     failedObjects: [...ofBudgets.failures, ...optional],
     protects: ofBudgets.protects,
-    // The new pod of an older template would start with the password that the server has not got.
+    // After a failed password change no pod is replaced, because one of an older template would start with a password that the server lacks.
     hold: typeof hasNewPassword === 'string' ? { kind: 'wait', reason: hasNewPassword } : connections.hold,
     isSpreading: typeof configured === 'string' || configured.isSpreading,
     againMs: ofTeams === null ? volumes.againMs : Math.min(ofTeams, volumes.againMs ?? ofTeams),

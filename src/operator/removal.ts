@@ -10,7 +10,7 @@ import { NETWORK_POLICY } from './core/objects/network-policy.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import { foreignSecretLabels, secretReference } from './secrets.ts'
 
-/** Kubernetes keeps an object with it until we have removed what belongs to the cluster. */
+/** Kubernetes keeps an object with this finalizer until the operator has removed what belongs to the cluster. */
 const FINALIZER = 'postgres-operator.acid.zalan.do'
 
 type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
@@ -25,14 +25,17 @@ export async function keepFinalizer(scope: Scope, object: JsonObject): Promise<s
   return setFinalizers(scope, object, [...finalizers, FINALIZER])
 }
 
-/** Everything of a cluster that is being deleted, pods first: an agent that still runs would make its objects anew. @returns what it waits for */
+/**
+ * Deletes all objects of a deleted cluster. The pods go first, because an agent that still runs would create its objects again.
+ * @returns what the deletion waits for
+ */
 export async function remove(scope: Scope, object: JsonObject): Promise<string | null> {
   const { api, log, settings, budget } = scope
   const { namespace, name } = referenceOf(object)
   const finalizers = listAt(object, 'metadata', 'finalizers')
   if (!finalizers.includes(FINALIZER)) return null
   const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
-  // The finalizer is there for a guard alone, or from earlier settings.
+  // The finalizer is there only for deletion protection, or from earlier settings, so nothing is deleted.
   if (!settings.enable_finalizers) return setFinalizers(scope, object, others)
   const stopped = await deleteAll(scope, object, [
     ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),
@@ -63,7 +66,10 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
   return obstacle
 }
 
-/** For a cluster whose namespace is being deleted. Kubernetes deletes its objects there, and asks no guard. */
+/**
+ * Removes the finalizer of a cluster whose namespace is being deleted. Kubernetes deletes its objects there, regardless of deletion
+ * protection.
+ */
 export async function abandon(scope: Scope, reference: Reference): Promise<void> {
   const found = await scope.api.get(reference, scope.budget)
   const finalizers = found.kind === 'done' ? listAt(found.object, 'metadata', 'finalizers') : []
@@ -75,7 +81,7 @@ export async function abandon(scope: Scope, reference: Reference): Promise<void>
   else scope.log.warning(`${about}: ${trouble}`)
 }
 
-/** Objects for which the operator may lack a CRD or RBAC. It has made none of them then. */
+/** The operator may lack a CRD or RBAC for these objects. That is no error, because it has then created none of them. */
 async function deleteOptional({ api, settings, budget }: Scope, object: JsonObject): Promise<string | null> {
   const manifest = referenceOf(object)
   const references: Reference[] = [POD_MONITOR, NETWORK_POLICY].map((kind) => ({ ...manifest, ...kind }))
@@ -105,7 +111,7 @@ async function deleteOptional({ api, settings, budget }: Scope, object: JsonObje
   return null
 }
 
-/** Objects with the labels of the cluster. */
+/** Deletes the objects of these kinds that have the cluster's labels. */
 async function deleteAll(
   { api, settings, budget }: Scope,
   object: JsonObject,

@@ -17,7 +17,10 @@ export type SecretData = Readonly<Record<string, string>>
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
 const LENGTH = 64
 
-/** What the REST servers of the agents ask of requests that change something. @returns why it is not known, as text */
+/**
+ * Reads or creates the passwords of the agents' REST API, for the operator and for routers.
+ * @returns the passwords, or a text that says why they are not known
+ */
 export async function agentPassword(
   scope: Scope,
   applied: AppliedPasswords | null,
@@ -34,7 +37,7 @@ export async function agentPassword(
     : `Secret ${name} has no password`
 }
 
-/** On Secrets in another namespace, in place of the cluster's labels: a cluster of the same name there would delete them. */
+/** Secrets in another namespace have these labels in place of the cluster's, because a cluster of the same name there would delete them. */
 export function foreignSecretLabels({
   namespace,
   name,
@@ -43,9 +46,9 @@ export function foreignSecretLabels({
 }
 
 /**
- * Reads a Secret of the cluster; creates it where it is missing.
- * @param make its data; as text: why it must not be created
- * @returns what went wrong, as text
+ * Reads a Secret of the cluster, and creates it if it is missing.
+ * @param make returns its data, or a text that says why it must not be created
+ * @returns the data, or a text that says what went wrong
  */
 export async function ensureSecret(
   scope: Scope,
@@ -68,7 +71,7 @@ export async function ensureSecret(
   return trouble ?? secretData(outcome.object)
 }
 
-/** A field manager of its own: it removes what is no longer inherited, and never the data. */
+/** The metadata have their own field manager, so that an apply removes what is no longer inherited but never the data. */
 const METADATA_MANAGER = 'matriarch-operator-metadata'
 
 /** Gives a Secret of the cluster the metadata that the settings hand on. @returns what went wrong */
@@ -81,7 +84,7 @@ export function inherit(
   const hadSome = listAt(secret, 'metadata', 'managedFields').some((one) => textAt(one, 'manager') === METADATA_MANAGER)
   if (!hadSome && !labels && Object.keys(added).length === 0) return Promise.resolve(null)
   const { apiVersion, kind, namespace, name } = reference
-  // With the uid, a Secret that was just deleted is not created empty.
+  // The UID keeps the apply from recreating, without data, a Secret that was just deleted.
   const uid = textAt(secret, 'metadata', 'uid')
   const metadata = { ...added, namespace, name, uid, labels: { ...mapAt(labels), ...labelsOf(manifest, settings) } }
   return recent.unlessDone(`${manifest.uid} metadata ${name}`, metadata, async () => {
@@ -90,7 +93,10 @@ export function inherit(
   })
 }
 
-/** Other entries stay. @returns what went wrong */
+/**
+ * Sets these entries of a Secret and keeps the others.
+ * @returns what went wrong
+ */
 export async function updateSecret(
   { api, manifest, budget }: Pick<Scope, 'api' | 'budget'> & { readonly manifest: Pick<Manifest, 'namespace'> },
   name: string,

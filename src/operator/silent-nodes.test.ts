@@ -41,14 +41,14 @@ test('a node that answers costs one probe in a round, however many pods it has',
   assert.equal((await watching(t, 'm1@a m2@a m3@a p1@a m4@b')).seen.probes, 2)
 })
 
-test('the members of a lost node are reported within 5 s, and not for ever', async (t) => {
+test('the members of a lost node are reported within 5 s, and the reports end after a while', async (t) => {
   const { lose } = await watching(t, 'm1@a m2@a m3@b')
   assert.deepEqual((await lose('m1 m2', 5000)).members.toSorted(), ['m1', 'm2'])
   const reports = (await lose('m1 m2', 120_000)).members.length
   assert.equal((await lose('m1 m2', 30_000)).members.length, reports)
 })
 
-test('a pooler on a lost node is given up within 8 s, and once', async (t) => {
+test('a pooler pod on a lost node is reported as lost within 8 s, and only once', async (t) => {
   const { lose } = await watching(t, 'm1@a p1@a p2@b m2@c')
   assert.deepEqual((await lose('m1 p1', 8000)).poolers, ['p1'])
   assert.deepEqual((await lose('m1 p1', 60_000)).poolers, ['p1'])
@@ -74,7 +74,7 @@ test('a pooler stays through a short silence, and on a node that has never answe
   assert.deepEqual((await never.lose('p1', 30_000)).poolers, [])
 })
 
-test('a route that is missing for a moment costs no pooler, although its probes fail at once', async (t) => {
+test('no pooler is deleted for a route that is missing for a moment, although its probes fail at once', async (t) => {
   const { lose } = await watching(t, 'p1@a p2@b', new Set(), true)
   await lose('p1', 5000)
   assert.deepEqual((await lose('', 30_000)).poolers, [])
@@ -91,7 +91,7 @@ test('pods that a new list lacks are forgotten', async (t) => {
   )
 })
 
-test('a host answers whether it accepts or refuses, and not after the time is over', async (t) => {
+test('a host counts as answering if it accepts or refuses the connection before the deadline', async (t) => {
   const server = createServer((socket) => socket.destroy())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const { port } = server.address() as AddressInfo

@@ -1,9 +1,9 @@
 /**
- * Kubernetes needs most of a minute to notice a node that has lost power, and until then no watched object changes. So the operator
- * probes the nodes of its pods: one TCP connection for each node and round, however many clusters run there.
+ * Kubernetes needs most of a minute to notice a node that has lost power, and until then no watched object changes. So the operator probes the
+ * nodes of its pods, with one TCP connection for each node and round, however many clusters run there.
  *
- * A silence may be the operator's own. So a node counts only if it has answered before, and a pooler is given up only while at least
- * half of the nodes answer, and another pod of the same pooler does.
+ * The operator itself may be the one that is cut off. So a node counts only if it has answered before, and a pooler pod is given up only while
+ * at least half of the nodes answer, and another pod of the same pooler does.
  */
 import { connect } from 'node:net'
 import type { JsonObject } from '../cluster/text/json.ts'
@@ -15,9 +15,9 @@ export interface PlacedPod {
   readonly name: string
   readonly cluster: string
   readonly node: string
-  /** Empty: no Service would count it as ready. */
+  /** It is empty if the pod is not ready or is terminating. */
   readonly ip: string
-  /** `null`: it is a member. */
+  /** It is `null` for a member. */
   readonly pooler: { readonly name: string; readonly uid: string } | null
 }
 
@@ -33,12 +33,12 @@ interface Deps {
 }
 
 const ROUND_MS = 2000
-/** Linux repeats a lost request for a connection after 1 s. */
+/** The timeout covers one retransmission, which Linux sends 1 s after a lost SYN. */
 const PROBE_MS = 1500
 const POOLER_LOST_ROUNDS = 2
 /** By then Kubernetes has marked the pods of a lost node, so the silence has another cause. */
 const RECENT_ROUNDS = 30
-/** The agent's. No pooler listens there, so its kernel answers, however busy PgBouncer is. */
+/** This is the agent's port. No pooler listens there, so a pooler's kernel answers, however busy PgBouncer is. */
 const PORT = 8008
 
 export class SilentNodes {
@@ -61,7 +61,10 @@ export class SilentNodes {
     else this.#pods.set(key, pod)
   }
 
-  /** Before a new list: a pod may have been deleted between two watches. @param namespace empty: all */
+  /**
+   * The controller calls this before it lists again, because a pod may have been deleted between two watches.
+   * @param namespace an empty name means all namespaces
+   */
   forgetPods(namespace: string, kind: 'members' | 'poolers'): void {
     for (const [key, pod] of this.#pods) {
       if ((namespace === '' || pod.namespace === namespace) && (pod.pooler ? 'poolers' : 'members') === kind)
@@ -84,7 +87,7 @@ export class SilentNodes {
     for (const pod of ready) {
       const here = byNode.get(pod.node) ?? []
       byNode.set(pod.node, here)
-      // Members first: a NetworkPolicy has to let the operator reach them.
+      // Members are probed first, because any NetworkPolicy has to let the operator reach them.
       if (pod.pooler) here.push(pod)
       else here.unshift(pod)
     }
@@ -115,7 +118,7 @@ export class SilentNodes {
     if (await this.#answers(others, signal)) this.#deps.poolerIsLost(pod)
   }
 
-  /** Whether any of them does. Each probe has its own signal, since a node can have hundreds of pods. */
+  /** Tells whether any of the pods answers. Each probe has its own signal, since a node can have hundreds of pods. */
   async #answers(pods: readonly PlacedPod[], signal: AbortSignal): Promise<boolean> {
     const { clock, probe } = this.#deps
     if (signal.aborted) return false
@@ -131,7 +134,7 @@ export class SilentNodes {
   }
 }
 
-/** @param pooler the name of its Deployment; `null`: it is a member */
+/** @param pooler the name of the pod's Deployment, or `null` for a member */
 export function placedPod(pod: JsonObject, cluster: string, pooler: string | null): PlacedPod {
   const field = (key: string): string => textAt(pod, 'metadata', key)
   const isReady = listAt(pod, 'status', 'conditions').some(
@@ -147,7 +150,7 @@ export function placedPod(pod: JsonObject, cluster: string, pooler: string | nul
   }
 }
 
-/** A refusal is an answer too. */
+/** A refused connection also shows that the host is up. */
 export function probeHost(host: string, signal: AbortSignal, port = PORT): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, signal })

@@ -3,16 +3,16 @@ import { type Reference, troubleOf } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
-/** What the agents of a cluster keep in their object `NAME-config`. It can be read while none of them runs. */
+/** The agents keep these DCS keys in the object `NAME-config`, which the operator can read while none of them runs. */
 export interface Store {
   readonly reference: Reference
   readonly resourceVersion: string
-  /** The system identifier; empty: the cluster has no data yet. */
+  /** The system identifier, which is empty while the cluster has no data. */
   readonly system: string
   readonly configuration: JsonObject
 }
 
-/** @returns why it is not known, as text */
+/** @returns the keys, or a text that says why they are not known */
 export async function readStore({
   api,
   manifest,
@@ -32,7 +32,10 @@ export async function readStore({
   }
 }
 
-/** Only if the object is still as it was read. @returns what went wrong */
+/**
+ * Writes the configuration only if the object has not changed since it was read.
+ * @returns what went wrong
+ */
 export async function writeConfiguration(
   { api, budget }: Pick<ReconcileScope, 'api' | 'budget'>,
   { reference, resourceVersion }: Store,

@@ -4,7 +4,7 @@ import type { Instant } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
-test('a thing that changes while somebody works on it is looked at once more, and never by two at once', async () => {
+test('an item that is added during its work is worked on once more, and never by two workers at once', async () => {
   const end = new AbortController()
   const worked: string[] = []
   let atOnce = 0
@@ -32,7 +32,7 @@ test('a thing that changes while somebody works on it is looked at once more, an
   assert.deepEqual(worked, ['a', 'a'])
 })
 
-test('a thing is due again after the time that its work names', async () => {
+test('an item is due again after the time that its work returns', async () => {
   const end = new AbortController()
   let looks = 0
   const queue = new WorkQueue<string>({
@@ -51,7 +51,7 @@ test('a thing is due again after the time that its work names', async () => {
   assert.equal(looks, 3)
 })
 
-test('a look that comes early does not replace the one that was due', async () => {
+test('an early run does not cancel the one that was scheduled', async () => {
   const end = new AbortController()
   const looks: (number | null)[] = [50, null]
   let count = 0
@@ -72,7 +72,7 @@ test('a look that comes early does not replace the one that was due', async () =
   assert.equal(count, 3)
 })
 
-test('what is urgent goes first, and a thing that always changes does not starve the others', async () => {
+test('urgent items go first, and an item that keeps changing does not starve the others', async () => {
   const end = new AbortController()
   const worked: string[] = []
   const queue: WorkQueue<string> = new WorkQueue({
@@ -92,7 +92,10 @@ test('what is urgent goes first, and a thing that always changes does not starve
   assert.deepEqual(worked, ['urgent', 'restless', 'calm'])
 })
 
-/** No work ever ends. The first letter of a thing is its group. @returns the things on which work has begun */
+/**
+ * Runs a queue whose work never ends. An item's first letter is its group.
+ * @returns the items on which work has begun
+ */
 async function begunOf(...batches: readonly (readonly [Lane, string])[]): Promise<string> {
   const end = new AbortController()
   const begun: string[] = []
@@ -113,12 +116,12 @@ async function begunOf(...batches: readonly (readonly [Lane, string])[]): Promis
   return begun.join(' ')
 }
 
-test('neither a change nor the next step of one waits for the routine', async () => {
+test('the lanes urgent and progress do not wait for routine work', async () => {
   const begun = await begunOf(['routine', 'a1 a2 a3 a4 a5 a6'], ['progress', 'a3 a4 a5'], ['urgent', 'a1 a6'])
   assert.equal(begun, 'a1 a2 a3 a4 a6')
 })
 
-test('a group whose work hangs does not hold up the others, and the work at once has a limit', async () => {
+test('a group whose work hangs does not block the others, and concurrency has a limit', async () => {
   assert.equal(await begunOf(['urgent', 'a1 a2 a3 a4 b1 b2 c1 d1']), 'a1 a2 b1 c1')
 })
 
@@ -126,7 +129,7 @@ test('urgent work that hangs for a second makes room for more, up to a limit', a
   const end = new AbortController()
   const begunAt: number[] = []
   let now = 0
-  // Time passes only in a sleep for the next worker; any other ends the test.
+  // Time passes only while the queue waits for a free worker. Any longer sleep ends the test.
   const sleep = async (ms: number): Promise<void> => {
     if (ms > 1000) end.abort()
     now += ms

@@ -1,7 +1,7 @@
 import { type Instant, later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
-/** Each lane has its own workers, so work never waits for work of another lane. A thing that is due in two takes the first. */
+/** Each lane has its own workers, so work never waits for work of another lane. An item that is due in two lanes takes the first. */
 const LANES = [
   /** A user waits for it. */
   'urgent',
@@ -14,13 +14,16 @@ export type Lane = (typeof LANES)[number]
 
 interface Deps<T> {
   readonly clock: Clock
-  /** So many things of a lane are worked on at once, and never one of them twice. */
+  /** This many items of a lane are worked on at once, and never the same item twice. */
   readonly workers: number
-  /** The slow things of one group can take all workers. As many spare workers then serve the other groups, one for each. */
+  /** The slow items of one group can take all workers. As many spare workers then serve the other groups, one for each. */
   readonly groupOf: (item: T) => string
-  /** After this a thing is looked at even if nothing has changed. */
+  /** After this time an item is due even if nothing has changed. */
   readonly restMs: number
-  /** Never rejects. @returns when the thing is due again, in milliseconds; `null`: after its rest */
+  /**
+   * This must never reject.
+   * @returns the milliseconds until the item is due again, or `null` for `restMs`
+   */
   readonly work: (item: T, signal: AbortSignal) => Promise<number | null>
 }
 
@@ -28,7 +31,7 @@ interface Entry<T> {
   readonly item: T
   readonly group: string
   readonly dueAt: Record<Lane, Instant>
-  /** The time that earlier work has named, while it has not come. An early look does not replace it. */
+  /** Earlier work has asked to run again at this time. An earlier run does not cancel that. */
   againAt: Instant
 }
 
@@ -39,13 +42,16 @@ interface Turn<T> {
   readonly at: Instant
 }
 
-/** Urgent work that takes longer waits for a server that hangs. It no longer counts as a worker, up to `SLOW_FACTOR` times their number. */
+/**
+ * Urgent work that takes longer is probably waiting for a server that hangs. It then frees its worker, for up to `SLOW_FACTOR` times their
+ * number.
+ */
 const SLOW_MS = 1000
 const SLOW_FACTOR = 8
 
 const NEVER = Number.POSITIVE_INFINITY as Instant
 
-/** Things that are due at some time. One that is added during its work is due again right after. */
+/** Runs work on items when they are due. An item that is added during its work is due again right afterwards. */
 export class WorkQueue<T> {
   readonly #deps: Deps<T>
   readonly #entries = new Map<string, Entry<T>>()
@@ -56,7 +62,7 @@ export class WorkQueue<T> {
     this.#deps = deps
   }
 
-  /** Due at once. */
+  /** Makes the item due at once. */
   add(key: string, item: T, lane: Lane = 'progress'): void {
     const { clock, groupOf } = this.#deps
     const dueAt = { urgent: NEVER, progress: NEVER, routine: NEVER }
@@ -89,7 +95,10 @@ export class WorkQueue<T> {
     }
   }
 
-  /** In the order in which they become due: things that change all the time do not starve the others. @returns `null`: none has a worker */
+  /**
+   * Picks the item that is due first, so that items which change all the time do not starve the others.
+   * @returns `null` if no item can get a worker
+   */
   #nextIn(lane: Lane, now: Instant): Turn<T> | null {
     const { workers } = this.#deps
     const busy = [...this.#busy.values()].filter((one) => one.lane === lane)

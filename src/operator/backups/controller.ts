@@ -26,13 +26,13 @@ const LOOK_MS = 60_000
 const RETRY_MS = 10_000
 const REST_MS = 1_800_000
 
-/** Decides when the backups of a cluster are looked at. It has workers of its own: a slow repository holds up no change of a cluster. */
+/** Schedules the reconciles of each cluster's backups. It has its own workers, so that a slow repository delays no change of a cluster. */
 export class BackupController {
   readonly #deps: Deps
   readonly #queue: WorkQueue<ClusterName>
-  /** By cluster: its Backups and ScheduledBackups, by their uid. */
+  /** Holds each cluster's Backups and ScheduledBackups by their UID. */
   readonly #objects = new Map<string, Map<string, JsonObject>>()
-  /** By cluster: the part of its status that matters for backups. */
+  /** Holds the part of each cluster's status that matters for backups. */
   readonly #clusters = new Map<string, string>()
 
   constructor(deps: Deps) {
@@ -58,7 +58,7 @@ export class BackupController {
   noticeCluster(object: JsonObject, isGone: boolean): void {
     const cluster = referenceOf(object)
     const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
-    // What an agent has begun or ceased to complain of shows there first.
+    // When an agent begins or stops reporting a backup problem, these conditions change first.
     const failing = listAt(object, 'status', 'conditions')
       .filter((one) => BACKUP_CONDITIONS.includes(textAt(one, 'type')))
       .map((one) => textAt(one, 'status') === 'False')
@@ -85,7 +85,10 @@ export class BackupController {
     this.#wake(cluster, object['status'] === undefined ? 'urgent' : 'progress')
   }
 
-  /** Before a new list: no watch tells of what was deleted between two watches. @param namespace empty: all */
+  /**
+   * The controller calls this before it lists again, because no watch reports what was deleted between two watches.
+   * @param namespace an empty name means all namespaces
+   */
   forget(kind: string, namespace: string): void {
     for (const [key, objects] of this.#objects) {
       if (namespace !== '' && !key.startsWith(`${namespace}/`)) continue
@@ -103,7 +106,7 @@ export class BackupController {
     const { api, clock, settings } = this.#deps
     const scope = { api, namespace: named.namespace, budget: budgetOf(clock, LOOK_MS, signal) }
     const cluster = await readObject(scope, { apiVersion: API_VERSION, kind: 'postgresql' }, named.name)
-    // It belongs to another operator.
+    // The cluster belongs to another operator.
     if (cluster && !this.#clusters.has(keyOf(named))) return null
     const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
     const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))

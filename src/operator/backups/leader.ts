@@ -14,11 +14,14 @@ export interface Leader {
   readonly agent: MatriarchClient
 }
 
-/** The agent may read its repository first. */
+/** The agent may have to read its repository before it answers. */
 const REPORT_MS = 10_000
 const NO_PLACE = 'the cluster has no place for backups: set spec.backup'
 
-/** The member that the status of a cluster names as its leader. @throws when the API server does not answer */
+/**
+ * Finds the member that the cluster's status names as the leader.
+ * @throws when the API server does not answer
+ */
 export async function findLeader(scope: Scope, cluster: JsonObject, settings: Settings): Promise<Leader | null> {
   const name = textAt(cluster, 'status', 'currentPrimary')
   const pod = name === '' ? null : await readObject(scope, { apiVersion: 'v1', kind: 'Pod' }, name)
@@ -43,7 +46,7 @@ export async function askForReport(scope: Scope, cluster: JsonObject, leader: Le
     if (!(error instanceof RefusedError) || error.status !== 404)
       return { kind: 'unknown', reason: `${textAt(leader.pod, 'metadata', 'name')} does not tell of its backups` }
   }
-  // A place that was named a moment ago reaches the leader last.
+  // A newly configured repository reaches the leader last in the rolling update, so its 404 may be temporary.
   const set = await readObject(
     scope,
     { apiVersion: 'apps/v1', kind: 'StatefulSet' },

@@ -8,7 +8,8 @@ import { readObject, readPlace, type Scope } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
 /**
- * Before the template changes: a pod that lacks a Secret or a claim of `spec.backup` would not start, and by then the old one is gone.
+ * This runs before the pod template changes. A pod that lacks a Secret or a claim of `spec.backup` would not start, and by then the old pod is
+ * gone.
  * @returns why the pods cannot follow the manifest
  */
 export async function whyNoBackupSection({

@@ -13,32 +13,32 @@ import { askForReport, findLeader, type Leader } from './leader.ts'
 
 /** A cluster and the objects that name it. */
 export interface ClusterBackups {
-  /** `null`: there is none of that name. */
+  /** It is `null` if no cluster has that name. */
   readonly cluster: JsonObject | null
   /** Oldest first. */
   readonly backups: readonly JsonObject[]
   readonly schedules: readonly JsonObject[]
 }
 
-/** What the leader makes its backups of, and where. */
+/** Describes the repository and the major version of the leader's backups. */
 interface Repository {
   readonly place: Variables
   readonly version: string
-  /** The same for all backups that one report lists. */
+  /** This digest of the repository's ID and address is the same for all backups that one report lists. */
   readonly series: string
 }
 
 const NO_CLUSTER = 'spec.cluster.name names no cluster in this namespace'
 const SOON_MS = 2000
 const UNSETTLED_MS = 15_000
-/** No member key tells that the recovery window is open again. */
+/** A closed recovery window is polled, because no member key changes when it opens again. */
 const CLOSED_MS = 30_000
-/** The agents make backups by their own schedule too. */
+/** The operator polls the report, because the agents also make backups on their own schedule. */
 const REPORT_EVERY_MS = 300_000
 
 /**
- * One look at the backups of a cluster: its schedules, its Backups, and `status.backup`.
- * @returns when to look again, in milliseconds; `null`: when something changes
+ * Reconciles a cluster's ScheduledBackups, its Backups and `status.backup`.
+ * @returns the milliseconds until the next reconcile, or `null` to wait for a change
  * @throws when the API server or the leader stops answering half way
  */
 export async function lookAtBackups(
@@ -75,7 +75,7 @@ function nextReportMs(report: ReportOutcome): number {
     : REPORT_EVERY_MS
 }
 
-/** Backups are made one after the other. */
+/** Advances only one open Backup, because the leader makes one backup at a time. */
 async function advance(
   scope: Scope,
   backups: readonly JsonObject[],
@@ -91,7 +91,7 @@ async function advance(
     if (repository && report.kind === 'report' && hasExpired(other, report, repository.series))
       await writeStatus(scope, other, { phase: 'Expired', reason: 'the repository keeps only newer backups' })
   }
-  // The watch may not have told of our last step yet.
+  // The Backup is read again, because the watch may not have delivered the operator's last write yet.
   const backup = first && (await readObject(scope, BACKUP, name))
   if (!backup || !isOpen(backup) || textAt(backup, 'metadata', 'uid') !== textAt(first, 'metadata', 'uid')) return
   const step = nextBackupStep(backup, report, nowMs)

@@ -10,13 +10,13 @@ const authority = newAuthority('orders CA', until('2060-01-01'))
 const hosts = ['orders', 'orders.shop.svc']
 const { certificate } = newServerCertificate(authority, hosts, until('2031-01-01'))
 
-test('only the authority may sign, and its end after 2049 is read as it was meant', () => {
+test('only the CA may sign, and its expiry date after 2049 is encoded correctly', () => {
   const [ca, server] = [new X509Certificate(authority.certificate), new X509Certificate(certificate)]
   assert.deepEqual([ca.ca, server.ca, server.checkIssued(ca)], [true, false, true])
   assert.equal(Date.parse(ca.validTo), Date.parse('2060-01-01'))
 })
 
-test('a certificate is renewed near its end, for a new name, for a new authority, and when it is none', () => {
+test('a certificate is renewed near its expiry, for a new host name, for a new CA, and when it cannot be parsed', () => {
   const wanted = { authority: authority.certificate, hosts, nowMs: Date.parse('2030-08-01') }
   assert(isFit(certificate, wanted))
   assert(!isFit(certificate, { ...wanted, nowMs: Date.parse('2030-10-01') }))

@@ -8,13 +8,16 @@ import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
 import { DAY_MS, renewal } from './renewal.ts'
 
-/** Clients keep a copy of the authority, so it is made to outlast the cluster. */
+/** Clients keep a copy of the CA certificate, so it has to outlast the cluster. */
 const AUTHORITY_DAYS = 30 * 365
 const SERVER_DAYS = 365
-/** Only the cluster's own parts trust it, and a failover must not depend on the operator having renewed it. */
+/** Only the cluster's own components trust the REST certificate, and a failover must not depend on the operator having renewed it. */
 const REST_DAYS = 10 * 365
 
-/** Sees to it that the pods have a certificate to mount. @returns what went wrong */
+/**
+ * Makes sure that the pods have a certificate to mount.
+ * @returns the reason for a failure, or `null`
+ */
 export function keepCertificates(scope: ReconcileScope): Promise<string | null> {
   const { manifest, settings, recent } = scope
   const { tls } = manifest.spec.pod
@@ -24,7 +27,10 @@ export function keepCertificates(scope: ReconcileScope): Promise<string | null> 
   )
 }
 
-/** The same for the REST API. @returns what went wrong */
+/**
+ * Makes sure that the pods have a certificate for the REST API.
+ * @returns the reason for a failure, or `null`
+ */
 export function keepRestCertificate(scope: ReconcileScope): Promise<string | null> {
   const { manifest, recent } = scope
   const own = { name: restSecret(manifest.name), hosts: [podsService(manifest.name)], days: REST_DAYS }

@@ -2,11 +2,11 @@ import { X509Certificate } from 'node:crypto'
 import type { SecretData } from '../secrets.ts'
 
 export const DAY_MS = 86_400_000
-/** The operator may be away for this long before a certificate expires. */
+/** Renewal begins this early, so that the operator may be down for this long without a certificate expiring. */
 const RENEW_DAYS = 120
-/** For the kubelets to update a mounted Secret, and for every process to read it. */
+/** In this time the kubelets update a mounted Secret, and every process reads it again. */
 const SPREAD_MS = 15 * 60_000
-/** In the Secret while its CA is being replaced: when the last step was taken. */
+/** While the CA is being replaced, this key of the Secret holds the time of the last step. */
 const ROLLOVER = 'ca-rollover'
 
 interface Wanted {
@@ -16,10 +16,10 @@ interface Wanted {
 }
 
 /**
- * What has to change in a Secret with `tls.crt`, `tls.key` and `ca.crt`. A new CA comes in three steps, so that no client meets a
+ * Decides what has to change in a Secret with `tls.crt`, `tls.key` and `ca.crt`. A new CA comes in three steps, so that no client meets a
  * certificate that it does not trust: both CAs are trusted, then the certificate changes, then the old CA goes.
  * @param issue makes `tls.crt` and `tls.key`
- * @returns `null`: nothing, or not yet
+ * @returns `null` if nothing has to change yet
  */
 export function renewal(files: SecretData, wanted: Wanted, issue: () => SecretData): SecretData | null {
   const { 'tls.crt': certificate = '', 'ca.crt': bundle = '', [ROLLOVER]: since = '' } = files
@@ -34,7 +34,7 @@ export function renewal(files: SecretData, wanted: Wanted, issue: () => SecretDa
   return hasSpread ? { ...issue(), ...step } : null
 }
 
-/** Whether a certificate can stay: it is of this authority, names all hosts, and is far from its end. */
+/** A certificate can stay if the wanted CA has signed it, it names all hosts, and it does not expire soon. */
 export function isFit(pem: string, wanted: Wanted): boolean {
   try {
     const certificate = new X509Certificate(pem)

@@ -4,12 +4,12 @@ import { clusterDefinition } from './manifest/definition.ts'
 import { plainDefinition } from './plain-definition.ts'
 import { teamDefinition } from './teams/mappings.ts'
 
-/** Of all kinds that the operator reads. */
+/** Returns the CRDs of all kinds that the operator reads. */
 export function definitions(): readonly JsonObject[] {
   return [clusterDefinition(), ...backupDefinitions(), teamDefinition(), settingsDefinition()]
 }
 
-/** The operator checks the values when it starts, and names in its log those that it cannot use. */
+/** The schema accepts anything. The operator checks the values when it starts, and logs those that it cannot use. */
 function settingsDefinition(): JsonObject {
   const names = { kind: 'OperatorConfiguration', plural: 'operatorconfigurations', shortNames: ['opconfig'] }
   return plainDefinition(names, { type: 'object', 'x-kubernetes-preserve-unknown-fields': true })

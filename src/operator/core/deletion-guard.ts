@@ -18,14 +18,14 @@ export function deletionAwaits(object: JsonObject, settings: Settings): readonly
   ]
 }
 
-/** Whether a deletion can be held back. Such a cluster needs the finalizer, and Kubernetes must not collect its objects. */
+/** Tells whether a deletion can be held back. Such a cluster needs the finalizer, and Kubernetes must not garbage-collect its objects. */
 export function isGuarded(object: JsonObject, settings: Settings): boolean {
   return (
     protections(object).length > 0 || settings.delete_annotation_name_key + settings.delete_annotation_date_key !== ''
   )
 }
 
-/** `deletionProtection`, however it is misspelt: its author relies on it. */
+/** Also finds misspellings of `deletionProtection`, because the manifest's author relies on the protection. */
 function protections(object: JsonObject): readonly string[] {
   const spec = mapAt(object, 'spec')
   return Object.keys(spec).filter((key) => /^(enable)?del\w*prot/i.test(key) && spec[key])

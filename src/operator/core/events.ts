@@ -24,7 +24,7 @@ export function stepEvent(step: RolloutStep): ClusterEvent | null {
   return { type: 'Normal', reason: STEP_REASONS[step.kind], message: stepText(step) }
 }
 
-/** What is worth an event in a change of the status. */
+/** Lists the Events that a change of the status deserves. */
 export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterEvent | null): readonly ClusterEvent[] {
   const isNew = (key: string): boolean => textAt(before, key) !== textAt(now, key)
   const word = textAt(now, 'PostgresClusterStatus') as ClusterWord
@@ -72,10 +72,10 @@ export function lostPoolerEvent(pod: string, node: string): ClusterEvent {
   return { type: 'Warning', reason: 'PoolerLost', message }
 }
 
-/** Pods first: an agent that still runs would create its ConfigMaps again. */
+/** The workloads are deleted first, because an agent that still runs would create its ConfigMaps again. */
 const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
 
-/** Of a manifest that is deleted without a finalizer. The operator deletes no data then: a manifest applied again finds them. */
+/** Warns that a manifest was deleted without a finalizer. The operator deletes no data then, so a manifest that is applied again finds them. */
 export function leftoversEvent(
   { namespace, name }: { readonly namespace: string; readonly name: string },
   settings: Settings,

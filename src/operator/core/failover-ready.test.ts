@@ -14,7 +14,7 @@ test('the condition is true only if every forecast says that writes continue', (
   for (const state of [null, {}, { forecasts: 5 }]) assert.equal(failoverCondition(state).reason, 'NotReported')
 })
 
-test('a forecast that is not good is checked again, but only for a while after a change', () => {
+test('a negative or unknown forecast is checked again, but only for a while after a change', () => {
   const at = '2030-01-01T00:00:00Z'
   const recheck = (afterMs: number, ...writes: readonly string[]) =>
     failoverRecheckMs({ conditions: [{ ...conditionOf(...writes), lastTransitionTime: at }] }, Date.parse(at) + afterMs)
@@ -49,7 +49,10 @@ test('a member is fit or unfit only if the forecast is sure', () => {
 })
 
 test('the condition is false if writes depend on members that share a node', () => {
-  /** `shop-0` leads. @param nodes a letter for each member */
+  /**
+   * Returns the condition of a cluster that `shop-0` leads.
+   * @param nodes one letter for the node of each member
+   */
   const conditionWith = (
     nodes: string,
     settings: { sync: string; strict?: true },
@@ -69,7 +72,7 @@ test('the condition is false if writes depend on members that share a node', () 
   assert.equal(conditionWith('aab', { sync: 'on' }, ['shop-2']).status, 'True')
   assert.equal(conditionWith('aab', { sync: 'quorum' }, ['shop-1', 'shop-2'], 1).status, 'False')
   assert.equal(conditionWith('aab', { sync: 'off' }, []).status, 'True')
-  // As in a Kubernetes of one node, where scripts wait for this condition.
+  // All members share the node in a single-node Kubernetes, where scripts wait for this condition.
   assert.equal(conditionWith('aa', { sync: 'off' }, []).status, 'True')
   assert.equal(conditionWith('abb', { sync: 'on' }, ['shop-1']).status, 'True')
   assert.equal(conditionWith('abb', { sync: 'on', strict: true }, ['shop-1']).status, 'False')

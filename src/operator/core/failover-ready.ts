@@ -1,4 +1,7 @@
-/** Would writes go on after the loss of any one member or node? The agents forecast the first, and only Kubernetes knows who shares a node. */
+/**
+ * `FailoverReady` says whether writes would go on after the loss of any one member or node. The agents forecast the loss of a member, but only
+ * Kubernetes knows which members share a node.
+ */
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { listAt, textAt, valueAt } from './fields.ts'
@@ -16,8 +19,8 @@ const STANDBY_ELSEWHERE =
 const isSynchronous = (state: Json): boolean => !['', 'off'].includes(textAt(state, 'settings', 'sync'))
 
 /**
- * The message names neither winners nor sizes: those change with every write, and each change would be a write of the status.
- * @param state the leader's answer to `GET /dashboard/state`; `null`: there is none
+ * The message names neither the likely successors nor sizes. Those change with every write, and each change would update the status.
+ * @param state the leader's answer to `GET /dashboard/state`, or `null` if there is none
  */
 export function failoverCondition(state: Json, pods: readonly Pick<Pod, 'name' | 'nodeName'>[] = []): Condition {
   const forecasts = listAt(state, 'forecasts')
@@ -53,7 +56,7 @@ export function failoverCondition(state: Json, pods: readonly Pick<Pod, 'name' |
   return say('True', TYPE, 'writes would continue after the loss of any one member')
 }
 
-/** The nodes that run more than one member, with the names of those. */
+/** Lists the nodes that run more than one member, with the names of those members. */
 export function sharedNodes(
   pods: readonly Pick<Pod, 'name' | 'nodeName'>[],
 ): readonly (readonly [string, readonly string[]])[] {
@@ -63,7 +66,7 @@ export function sharedNodes(
     .filter(([, names]) => names.length > 1)
 }
 
-/** Whether the members that remain without `lost` have a leader, and in strict mode a standby for it. */
+/** Tells whether the members that remain without `lost` have a leader, and in strict mode a standby for it. */
 function survives(state: Json, lost: readonly string[]): boolean {
   const remains = (name: Json): boolean => !lost.some((one) => one === name)
   const rest = listAt(state, 'members').filter(
@@ -76,7 +79,7 @@ function survives(state: Json, lost: readonly string[]): boolean {
   return (!isSynchronous(state) || hasVotes) && rest.some((one) => valueAt(one, 'takeover', 'can') === true)
 }
 
-/** What an answer to `GET /dashboard/state` says of a member as the successor. Patroni and the first release say nothing. */
+/** Reads from an answer to `GET /dashboard/state` whether a member could take over. Patroni and the first release do not report that. */
 export function fitnessOf(state: Json, name: string): NonNullable<Member['fitness']> {
   const member = listAt(state, 'members').find((one) => textAt(one, 'name') === name)
   const says = (field: string): Json | undefined => valueAt(member, 'takeover', field)
@@ -86,7 +89,7 @@ export function fitnessOf(state: Json, name: string): NonNullable<Member['fitnes
 
 /**
  * A standby becomes synchronous a cycle or two after its pod is ready or its zone is known, and no watched object changes then.
- * @returns when to reconcile again for that; `null`: the conditions have settled
+ * @returns when to reconcile again for that, or `null` if the conditions have settled
  */
 export function failoverRecheckMs(status: JsonObject, nowMs: number): number | null {
   const conditions = listAt(status, 'conditions')

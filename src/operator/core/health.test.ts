@@ -20,7 +20,7 @@ function facts(codes: readonly MemberProblem['code'][] = [], isCurrent = true): 
   return { leader, pods: [leader], configuration: { backup: {} } }
 }
 
-/** Archiving, last backup, recovery window, other problems. */
+/** Prints the status of the conditions for archiving, the last backup, the recovery window and other problems, in this order. */
 const states = (given: HealthFacts, backup: JsonObject): string =>
   healthConditions(given, { backup })
     .map(({ status }) => status)
@@ -47,14 +47,14 @@ test('failing archiving closes the recovery window at once, and a gap or a faile
   assert.deepEqual([window?.status, window?.message], ['False', `PITR reaches no moment after ${AT}`])
 })
 
-test('nothing is called well without a report, or without a leader', () => {
+test('a backup condition is unknown without the report or the leader that it needs', () => {
   assert.equal(states(facts(), {}), 'Unknown Unknown Unknown True')
   assert.equal(states(facts(), summary({ archiving: null, recovery_window: null })), 'Unknown True Unknown True')
   assert.equal(states(facts(), summary({ recovery_window: { unknown: 'no listing' } })), 'True True Unknown True')
   assert.equal(states({ ...facts(), leader: null }, summary()), 'Unknown True Unknown True')
 })
 
-test('a leader that is still to get the repository raises no alarm; one that has made backups does', () => {
+test('a leader whose pod has no repository yet raises no alarm, but one that has made backups does', () => {
   assert.equal(states(facts(['backup_fails'], false), {}), 'Unknown Unknown Unknown True')
   assert.equal(states(facts(['backup_fails'], false), summary()), 'True False True True')
 })
@@ -118,7 +118,7 @@ test('status.backup has neither an inherited backup nor advice for hosts', () =>
   assert.deepEqual([last, problem], [null, 'set spec.backup.path to one of your own'])
 })
 
-test('the reason of a clone that waits for its takeover is that wait, and not the failing archive_command', () => {
+test('a clone that waits to take over the repository gives that wait as its reason, and not the failing archive_command', () => {
   const wait = `this cluster is a copy, and the repository is another cluster's: The takeover waits until ${AT}`
   const reasonWith = (text: string): string => {
     const problems = [
@@ -164,7 +164,7 @@ test('the crash of a backend changes neither the status nor the reason of Proble
   assert.equal(problemFree('disk_full')?.reason, 'MemberProblem')
 })
 
-test('a pooler that the manifest no longer has is not missed, although its router has not signed off', () => {
+test('a pooler that was removed from the manifest causes no problem, although its router has not signed off', () => {
   const missing = (router: string, pooler: object | null): string => {
     const problems = [{ code: 'router_fails', text: `start matriarch router on ${router}` }] as const
     return states(

@@ -1,4 +1,4 @@
-/** The conditions for what goes wrong while all members run: archiving, backups, and whatever else an agent reports. */
+/** These conditions report what can fail while all members run: archiving, backups, and any other problem that an agent publishes. */
 
 import { type MemberProblem, needsAction } from '../../cluster/reports/member-problem.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
@@ -15,7 +15,7 @@ interface ReportingPod {
   readonly name: string
   readonly isCurrent: boolean
   readonly isEnding: boolean
-  /** As its agent has published them. */
+  /** The pod's agent has published these in its member key. */
   readonly problems: readonly MemberProblem[]
 }
 
@@ -23,7 +23,7 @@ export interface HealthFacts {
   readonly pods?: readonly ReportingPod[]
   readonly leader?: ReportingPod | null
   readonly manifest?: { readonly spec: { readonly pooler: object | null } }
-  /** The dynamic configuration; `null`: no agent has told it. */
+  /** The dynamic configuration, or `null` if no agent has returned it. */
   readonly configuration?: JsonObject | null
 }
 
@@ -46,14 +46,14 @@ const MESSAGE_MAX = 1000
 const REPORT_LAG_MS = 300_000
 
 /**
- * Failures come from the member keys, which the operator watches. That all is well needs `status.backup` too, the leader's last report.
- * A cluster without backups has a backup condition only while that one is false. The same holds for `CrashFree` in every cluster.
- * @param previous the status as it is
+ * Failures come from the member keys, which the operator watches. A condition becomes true only with the leader's last report in
+ * `status.backup`. A cluster without backups has a backup condition only while it is false. The same holds for `CrashFree` in every cluster.
+ * @param previous the current status
  */
 export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
   const { leader = null, configuration = null } = facts
   const summary = mapAt(previous, 'backup')
-  // The router of an older image does not sign off, nor does one on a lost node.
+  // Agents may still miss the router of a removed pooler, because it does not sign off in an older image or on a lost node.
   const missesPooler = ({ code, text }: MemberProblem): boolean =>
     facts.manifest?.spec.pooler === null && code === 'router_fails' && text.includes('-pooler-')
   const pods = (facts.pods ?? [])
@@ -103,7 +103,7 @@ function failure(pods: readonly ReportingPod[], reason: string, counts: (code: C
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
 }
 
-/** An agent advises as for a host. */
+/** Agents word their advice for a host installation, so this translates it into fields of the manifest. */
 export function inManifestTerms(text: string): string {
   return text
     .replace('a prefix of its own, such as WALG_S3_PREFIX', 'a spec.backup.path of its own, ending in /{major}')
@@ -141,7 +141,7 @@ function recoveryWindow(summary: JsonObject, isStalled: boolean): Verdict {
   return ['False', 'WindowClosed', `PITR reaches ${reach}`]
 }
 
-/** The part of a status that the backup conditions are made of. Another controller writes it. */
+/** Returns the part of a status from which the backup conditions are derived. The backup controller writes it. */
 export function backupEvidence(status: JsonObject): JsonObject | null {
   return listAt(status, 'conditions').some((one) => textAt(one, 'type') === BACKUP) ? mapAt(status, 'backup') : null
 }
@@ -149,13 +149,13 @@ export function backupEvidence(status: JsonObject): JsonObject | null {
 /** A repository that refuses a clone makes its archiving fail too, and only the backup's failure says why and for how long. */
 const REFUSED_COPY = "the repository is another cluster's"
 
-/** The first health condition that is false, or its cause, for the one line that most users read. */
+/** Returns the message of the first false health condition, or of its cause, for the one line that most users read. */
 export function firstComplaint(conditions: readonly Condition[]): string | null {
   const messages = conditions.filter(({ status }) => status === 'False').map(({ message }) => message)
   return messages.find((message) => message.includes(REFUSED_COPY)) ?? messages[0] ?? null
 }
 
-/** The health conditions whose change from one status to the next is worth an event. */
+/** Lists the health conditions whose change deserves an Event. */
 export function healthNews(before: JsonObject, now: JsonObject): readonly Condition[] {
   const conditionIn = (status: JsonObject, type: string): Json | undefined =>
     listAt(status, 'conditions').find((one) => textAt(one, 'type') === type)
@@ -169,13 +169,16 @@ export function healthNews(before: JsonObject, now: JsonObject): readonly Condit
     const [old, next] = [read(before, type), read(now, type)]
     if (!next || (type === OTHERS && !old && next.status === 'True')) return []
     if (type === BACKUP && next.status === 'True' && isOldBackup(conditionIn(before, type), now)) return []
-    // The text of a failure may change with each attempt. That of a success names the backup.
+    // The message of a failure may change with each attempt, so only its reason counts. The message of a success names the backup.
     const isNewBackup = type === BACKUP && next.status === 'True' && next.message !== old?.message
     return isNewBackup || next.reason !== old?.reason ? [next] : []
   })
 }
 
-/** The condition also becomes true with a new leader, a repository that can be read again, or an operator that is new. */
+/**
+ * An old backup deserves no Event. The condition also becomes true with a new leader, a repository that can be read again, or an upgraded
+ * operator.
+ */
 function isOldBackup(condition: Json | undefined, now: JsonObject): boolean {
   if (condition === undefined) return true
   const status = textAt(condition, 'status')

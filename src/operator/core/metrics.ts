@@ -1,12 +1,12 @@
 import { VERSION } from '../../cluster/version.ts'
 
-/** What the status of a cluster says, as far as the metrics need it. */
+/** The metrics need this part of a cluster's status. */
 export interface ClusterSummary {
   readonly namespace: string
   readonly name: string
-  /** `PostgresClusterStatus`; empty: it has none yet. */
+  /** This is `PostgresClusterStatus`, or empty if the cluster has none yet. */
   readonly word: string
-  /** Without those that are `Unknown`. */
+  /** Conditions that are `Unknown` are left out. */
   readonly conditions: readonly (readonly [type: string, holds: boolean])[]
 }
 
@@ -16,7 +16,7 @@ export interface OperatorFacts {
   readonly reconciles: number
   readonly reconcileMs: number
   readonly reconcileErrors: number
-  /** By kind. */
+  /** The key is the kind that could not be listed. */
   readonly listFailures: ReadonlyMap<string, number>
   readonly residentBytes: number
   readonly cpuMs: number
@@ -103,7 +103,7 @@ export const OPERATOR_METRICS: readonly Metric[] = [
   },
 ]
 
-/** In the text format of Prometheus. */
+/** Prints the metrics in Prometheus' text format. */
 export function operatorMetricsText(facts: OperatorFacts): string {
   return OPERATOR_METRICS.map(({ name, type, help, value }) => {
     const found = value(facts)

@@ -6,18 +6,18 @@ import { listOf, type Settings } from './settings.ts'
 
 type Labels = Readonly<Record<string, string>>
 
-/** By these the pods and all other objects of a cluster are found. */
+/** These labels select the pods and all other objects of a cluster. */
 export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): Labels {
   return { ...settings.cluster_labels, [settings.cluster_name_label]: name }
 }
 
-/** Those of the manifest that the settings hand on to its objects. They are in no selector. */
+/** Returns the manifest's labels or annotations that the settings pass on to its objects. No selector uses them. */
 export function inherited(manifest: Manifest, settings: Settings, kind: 'labels' | 'annotations'): Labels {
   const keys = listOf(settings[`inherited_${kind}`])
   return Object.fromEntries(Object.entries(manifest[kind]).filter(([key]) => keys.includes(key)))
 }
 
-/** The label with which an agent marks its pod; Services and budgets look for it. */
+/** An agent sets its pod's role label to one of these values, and Services and disruption budgets select by it. */
 export const ROLE = { primary: 'master', replica: 'replica' } as const
 export type Role = keyof typeof ROLE
 
@@ -25,7 +25,7 @@ export function roleLabels(manifest: Pick<Manifest, 'name'>, settings: Settings,
   return { ...labelsOf(manifest, settings), [settings.pod_role_label]: ROLE[role] }
 }
 
-/** The Secret with the password of a user. Names of users may have `_`, those of Secrets may not. */
+/** Names the Secret with a user's password. A user's name may contain `_`, but a Secret's name may not. */
 export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, settings: Settings): string {
   const values: Readonly<Record<string, string>> = {
     username: user.replaceAll('_', '-'),
@@ -36,7 +36,7 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
   return settings.secret_name_template.replace(/\{(\w+)\}/g, (whole, key: string) => values[key] ?? whole)
 }
 
-/** The namespace of a user's Secret. With `enable_cross_namespace_secret`, that of `shop.app` is in `shop`. */
+/** With `enable_cross_namespace_secret`, the Secret of a user named `shop.app` is in the namespace `shop`. */
 export function secretNamespaceOf({ namespace, spec }: Manifest, user: string, settings: Settings): string {
   if (!settings.enable_cross_namespace_secret) return namespace
   if (spec.users.has(user)) return (!spec.grants.has(user) && /^([-a-z0-9]+)\./.exec(user)?.[1]) || namespace
@@ -45,22 +45,22 @@ export function secretNamespaceOf({ namespace, spec }: Manifest, user: string, s
 }
 
 export const EXPORTER_USER = 'postgres_exporter'
-/** The system passwords that the servers and pods have. */
+/** This Secret holds the system passwords that the servers and pods currently have. */
 export const appliedSecret = (name: string): string => `${name}.applied`
 
-/** In `spec.podAnnotations`: a new value replaces the pods of the members. */
+/** A new value of this key in `spec.podAnnotations` replaces the member pods. */
 export const RESTARTED_AT = 'kubectl.kubernetes.io/restartedAt'
 
-/** On the operator's Lease: the major versions in `docker_image`, with commas between them. */
+/** This annotation of the operator's Lease lists the major versions in `docker_image`, separated by commas. */
 export const IMAGE_VERSIONS = 'operator.matriarch/image-versions'
 
 export const replicaService = (name: string): string => `${name}-repl`
-/** Its name stands for the addresses of all members, ready or not. */
+/** This headless Service resolves to the addresses of all members, ready or not. */
 export const podsService = (name: string): string => `${name}-pods`
 export const poolerName = (name: string, role: Role): string => `${name}-pooler${role === 'replica' ? '-repl' : ''}`
 export const accountOf = (name: string, settings: Settings): string =>
   settings.pod_service_account_name.replace('{cluster}', name)
-/** The user of the agents' REST servers, and the Secret with its password and that of the routers. */
+/** The operator logs in to the agents' REST API as this user. `agentsSecret` holds its password and that of the routers. */
 export const AGENT_USER = 'operator'
 export const agentsSecret = (name: string): string => `${name}.agents`
 export const authoritySecret = (name: string): string => `${name}.ca`
@@ -68,13 +68,13 @@ export const certificateSecret = (name: string): string => `${name}.tls`
 export const restSecret = (name: string): string => `${name}.rest`
 export const claimOf = (name: string, ordinal: number): string => `pgdata-${name}-${ordinal}`
 
-/** The number at the end of a pod's name; -1 where it is none of the cluster's. */
+/** Returns the number at the end of a pod's name, or -1 if the pod does not belong to the cluster. */
 export function ordinalOf(pod: string, cluster: string): number {
   const rest = pod.startsWith(`${cluster}-`) ? pod.slice(cluster.length + 1) : ''
   return /^\d{1,6}$/.test(rest) ? Number(rest) : -1
 }
 
-/** How many pods a StatefulSet has to have so that none of these goes. */
+/** Returns the smallest `replicas` with which the StatefulSet keeps all of these pods. */
 export function podCount(pods: readonly JsonObject[], cluster: string): number {
   return Math.max(0, ...pods.map((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), cluster) + 1))
 }

@@ -1,4 +1,4 @@
-/** The condition for what is wrong with the nodes of a cluster, and for a drain that the cluster holds up. */
+/** `NodesHealthy` reports problems with the nodes of a cluster, and a drain that the cluster blocks. */
 import { namesText } from '../../cluster/text/quantities.ts'
 import { sharedNodes } from './failover-ready.ts'
 import type { Condition } from './health.ts'
@@ -14,11 +14,11 @@ const MESSAGE_MAX = 1000
 export interface NodesFacts extends DrainFacts {
   /** Why a node could not be read. */
   readonly unreadNodes: string | null
-  /** The disruption budgets that the cluster has. */
+  /** Says which members the cluster's disruption budgets protect. */
   readonly protects: Protection
 }
 
-/** Its reason is that of the most urgent finding, and its message has them all. */
+/** The condition's reason is the most urgent finding, and its message lists all findings. */
 export function nodesCondition(facts: NodesFacts): Condition {
   const { pods, unreadNodes } = facts
   const unscheduled = pods.filter(({ nodeName, trouble }) => nodeName === undefined && trouble !== null)
@@ -55,7 +55,7 @@ function heldLeader(facts: NodesFacts): string | null {
   return step.kind === 'wait' ? `${drain}: ${step.reason}` : null
 }
 
-/** A budget goes by the label, also where no agent is left to remove it. */
+/** A disruption budget selects by label, so it blocks a drain even if no agent is left to remove that label. */
 function heldByLabels(facts: NodesFacts): readonly string[] {
   const { pods, members, protects } = facts
   const isLeaderless = !members?.some(({ isLeader }) => isLeader) && !isEvictable(facts)
@@ -77,7 +77,7 @@ function heldStandby({ pods, members, protects }: NodesFacts): string | null {
   return `a drain of node ${last.nodeName} waits until another replica is ready: commits need ${last.name}, the last standby`
 }
 
-/** Only where a replica in another zone could be the synchronous standby. */
+/** A shared zone is reported only if a replica in another zone could be the synchronous standby. */
 function sharedZone({ pods, members }: NodesFacts): readonly string[] {
   const placed = (members ?? []).map((member) => ({
     ...member,

@@ -1,4 +1,4 @@
-/** What Kubernetes says of the nodes that the members run on. */
+/** Reads what Kubernetes reports about the nodes that the members run on. */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { listAt, textAt } from './fields.ts'
 import type { Settings } from './settings.ts'
@@ -11,10 +11,10 @@ import { isDrained } from './steps/drained-node.ts'
 const SETTLED_MS = 60_000
 
 export interface NodeFacts {
-  /** `returning` and `not-ready` have not lasted long yet. */
+  /** After `SETTLED_MS`, `returning` becomes `steady` and `not-ready` becomes `lost`. */
   readonly state: 'steady' | 'returning' | 'not-ready' | 'lost'
   readonly isDrained: boolean
-  /** Empty: the node names none. */
+  /** It is empty if the node has no zone label. */
   readonly zone: string
 }
 

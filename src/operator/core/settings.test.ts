@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DEFAULT_SETTINGS, durationMs, parseSettings } from './settings.ts'
 
-test('a ConfigMap of texts and an object with groups say the same', () => {
+test('a flat ConfigMap and an OperatorConfiguration with groups give the same settings', () => {
   const flat = parseSettings({ cluster_labels: 'application:db,team:a', workers: '8', enable_finalizers: 'false' })
   const grouped = parseSettings({
     workers: 8,
@@ -12,7 +12,7 @@ test('a ConfigMap of texts and an object with groups say the same', () => {
   assert.deepEqual(flat.settings.cluster_labels, { application: 'db', team: 'a' })
 })
 
-test('a value that cannot be read is named and has its default, unknown keys are named', () => {
+test('an unreadable value is reported and gets its default, and unknown keys are reported', () => {
   const { settings, problems, unknown } = parseSettings({ resync_period: 'often', api_port: '8080' })
   assert.deepEqual(problems, [{ key: 'resync_period', message: 'is often: expected a duration such as 5m' }])
   assert.deepEqual(unknown, ['api_port'])

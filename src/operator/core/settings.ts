@@ -3,7 +3,7 @@ import { parseBool, parseInteger, shortForm } from '../../cluster/text/values.ts
 import { type FieldProblem, plainText } from './manifest/reader.ts'
 import { WINDOW } from './manifest/windows.ts'
 
-/** How the operator treats all clusters: an `OperatorConfiguration`, or a ConfigMap with the same keys (spec appliance-and-operator.md 3.15). */
+/** These settings apply to all clusters. They come from an `OperatorConfiguration`, or from a ConfigMap with the same keys. */
 export type Settings = {
   readonly [Key in keyof typeof DEFAULTS]: (typeof DEFAULTS)[Key] extends boolean
     ? boolean
@@ -170,14 +170,17 @@ const DEFAULTS = {
 
 const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
 
-/** Reads `5m`, `90s`, `1h30m`. @returns `null` where it is none */
+/**
+ * Reads `5m`, `90s` or `1h30m`.
+ * @returns `null` if the text is no duration
+ */
 export function durationMs(text: string): number | null {
   if (!/^(\d{1,9}(ms|s|m|h))+$/.test(text)) return null
   const parts = [...text.matchAll(/(\d+)(ms|s|m|h)/g)]
   return parts.reduce((sum, [, count, unit]) => sum + Number(count) * (UNITS_MS[unit as string] as number), 0)
 }
 
-/** Groups of the object: `configuration.kubernetes.pod_role_label` and `pod_role_label` of the ConfigMap are the same. */
+/** An `OperatorConfiguration` groups its keys: its `kubernetes.pod_role_label` is the ConfigMap's `pod_role_label`. */
 const GROUPS = [
   'users',
   'kubernetes',
@@ -205,9 +208,9 @@ export function listOf(setting: string): readonly string[] {
 
 export interface SettingsOutcome {
   readonly settings: Settings
-  /** These keys have their default value. */
+  /** The values of these keys are invalid, so they have their defaults. */
   readonly problems: readonly FieldProblem[]
-  /** Keys that others know and we do not. */
+  /** This operator does not know these keys, although Zalando's may. */
   readonly unknown: readonly string[]
   /** Protective settings that cannot be honoured: the operator must not start. */
   readonly refusals: readonly string[]
@@ -260,7 +263,7 @@ class Expected {
   }
 }
 
-/** The value in the form of the default one. */
+/** Parses `given` into the type of the default `value`. */
 function like(value: Value, given: Json, key: string): Value | Expected {
   if (typeof value === 'boolean') return parseBool(given) ?? new Expected('true or false')
   if (typeof value === 'number') return parseInteger(given) ?? new Expected('a whole number')
@@ -273,7 +276,7 @@ function like(value: Value, given: Json, key: string): Value | Expected {
     return mapOf(given) ?? new Expected('a map, or a text such as application:spilo,team:a')
   if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new Expected('a text')
   const written = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
-  // A block of YAML ends with a line break.
+  // A YAML block scalar ends with a line break.
   const text = FORMS.has(key) ? written.trim() : written
   if (key === 'maintenance_windows' && !listOf(text).every((window) => WINDOW.test(window)))
     return new Expected('windows such as 01:00-06:00,Sat:22:00-04:00')
@@ -286,7 +289,7 @@ function like(value: Value, given: Json, key: string): Value | Expected {
 
 const WORD = [/^[^\s"'\\#]+$/, 'one word'] as const
 const LINE = [/^[^\p{Cc}"\\#]+$/u, 'one line without ", \\ and #'] as const
-/** A pod with another value would not start. */
+/** These settings are validated here, because a pod with a malformed value would not start. */
 const FORMS = new Map<string, readonly [RegExp, string]>([
   ['image_pull_secrets', [/^$|^[-.a-z0-9]+(\s*,\s*[-.a-z0-9]+)*$/, 'names of Secrets, such as registry,mirror']],
   ['docker_image_versions', [/^$|^\d\d(\s*,\s*\d\d)*$/, 'major versions, such as 18,17']],
@@ -313,7 +316,7 @@ function retentionPolicy(given: Json): Value | Expected {
 function mapOf(given: Json): Readonly<Record<string, string>> | undefined {
   if (isObject(given)) return Object.fromEntries(Object.entries(given).map(([key, value]) => [key, plainText(value)]))
   if (typeof given !== 'string') return undefined
-  // As in search_path:'data,public'.
+  // A comma within quotes separates no pairs, as in search_path:'data,public'.
   const pairs = given.split(/,(?=(?:[^']*'[^']*')*[^']*$)/).map((pair) => pair.split(':').map((part) => part.trim()))
   return pairs.every((pair) => pair.length === 2) ? Object.fromEntries(pairs as [string, string][]) : undefined
 }

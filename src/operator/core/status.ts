@@ -7,7 +7,7 @@ import type { WaitingMember } from './steps/restart-order.ts'
 import type { Member, RolloutStep, Wait } from './steps/rollout.ts'
 import type { WriteVerdict } from './writable.ts'
 
-/** The one word that other tools look for. */
+/** Other tools read this word from `status.PostgresClusterStatus`. */
 export type ClusterWord =
   | 'Creating'
   | 'Updating'
@@ -19,7 +19,7 @@ export type ClusterWord =
 
 export type PoolerState = { readonly name: string; readonly readyInstances: number }
 
-/** Whether the roles of team members follow the teams. `unknown`: this reconcile has not looked. */
+/** Says whether the roles of team members match the teams. `unknown` means that this reconcile has not checked. */
 export type TeamsState = { readonly isSynced: boolean; readonly message: string } | 'unknown'
 
 export interface StatusFacts extends HealthFacts {
@@ -33,18 +33,18 @@ export interface StatusFacts extends HealthFacts {
   readonly poolers: readonly PoolerState[]
   readonly poolerRollout?: Wait | null
   readonly teams?: TeamsState | null
-  /** What the cluster really has; `null`: not known now. */
+  /** These two are the cluster's real values, or `null` if they are not known now. */
   readonly majorVersion: string | null
   readonly volumeSize: string | null
   /** What could not be done, with its reason. */
   readonly failures: readonly string[]
-  /** The status as it is. */
+  /** The current status. */
   readonly previous: JsonObject
 }
 
 /**
- * What the object says of its cluster: can clients write, what is going on, what does it wait for.
- * @param nowIso when a condition changes, this is the time of it
+ * Builds the status, which says whether clients can write, what is going on, and what the operator waits for.
+ * @param nowIso the `lastTransitionTime` of a condition that changes
  */
 export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const { manifest, members, failures, previous } = facts
@@ -113,7 +113,7 @@ function writable({ verdict }: Pick<MemberFacts, 'verdict'>, otherwise: string):
   return verdict?.writes === 'unknown' ? { ...known, status: 'Unknown', reason: 'NotKnown' } : known
 }
 
-/** Ends a `Writable` that is no longer true, and changes nothing else. */
+/** Updates a `Writable` condition that is no longer true, and changes nothing else. */
 export function endOfWrites(facts: Pick<MemberFacts, 'verdict'>, previous: JsonObject, nowIso: string): JsonObject {
   const now = writable(facts, 'no member is known to be the leader')
   const wasTrue = listAt(previous, 'conditions').some(
@@ -140,7 +140,7 @@ export function membersStatus(
 
 const PROTECTED = 'the object was deleted, and the cluster goes with it as soon as'
 
-/** What is under way; `null`: the cluster is as its manifest says. */
+/** Describes what is under way, or returns `null` if the cluster matches its manifest. */
 export function waitsFor({
   step,
   poolers,
@@ -159,13 +159,13 @@ interface Before {
   readonly previous: JsonObject
 }
 
-/** Of a manifest that cannot be understood. The cluster stays as it is. */
+/** Builds the status for an invalid manifest. The cluster itself stays as it is. */
 export function invalidStatus(before: Before, problems: readonly FieldProblem[], nowIso: string): JsonObject {
   const reason = problems.map(({ key, message }) => `${key} ${message}`).join('; ')
   return { ...failedStatus(before, reason, nowIso), PostgresClusterStatus: 'Invalid' }
 }
 
-/** Of a look that has ended early. What the status says of the members stays. */
+/** Builds the status for a reconcile that has ended early. The fields about the members stay. */
 export function failedStatus({ generation, previous }: Before, reason: string, nowIso: string): JsonObject {
   const changed = [condition('Ready', false, reason), condition('Reconciled', false, reason)]
   return {

@@ -1,4 +1,4 @@
-/** Whether clients can write: the agents' verdict, and where the primary's Service leads. */
+/** Decides whether clients can write, from the agents' verdict and the endpoints of the primary's Service. */
 import { parseRole } from '../../cluster/instance.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
 import { writeObstacle } from '../../cluster/reports/write-obstacle.ts'
@@ -7,22 +7,22 @@ import { listAt, textAt, valueAt } from './fields.ts'
 import type { Member } from './steps/rollout.ts'
 
 export interface WriteVerdict {
-  /** `follows`: it is read-only by design. */
+  /** `follows` means a standby cluster, which is read-only by design. */
   readonly writes: 'yes' | 'no' | 'follows' | 'unknown'
   readonly message: string
 }
 
 export interface WriteFacts {
-  /** An agent's answer to `GET /dashboard/state`; `null`: there is none. */
+  /** An agent's answer to `GET /dashboard/state`, or `null` if there is none. */
   readonly state: Json
   readonly leader: Pick<Member, 'name' | 'isHealthy' | 'isStandbyLeader'> | undefined
   readonly leaderKey: Json | undefined
   readonly leaderIp: string
-  /** Of the primary's Service; `null`: they could not be read. */
+  /** The Endpoints of the primary's Service, or `null` if they could not be read. */
   readonly endpoints: Json
 }
 
-/** By the agents' code. Any other, such as one of a later release, is unknown. */
+/** The key is the code of the agents' verdict. Any other code, such as one of a later release, counts as unknown. */
 const WRITES: ReadonlyMap<string, WriteVerdict['writes']> = new Map([
   ['writable', 'yes'],
   ['writable-without-store', 'yes'],
@@ -32,7 +32,7 @@ const WRITES: ReadonlyMap<string, WriteVerdict['writes']> = new Map([
   ['no-primary', 'no'],
 ] as const)
 
-/** @returns `null`: no member leads, and no agent has a verdict */
+/** @returns `null` if no member leads and no agent has a verdict */
 export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
   const { state, leader, leaderIp, endpoints } = facts
   const verdict = textAt(state, 'verdict', 'code') === '' ? withoutVerdict(facts) : ofAgents(facts)
@@ -59,13 +59,13 @@ const following = (leader: string): WriteVerdict => ({
 
 function ofAgents({ state, leader }: WriteFacts): WriteVerdict {
   const writes = WRITES.get(textAt(state, 'verdict', 'code')) ?? 'unknown'
-  // The agents' sentence says for how long it has led, and each change would be a write of the status.
+  // The agents' own sentence says how long the leader has led, so it would change the status in every reconcile.
   if (writes === 'yes' && leader) return { writes, message: `${leader.name} is the leader` }
   if (writes === 'follows' && leader?.isStandbyLeader) return following(leader.name)
   return { writes, message: textAt(state, 'verdict', 'sentence') }
 }
 
-/** Patroni and the first release answer without a verdict. Their leader's member key has to do. */
+/** Patroni and the first release answer without a verdict, so the operator judges by their leader's member key. */
 function withoutVerdict({ state, leader, leaderKey }: WriteFacts): WriteVerdict | null {
   if (!leader) return null
   const leads = `${leader.name} is the leader`
@@ -81,8 +81,8 @@ function withoutVerdict({ state, leader, leaderKey }: WriteFacts): WriteVerdict 
 const RECHECK_MS = 5000
 
 /**
- * Commits can begin to flow again, or the Service can follow, without a change of any watched object.
- * @returns when to reconcile again for that; `null`: the cluster serves its clients
+ * Commits can resume, or the Service can catch up, without a change of any watched object.
+ * @returns when to reconcile again for that, or `null` if the cluster serves its clients
  */
 export function writesRecheckMs(verdict: WriteVerdict | null): number | null {
   return verdict?.writes === 'no' || verdict?.writes === 'unknown' ? RECHECK_MS : null

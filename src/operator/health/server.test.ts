@@ -22,7 +22,7 @@ async function serving(t: TestContext) {
   return { time, vitals, address, ask }
 }
 
-/** One attempt to take the Lease, which the API server answers like this. */
+/** Makes one attempt to take the Lease, which the API server answers with `outcome`. */
 async function claim(vitals: Vitals, outcome: ApiOutcome): Promise<void> {
   const end = new AbortController()
   const quiet = (): void => {}
@@ -53,7 +53,7 @@ test('an operator that has stopped asking for its Lease is not alive', async (t)
   for (const path of ['/healthz', '/readyz']) assert.match(await ask(path), /^503 .* for 301 s/)
 })
 
-test('the metrics have the clusters of the operator that works, and forget those that are gone', async (t) => {
+test('the metrics list clusters only while the operator holds the Lease, and drop those that are gone', async (t) => {
   const { vitals, ask } = await serving(t)
   const cluster = (namespace: string, word: string, status: string): JsonObject => ({
     metadata: { namespace, name: 'shop' },

@@ -4,10 +4,13 @@ import type { Clock } from '../../ports/clock.ts'
 import { listAt, textAt } from '../core/fields.ts'
 import { type ClusterSummary, operatorMetricsText } from '../core/metrics.ts'
 
-/** A claim of the Lease ends within 20 s, and the next one follows at once. A longer gap means that work which lost the Lease does not end. */
+/**
+ * A claim of the Lease ends within 20 s, and the next one follows at once. A longer gap means that the controller hangs after losing the
+ * Lease.
+ */
 const STUCK_MS = 300_000
 
-/** What this operator knows about itself. Probes and scrapes are answered from it, so they cost the API server nothing. */
+/** Holds the operator's own health and counters. Probes and scrapes are answered from it, so they cost the API server nothing. */
 export class Vitals {
   readonly #clock: Pick<Clock, 'now'>
   readonly #clusters = new Map<string, ClusterSummary>()
@@ -21,12 +24,12 @@ export class Vitals {
     this.#claim = { at: clock.now(), trouble: 'the operator has not read its Lease yet' }
   }
 
-  /** @param trouble `null`: the API server has answered, whichever operator holds the Lease */
+  /** @param trouble it is `null` if the API server has answered, whichever operator holds the Lease */
   noteClaim(trouble: string | null): void {
     this.#claim = { at: this.#clock.now(), trouble }
   }
 
-  /** Only the operator with the Lease watches clusters: another one would report old conditions. */
+  /** Only the operator with the Lease watches clusters. It forgets them afterwards, because it would report stale conditions. */
   async whileWorking(work: () => Promise<void>): Promise<void> {
     this.#holdsLease = true
     try {
@@ -48,7 +51,10 @@ export class Vitals {
     else this.#clusters.set(key, { namespace, name, word, conditions })
   }
 
-  /** Before a new list, which does not name the clusters that were deleted between two watches. @param namespace empty: all */
+  /**
+   * The controller calls this before it lists again, because a cluster may have been deleted between two watches.
+   * @param namespace an empty name means all namespaces
+   */
   forgetClusters(namespace: string): void {
     for (const [key, one] of this.#clusters)
       if (namespace === '' || one.namespace === namespace) this.#clusters.delete(key)
@@ -64,13 +70,13 @@ export class Vitals {
     this.#listFailures.set(kind, (this.#listFailures.get(kind) ?? 0) + 1)
   }
 
-  /** Only what a restart cures, which an outage of the API server is not. */
+  /** The liveness probe fails only for what a restart cures, so not for an outage of the API server. */
   whyNotAlive(): string | null {
     const silentMs = elapsedMs(this.#claim.at, this.#clock.now())
     return silentMs > STUCK_MS ? `the operator has not asked for its Lease for ${Math.round(silentMs / 1000)} s` : null
   }
 
-  /** An operator that waits for another one is ready: a Deployment with two would otherwise never be available. */
+  /** A standby operator is ready too. Otherwise a Deployment with two replicas would never be available. */
   whyNotReady(): string | null {
     return this.whyNotAlive() ?? this.#claim.trouble
   }

@@ -26,7 +26,10 @@ function manifestOf(name: string, path: string, more: JsonObject = {}): Manifest
   return parsed.manifest
 }
 
-/** A namespace with a Backup of `shop`, whose path was `own`. @returns a reconcile, which gives this variable of the pods */
+/**
+ * Sets up a namespace with a Backup of `shop`, whose path was `own`.
+ * @returns a function that reconciles and returns this variable of the pods
+ */
 async function afterDeletion(
   variable = 'BACKUP_TAKE_OVER',
 ): Promise<(manifest: Manifest, now?: string, isEndSeen?: boolean) => Promise<string | undefined>> {
@@ -56,7 +59,7 @@ async function afterDeletion(
   }
 }
 
-test('a cluster that is restored from its own Backup takes over its repository, at a time that does not move', async () => {
+test('a cluster that is restored from its own Backup takes over its repository, at a time that later reconciles do not change', async () => {
   const reconcile = await afterDeletion()
   for (const now of [NOON, '2030-05-01T15:00:00Z'])
     assert.equal(await reconcile(manifestOf('shop', 'own', FROM_BACKUP), now), '2030-05-01T12:01:30.000Z')

@@ -28,10 +28,10 @@ interface NewCluster {
 }
 
 /**
- * Before the pods of a clone or a standby cluster are made: gives them what they need of their source. A cluster that has its data needs
+ * Gives the pods of a clone or a standby cluster what they need from their source, before they are created. A cluster that has its data needs
  * no source any more.
  * @param ended the cluster that had this namespace and name, if the operator has seen it end
- * @returns why the pods cannot be made yet
+ * @returns why the pods cannot be created yet
  */
 export async function prepareOrigin(
   {
@@ -67,7 +67,7 @@ export async function prepareOrigin(
     if (typeof variables === 'string') return variables
     if (Object.keys(variables).some((key) => key.startsWith('CLONE_TARGET_') && variables[key] !== before[key]))
       await archiveWal(cluster, variables['CLONE_SCOPE'] ?? '')
-    // The time is set once: a former writer that goes on archiving after it must keep its repository.
+    // The takeover time is set only once, because a former writer that goes on archiving after it must keep its repository.
     const goneAt = before['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
     const takeOver = (await isSuccessor(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
     const writer = (await endedWriter(cluster, ended)) ?? before['BACKUP_ENDED_WRITER']
@@ -93,10 +93,13 @@ async function isSuccessor(cluster: NewCluster, clone: CloneSpec): Promise<boole
   return former['SCOPE'] === manifest.name && isOwnRepository(cluster, former)
 }
 
-/** The agent compares it with its repository (src/backup/core/writers.ts). It shortens the wait of a takeover, and permits none. */
+/**
+ * Describes the ended predecessor to the agent, which compares that with its repository (src/backup/core/writers.ts). This can shorten the
+ * wait of a takeover, but never permits one.
+ */
 async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
   if (!ended) return null
-  // EKS adds this one to a pod, and not to its template.
+  // EKS adds this variable to a pod but not to its template, so it would make the two differ.
   const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...place } = await readPlace(cluster.scope, ended.pod)
   return (await isOwnRepository(cluster, place)) ? `${ended.timeline} ${ended.backup}` : null
 }
@@ -106,7 +109,7 @@ async function isOwnRepository({ scope, manifest, settings }: NewCluster, former
   return addressOf(own) === addressOf(former)
 }
 
-/** A standby cluster has the roles of its source. Where that is a cluster of this namespace, it gets copies of their Secrets. */
+/** A standby cluster has the roles of its source. If the source is a cluster in this namespace, the standby gets copies of its Secrets. */
 async function sharePasswords({ scope, manifest, settings }: NewCluster, host: string): Promise<void> {
   const [source = '', namespace = scope.namespace] = host.split('.')
   const object = namespace === scope.namespace && source !== '' ? await readObject(scope, CLUSTER, source) : null
@@ -125,7 +128,10 @@ async function sharePasswords({ scope, manifest, settings }: NewCluster, host: s
   }
 }
 
-/** The wanted time may be in WAL that the source has not archived yet. A source that is gone or broken must not hold up its recovery. */
+/**
+ * Makes the source archive its WAL, which may hold the recovery target. Failures are ignored, because a source that is gone or broken must not
+ * delay its recovery.
+ */
 async function archiveWal({ scope, settings }: NewCluster, name: string): Promise<void> {
   const source = await readObject(scope, CLUSTER, name)
   const leader = source && (await findLeader(scope, source, settings))
@@ -136,7 +142,7 @@ async function archiveWal({ scope, settings }: NewCluster, name: string): Promis
 
 const ARCHIVE_MS = 30_000
 
-/** @returns what stands in the way, as text */
+/** @returns the variables, or a text that says what stands in the way */
 async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Variables | string> {
   if (clone.kind === 'backup') return fromBackup(cluster, clone)
   const { scope, manifest } = cluster
@@ -169,7 +175,7 @@ async function fromArchive(
   { cluster, target, given }: Extract<CloneSpec, { kind: 'archive' }>,
   source: JsonObject | null,
 ): Promise<Variables | string> {
-  // A source that is gone had its backups where this cluster would have them under that name.
+  // For a deleted source, the operator assumes the repository that this manifest would have under the source's name.
   const set =
     (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
     wantedSet({ ...manifest, name: cluster }, settings)
@@ -210,7 +216,7 @@ function wantedSet(manifest: Manifest, settings: Settings): JsonObject {
   return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' })
 }
 
-/** @param version of the source; empty: not known */
+/** @param version the source's major version, or empty if it is not known */
 function otherVersion({ spec }: Manifest, version: string): string | null {
   if (version === '' || version === spec.version) return null
   return `spec.postgresql.version is ${spec.version}: expected ${version}, the version of the data that are cloned`

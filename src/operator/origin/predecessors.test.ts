@@ -6,7 +6,7 @@ import { Predecessors } from './predecessors.ts'
 const SHOP = 'a/shop'
 const DELETED = { status: { backup: { last: 'F' } } }
 
-/** @param timeline of a primary */
+/** @param timeline if it is given, the pod is a primary */
 function pod(uid: string, phase: string, timeline?: number, nodeName = 'node'): JsonObject {
   const status = JSON.stringify({ role: timeline ? 'primary' : 'replica', timeline: timeline ?? 9 })
   return {

@@ -1,9 +1,10 @@
 /*
- * A takeover waits because an idle writer looks like one that is gone. This is what the operator has seen of deleted clusters itself.
+ * The takeover of a backup repository waits, because an idle writer looks like one that is gone. To shorten that wait, this module records
+ * which deleted clusters the operator has seen end.
  *
- * Invariant: a cluster counts as ended only if its object was deleted, one of its pods was seen as the primary, and a kubelet has reported
- * the phase Succeeded for every pod of that name that was seen on a node. The control plane deletes the pods of a lost node, and sets their
- * phase to Failed, without knowing whether they run. Nothing is stored, so an operator that has started since knows of no end.
+ * Invariant: a cluster counts as ended only if its object was deleted, one of its pods was seen as the primary, and a kubelet has reported the
+ * phase Succeeded for every pod of that name that was seen on a node. The control plane deletes the pods of a lost node, and sets their phase
+ * to Failed, without knowing whether they run. Nothing is stored, so an operator that has started since knows of no end.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../core/fields.ts'
@@ -12,16 +13,16 @@ import { memberKeyOf } from '../core/member-key.ts'
 export interface Predecessor {
   /** The label of its last backup. A cluster that its repository refuses reports none. */
   readonly backup: string
-  /** That of its last primary. */
+  /** The timeline of its last primary. */
   readonly timeline: number
-  /** That primary's pod, as far as it says where the repository is. */
+  /** The part of that primary's pod that says where the repository is. */
   readonly pod: JsonObject
 }
 
 interface Watched {
-  /** By UID, with the timeline on which each was last seen as the primary; 0: never. */
+  /** Maps the UID of each pod that has not ended to the timeline on which it was last seen as the primary, or to 0 if it never was. */
   readonly unended: Map<string, number>
-  /** `pod`: `null` until it has ended. */
+  /** `pod` is `null` until that pod has ended. */
   primary: { readonly uid: string; readonly timeline: number; readonly pod: JsonObject | null } | null
   deleted: { readonly backup: string; readonly atMs: number } | null
 }
@@ -58,7 +59,7 @@ export class Predecessors {
     watched.primary = { uid, timeline, pod: null }
   }
 
-  /** @param object the cluster as it was last */
+  /** @param object the last state of the cluster's object */
   noticeDeletion(cluster: string, object: JsonObject, nowMs: number): void {
     for (const [name, { deleted }] of this.#clusters)
       if (deleted && nowMs - deleted.atMs > KEPT_MS) this.#clusters.delete(name)
@@ -66,7 +67,7 @@ export class Predecessors {
     if (watched) watched.deleted = { backup: textAt(object, 'status', 'backup', 'last'), atMs: nowMs }
   }
 
-  /** @returns `null`: no cluster of this name was seen to end */
+  /** @returns `null` if no cluster of this name was seen to end */
   ended(cluster: string): Predecessor | null {
     const { unended, primary, deleted } = this.#clusters.get(cluster) ?? {}
     if (unended?.size !== 0 || !primary?.pod || !deleted?.backup) return null

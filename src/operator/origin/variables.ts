@@ -4,14 +4,16 @@ import type { KubernetesApi } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { placeOf, type Variables } from '../core/origin/place.ts'
 
-/** Where objects are read. */
 export interface Scope {
   readonly api: KubernetesApi
   readonly namespace: string
   readonly budget: Budget
 }
 
-/** @returns `null`: it is not there. @throws when the API server does not say */
+/**
+ * @returns `null` if the object does not exist
+ * @throws if the API server refuses or does not answer
+ */
 export async function readObject(
   { api, namespace, budget }: Scope,
   kind: { readonly apiVersion: string; readonly kind: string },
@@ -22,14 +24,20 @@ export async function readObject(
   return found.kind === 'done' ? found.object : null
 }
 
-/** The data of a Secret or ConfigMap; none where it is not there. @throws as `readObject` */
+/**
+ * Reads the data of a Secret or ConfigMap, which are empty if it does not exist.
+ * @throws as `readObject`
+ */
 export async function readData(scope: Scope, kind: 'Secret' | 'ConfigMap', name: string): Promise<Variables> {
   const data = name === '' ? {} : mapAt(await readObject(scope, { apiVersion: 'v1', kind }, name), 'data')
   const encoding = kind === 'Secret' ? 'base64' : 'utf8'
   return Object.fromEntries(Object.keys(data).map((key) => [key, Buffer.from(textAt(data, key), encoding).toString()]))
 }
 
-/** Makes a Secret have these data. @throws when it is not written */
+/**
+ * Applies a Secret with these data.
+ * @throws if it is not written
+ */
 export async function writeSecret(
   { api, namespace, budget }: Scope,
   metadata: JsonObject,
@@ -49,8 +57,8 @@ export async function writeSecret(
 }
 
 /**
- * Where a pod keeps its backups, by the environment that a kubelet gives to its first container.
- * @param pod or a template of one
+ * Finds a pod's backup repository by computing the environment that a kubelet gives to its first container.
+ * @param pod a pod or a pod template
  * @throws as `readObject`
  */
 export async function readPlace(scope: Scope, pod: Json): Promise<Variables> {
@@ -71,7 +79,7 @@ export async function readPlace(scope: Scope, pod: Json): Promise<Variables> {
   return placeOf(Object.fromEntries(values))
 }
 
-/** Variables that name each other could grow without end. */
+/** Expansion is limited, because variables that refer to each other could grow exponentially. */
 const VALUE_MAX = 16 * 1024
 
 async function readValue(scope: Scope, entry: Json, earlier: ReadonlyMap<string, string>): Promise<string | undefined> {

@@ -22,7 +22,10 @@ import { type Access, inDatabase, withLeader } from './leader-access.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 
-/** Before the pods: afterwards a new cluster cannot be told from an old one. @returns what went wrong */
+/**
+ * This runs before the pods exist, because afterwards a new cluster cannot be told from an old one.
+ * @returns what went wrong
+ */
 export async function planBootstrapSql(
   { manifest }: Pick<ReconcileScope, 'manifest'>,
   hasData: boolean,
@@ -39,7 +42,10 @@ interface Loaded extends BootstrapScript {
   readonly version: string
 }
 
-/** After the users and databases of the manifest exist. @returns what went wrong */
+/**
+ * This runs after the manifest's users and databases exist.
+ * @returns what went wrong
+ */
 export async function runBootstrapSql(
   scope: ReconcileScope,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
@@ -79,7 +85,7 @@ async function load({ api, manifest, budget }: ReconcileScope, script: Bootstrap
   return { ...script, sql, version: textAt(found.object, 'metadata', 'resourceVersion') }
 }
 
-/** @throws what may pass by itself */
+/** @throws for a transient failure */
 async function runAll(
   access: Access,
   scripts: readonly Loaded[],
@@ -103,10 +109,13 @@ async function runAll(
   return { phase: 'Completed', message: 'every script has run' }
 }
 
-/** The time limit is below the client's, so that the server ends the script. The lock waits for an attempt whose client is gone. */
+/**
+ * The statement timeout is below the client's, so that the server ends the script. The advisory lock waits for an earlier attempt whose client
+ * is gone.
+ */
 const BEGIN = `BEGIN; SET LOCAL statement_timeout = '55s'; SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = error;
   SELECT pg_advisory_xact_lock(hashtext('spec.bootstrapSQL'))`
-/** The server would log the script as the context of an error or a warning. */
+/** These settings keep a Secret's script out of the log, where it would appear as the context of an error or a warning. */
 const UNLOGGED = `SET LOCAL log_min_messages = panic; SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1`
 /** Within a DO block a COMMIT is an error, so no part of a script can commit without the rest. Its rows are not sent either. */
 const EXECUTE = `SET LOCAL search_path = "$user", public;

@@ -10,14 +10,17 @@ import { zonesPatch } from '../core/steps/site-zones.ts'
 import type { Observation } from '../observation.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
-/** Annotations of a Service that lives as long as the cluster: the values that come from the manifest, and when they last changed. */
+/**
+ * These annotations record which values come from the manifest, and when they last changed. They are on a Service that lives as long as the
+ * cluster.
+ */
 const MANAGED = 'matriarch/managed-configuration'
 const CHANGED = 'matriarch/configuration-changed-ms'
-/** What the members complained of before that change, which may have corrected it. */
+/** This annotation lists the members' problems from before that change, which may have corrected them. */
 const EARLIER = 'matriarch/earlier-problems'
 
 const LOOP_WAIT_S = 10
-/** For an agent to reload PostgreSQL and to publish what came of it. */
+/** An agent needs this long to reload PostgreSQL and to publish the result. */
 const PUBLISH_MS = 3000
 
 /** An old manifest that is applied again after a promotion must not be enough to lose data. */
@@ -25,9 +28,9 @@ const NO_DEMOTION =
   'spec.standby is set, and this cluster takes writes: as a standby it would lose all that its source lacks. Remove the section, or run matriarchctl demote-cluster in a pod'
 
 export interface Configured {
-  /** Not every agent has had a cycle since the last change: it is not known yet who has to restart. */
+  /** Not every agent has had a cycle since the last change, so it is not known yet which members have to restart. */
   readonly isSpreading: boolean
-  /** Those that are known to be about the configuration as it is now. */
+  /** These problems are known to be about the current configuration. */
   readonly problems: readonly MemberProblem[]
 }
 
@@ -53,7 +56,7 @@ export async function configure(
   const paths = managedPaths(wanted)
   const patch = configurationPatch(configuration, wanted, managed)
   if (patch !== null) {
-    // The note comes first: an operator that is killed in between must still know that these values are its own.
+    // The annotation is written first, because an operator that is killed in between must still know that these values are its own.
     const trouble = await note([...new Set([...managed, ...paths])], {
       [CHANGED]: String(clock.wallMs()),
       [EARLIER]: JSON.stringify([...new Set(problems.map(({ text }) => text))]),
@@ -66,7 +69,7 @@ export async function configure(
     )
   }
   const zones = zonesPatch(configuration, wanted, pods)
-  // The cluster works without them, and NodesHealthy names a standby in the leader's zone.
+  // A failure is only logged: the cluster works without the zones, and NodesHealthy reports a standby in the leader's zone.
   if (zones !== null)
     await agent.configure(zones, { signal: budget.signal }).catch((error: unknown) => {
       log.warning(`${namespace}/${name}: the agents have not learnt the zones of their nodes: ${errorText(error)}`)
@@ -80,7 +83,7 @@ export async function configure(
   return trouble ?? { isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) }
 }
 
-/** A cluster that is being made has no configuration yet. */
+/** A cluster that is being created has no configuration yet. */
 function takesWrites(configuration: JsonObject): boolean {
   const follows = ['host', 'restore_command'].some((key) => textAt(configuration, 'standby_cluster', key) !== '')
   return Object.keys(configuration).length > 0 && !follows

@@ -11,7 +11,7 @@ const ANSWERS = {
 }
 
 for (const [name, answer] of Object.entries(ANSWERS))
-  test(`a server that sends ${name} loses its connection, and the operator lives`, async (t) => {
+  test(`a server that sends ${name} loses its connection, and the operator survives`, async (t) => {
     const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(answer)))
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.after(() => server.close())

@@ -3,12 +3,12 @@ import type { Client } from 'pg'
 import { type ClientOptions, createClient } from '../../pg-client/client.ts'
 
 const BYTES_MAX = 8 * 1024 * 1024
-/** The driver makes an object with every column out of a row of a few bytes. */
+/** Cells are limited too, because the driver turns a row of a few bytes into an object with every column. */
 const CELLS_MAX = 1_000_000
 
 /**
- * A client for a server that the author of a manifest controls. The driver throws out of its event handlers at a message that it does not
- * expect, and keeps whatever it is sent: either would end the operator for all clusters. Here it ends the connection.
+ * Creates a client for a server that the author of a manifest controls. The driver throws from its event handlers at an unexpected message,
+ * and buffers whatever it is sent. Either would crash the operator for all clusters, so this client closes the connection instead.
  */
 export function guardedClient(signal: AbortSignal, config: ClientOptions): Client {
   signal.throwIfAborted()

@@ -13,20 +13,19 @@ import { poolerPods } from './poolers.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 export interface Connections {
-  /** With `secureConnections` and `verifiesServers` decided. */
+  /** Here `secureConnections` and `verifiesServers` are decided. */
   readonly manifest: Manifest
-  /** The same for the poolers, which may move to TLS later. */
+  /** The poolers get their own version of the manifest, because they may move to TLS later. */
   readonly ofPoolers: Manifest
-  /** Of the members, or of some of them in a rolling update. */
+  /** The members have TLS on their REST API, or some of them do during a rolling update. */
   readonly hasRestTls: boolean
   /** Why no healthy member may get the new template yet. */
   readonly hold: Wait | null
 }
 
 /**
- * Decides how the cluster's connections are secured, and provides the REST certificate.
- * @param before the template in force, or a pod
- * @returns what went wrong, as text
+ * Decides how the cluster's connections are secured, and provides the REST certificate. `before` is the current template, or a pod.
+ * @returns the decision, or a text that says what went wrong
  */
 export async function keepConnections(
   scope: ReconcileScope,
@@ -60,7 +59,7 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
   return { ...rest, spec: { ...spec, pod: { ...spec.pod, secureConnections: false } } }
 }
 
-/** Such a pod, even a draining one, could not serve its clients once the leader has the new template. */
+/** Waits for a pooler pod that, even while it drains, could not serve its clients once the leader has the new template. */
 async function unfitPooler(
   scope: ReconcileScope,
   isUnfit: (pod: JsonObject) => boolean,

@@ -15,7 +15,7 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 const FORBIDDEN = 403
 const NO_ROOM = 'another budget may select the replicas'
 
-/** @param pods as the API has them */
+/** @param pods the objects from the API */
 export async function keepBudgets(
   scope: ReconcileScope,
   pods: readonly JsonObject[],
@@ -35,7 +35,7 @@ export async function keepBudgets(
   return { protects, failures: [...failures, ...ofStandby] }
 }
 
-/** A namespace can have thousands of budgets, so a good answer counts for a while, but not into the next drain. */
+/** A namespace can have thousands of budgets, so a good answer is cached for a while, but not into the next drain. */
 function whyNoStandbyBudget(
   { api, recent, manifest, settings, budget }: ReconcileScope,
   pods: readonly JsonObject[],

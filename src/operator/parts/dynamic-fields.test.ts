@@ -21,7 +21,7 @@ test('misspelt keys of slots and of the dynamic configuration are listed as igno
   ])
 })
 
-test('known keys, any parameter and the section of a replica method are not', () => {
+test('known keys, any parameter and the section of a replica method are not listed as ignored', () => {
   const slots = { cdc: { type: 'logical', database: 'shop', plugin: 'pgoutput', cluster_type: 'primary' }, bare: {} }
   const postgresql = {
     use_pg_rewind: true,

@@ -9,7 +9,7 @@ const SECTIONS = new Map([
   ['postgresql', new Set([...keysBelow(`${DYNAMIC}.postgresql`), ...keysBelow('postgresql')])],
 ])
 
-/** The dynamic configuration takes any key, so a misspelt one would have no effect and no complaint. It is listed as ignored. */
+/** The dynamic configuration accepts any key, so a misspelt one would silently have no effect. This lists it as ignored. */
 export function withUnknownDynamicKeys(manifest: Manifest): Manifest {
   const { dynamic } = manifest.spec.patroni
   const { slots } = dynamic

@@ -10,7 +10,10 @@ const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400
 const own = newAuthority('shop CA', validity)
 const LOGGED_IN = Buffer.from('5200000008000000005a0000000549', 'hex')
 
-/** Asks a server that lets every client in and answers no statement. The time is over when it gets one. @param pair `null`: no TLS */
+/**
+ * Queries a server that lets every client in and answers no statement. The deadline passes when it gets one.
+ * @param pair `null` for a server without TLS
+ */
 async function ask(t: TestContext, pair: KeyPair | null): Promise<unknown> {
   const time = new AbortController()
   const greet = (socket: Socket): void => {
@@ -36,6 +39,6 @@ test('the operator logs in to no server that lacks the certificate of the cluste
   await assert.rejects(ask(t, newServerCertificate(own, ['other'], validity)), /does not match/)
 })
 
-test('a slow server loses its connection when the time for all statements is over', async (t) => {
+test('a slow server loses its connection at the deadline for all statements', async (t) => {
   await assert.rejects(ask(t, newServerCertificate(own, ['shop'], validity)), /takes too long/)
 })

@@ -11,16 +11,16 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 /** How the operator logs in to the leader of a cluster. */
 export interface Access {
   readonly login: Pick<ClientConfig, 'host' | 'port' | 'user' | 'password'>
-  /** The authority and the name of the server's certificate; `null`: they are not known. */
+  /** The CA and the host name of the server's certificate, or `null` if they are not known. */
   readonly expected: { readonly ca: string; readonly servername: string } | null
   /** Ends all connections. */
   readonly signal: AbortSignal
 }
 
 const CONNECT_MS = 5000
-/** A new database is a copy of template1. */
+/** CREATE DATABASE may take this long, because it copies template1. */
 const STATEMENT_MS = 60_000
-/** For all statements together: a server may name any number of databases, and answer slowly in each. */
+/** This limits all statements together, because a server may name any number of databases and answer slowly in each. */
 const WORK_MS = 90_000
 
 /** Lets `work` use the leader as its superuser, for a limited time. @param passwords by user */
@@ -57,14 +57,14 @@ const SESSION = sessionOptions({ major: 0, isSuperuser: true }, { synchronous_co
 
 const NO_TLS = 'The server does not support SSL connections'
 
-/** Without a certificate to expect, the connection is encrypted where the server can. */
+/** If the certificate is not known, the connection uses TLS without verification, or none if the server has none. */
 async function connect({ login, expected, signal }: Access, database: string): Promise<Client> {
   const attempt = async (ssl: ClientOptions['ssl']): Promise<Client> => {
     const client = guardedClient(signal, {
       ...login,
       ssl,
       database,
-      // The owner of a database can set defaults for it: they must not steer a superuser.
+      // The owner of a database can set defaults for it, which must not affect a superuser's session.
       options: SESSION,
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: STATEMENT_MS,

@@ -11,8 +11,9 @@ const FORBIDDEN = 403
 type Scope = Pick<ReconcileScope, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
 /**
- * Makes the objects be as they are wanted, in their order: a binding needs its role. An object of that name which is not the
- * cluster's stays as it is. @returns what went wrong
+ * Applies the objects in their order, because a RoleBinding needs its Role. An object of the same name that is not the cluster's stays as it
+ * is.
+ * @returns what went wrong
  */
 export async function applyObjects(scope: Scope, objects: readonly JsonObject[]): Promise<readonly string[]> {
   const { api, recent, budget } = scope
@@ -81,7 +82,7 @@ export function isOwn(
   return textAt(object, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
 }
 
-/** Says that an object is in the way. */
+/** Explains that an object of this name belongs to something else. */
 export function foreign(
   { manifest, settings }: Pick<ReconcileScope, 'manifest' | 'settings'>,
   { kind, name }: Reference,
@@ -93,7 +94,7 @@ function keyOf({ manifest }: Scope, reference: Reference): string {
   return workKey(manifest.uid, reference)
 }
 
-/** Under which `RecentWork` remembers an object of the cluster with this uid. */
+/** `RecentWork` remembers an object of the cluster with this UID under this key. */
 export function workKey(uid: string, { kind, name }: Pick<Reference, 'kind' | 'name'>): string {
   return `${uid} ${kind} ${name}`
 }

@@ -12,7 +12,7 @@ import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 export interface KeptPoolers {
   readonly poolers: readonly PoolerState[]
-  /** Of the first pooler that has a rolling update. */
+  /** The wait for the first pooler that has a rolling update. */
   readonly rollout: Wait | null
   readonly failures: readonly string[]
 }
@@ -55,7 +55,7 @@ async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
   return typeof pods === 'string' ? { kind: 'wait', reason: pods } : poolerRollout(found.object, pods)
 }
 
-/** @returns what went wrong, as text */
+/** @returns the pods, or a text that says what went wrong */
 export async function poolerPods(
   { api, manifest, budget }: ScopeByName,
   role: Role,
@@ -66,8 +66,8 @@ export async function poolerPods(
 }
 
 /**
- * A Deployment that is labelled as this pooler, but by no cluster, becomes the cluster's. Its containers and account are removed first,
- * since an apply would keep them. With the probe, no pod of this intermediate template takes the place of one that works.
+ * Adopts a Deployment that has this pooler's label but no cluster label. Its containers and service account are removed first, since an apply
+ * would keep them. The readiness probe keeps a pod of this intermediate template from replacing one that works.
  * @returns what went wrong
  */
 async function takeOver(

@@ -5,7 +5,7 @@ const UNAUTHORIZED = 401
 
 /**
  * After a change of the REST password, the leader has the previous one until its pod is replaced. Only the leader gets orders until then.
- * @param previous empty: no change is under way
+ * `previous` is empty if no change is under way.
  */
 export async function observeWithEither(
   observe: (password: string) => Promise<Observation>,
@@ -14,7 +14,7 @@ export async function observeWithEither(
 ): Promise<Observation> {
   const seen = await observe(password)
   if (previous === '' || previous === password || !seen.agent) return seen
-  // Reads need no password. An empty patch changes nothing.
+  // An empty patch tests the password without changing anything, while a read would need no password.
   const answer: unknown = await seen.agent.configure({}, { signal }).catch((error: unknown) => error)
   return answer instanceof RefusedError && answer.status === UNAUTHORIZED ? observe(previous) : seen
 }

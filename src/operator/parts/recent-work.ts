@@ -4,10 +4,10 @@ import type { Clock } from '../../ports/clock.ts'
 
 const VALID_MS = 60_000
 
-/** During a change the operator looks at a cluster every second or so. It does not repeat work that has just succeeded. */
+/** During a change the operator reconciles a cluster about every second. This class lets it skip work that has just succeeded. */
 export class RecentWork {
   readonly #clock: Pick<Clock, 'now'>
-  /** The oldest first. */
+  /** The oldest entry comes first. */
   readonly #done = new Map<string, { readonly digest: string; readonly at: Instant }>()
 
   constructor(clock: Pick<Clock, 'now'>) {

@@ -6,20 +6,20 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import type { RecentWork } from './recent-work.ts'
 
-/** What the parts of one reconcile of one cluster work with. */
+/** The parts of one reconcile of one cluster share this context. */
 export interface ReconcileScope {
   readonly api: KubernetesApi
   readonly clock: Clock
   readonly log: Log
   readonly settings: Settings
-  /** When this operator took its Lease. Missing: long ago. */
+  /** When this operator took its Lease. If it is missing, that counts as long ago. */
   readonly workingSince?: Instant | undefined
   readonly recent: RecentWork
   readonly manifest: Manifest
   readonly budget: Budget
 }
 
-/** For the parts that need only the name of the cluster. */
+/** This is enough for the parts that need only the cluster's name. */
 export type ScopeByName = Pick<ReconcileScope, 'api' | 'budget'> & {
   readonly manifest: Pick<Manifest, 'namespace' | 'name'>
 }

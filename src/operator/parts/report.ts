@@ -8,7 +8,7 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'budget'>
 
-/** Of its own: the step whose failure is reported may have used up the time of the reconcile. */
+/** The write has its own deadline, because the failed step that it reports may have used up that of the reconcile. */
 const WRITE_MS = 15_000
 
 /** Tells the users of one cluster what goes on: in the status of its object, in events, and in the log. */
@@ -23,14 +23,14 @@ export class Report {
     this.#status = mapAt(object, 'status')
   }
 
-  /** As it was last read or written. */
+  /** Returns the status as it was last read or written. */
   get status(): JsonObject {
     return this.#status
   }
 
   /**
-   * Writes the status if it has changed. Fields that it does not name stay.
-   * @param step what the operator is about to do; told once, however often it is tried
+   * Writes the status if it has changed. Fields that `make` does not name stay.
+   * @param step what the operator is about to do; it causes one Event, however often it is tried
    * @returns whether the API server has this status
    */
   async tell(
@@ -50,7 +50,7 @@ export class Report {
     return !('reason' in outcome)
   }
 
-  /** An event, and its line in the log. */
+  /** Creates an Event and logs it. */
   async note(event: ClusterEvent, budget: Budget): Promise<void> {
     const { api, log } = this.#scope
     const { namespace, name } = this.#about

@@ -14,7 +14,10 @@ import type { Observation } from '../observation.ts'
 
 const TEXT_MAX = 500
 
-/** Hands the request of `kubectl matriarch promote` to the agents, which judge it. @returns whether there was one: `seen` is old then */
+/**
+ * Hands the request of `kubectl matriarch promote` to the agents, which judge it.
+ * @returns whether there was a request, in which case `seen` is stale
+ */
 export async function answerSwitchover(
   api: KubernetesApi,
   manifest: Pick<Manifest, 'namespace' | 'name' | 'annotations'>,

@@ -6,8 +6,8 @@ import { updateUserSecret } from './user-secrets.ts'
 
 /**
  * Writes new passwords into the Secrets that are due. The next reconcile gives them to the server.
- * @param secrets by user
- * @returns whether there is a new one; what went wrong, as text
+ * @param secrets by user name
+ * @returns whether a password has changed, or a text that says what went wrong
  */
 export async function rotatePasswords(
   scope: Omit<ReconcileScope, 'recent'>,

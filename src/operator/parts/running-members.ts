@@ -27,7 +27,8 @@ import { perform } from './step.ts'
 const BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
 
 /**
- * What the members need even while their manifest cannot be carried out: a true status, a switchover for a drain or on request, and room.
+ * Does what the members need even while their manifest cannot be applied: a true status, a switchover for a drain or on request, and volume
+ * growth.
  * @param object of the kind `postgresql`
  * @returns whether nothing is left to do
  */
@@ -83,7 +84,7 @@ export async function serveRunningMembers(
   )
 }
 
-/** By the configuration that is in force. */
+/** Decides by the cluster's dynamic configuration, because the manifest may be invalid. */
 function stepOf(seen: Observation, isInWindow: boolean): RolloutStep {
   const { configuration, pods } = seen
   if (!configuration) return { kind: 'nothing' }

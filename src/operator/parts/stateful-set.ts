@@ -19,15 +19,15 @@ type Scope = Pick<ReconcileScope, 'api' | 'log' | 'recent' | 'manifest' | 'setti
 
 export interface StatefulSetState {
   readonly replicas: number
-  /** Of the template: pods with another one are outdated. `null`: Kubernetes has not looked at it yet. */
+  /** Pods with another revision than this one of the template are outdated. It is `null` until Kubernetes has observed the template. */
   readonly revision: string | null
-  /** Of pods that differ from the template only by images. */
+  /** Pods of these revisions differ from the template only by their images. */
   readonly olderImages?: readonly string[]
 }
 
 const UNPROCESSABLE = 422
 
-/** @returns `null`: there is none; as text: what went wrong */
+/** @returns the StatefulSet, `null` if there is none, or a text that says what went wrong */
 export async function findStatefulSet(scope: Scope): Promise<JsonObject | null | string> {
   const reference = statefulSetOf(scope.manifest)
   const existing = await scope.api.get(reference, scope.budget)
@@ -36,16 +36,16 @@ export async function findStatefulSet(scope: Scope): Promise<JsonObject | null |
   return isOwn(scope, existing.object) ? existing.object : foreign(scope, reference)
 }
 
-/** Where the StatefulSet is gone, its pods tell what it was like. */
+/** If the StatefulSet is gone, one of its pods stands in for its template. */
 export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]): JsonObject | undefined {
   return set ? mapAt(set, 'spec', 'template') : pods[0]
 }
 
 /**
- * Gives the StatefulSet the template of the manifest, and leaves its number of pods as it is.
- * @param before from `findStatefulSet`
- * @param size of a new StatefulSet, unless there are more pods
- * @returns what went wrong, as text
+ * Gives the StatefulSet the manifest's template, and leaves its number of pods as it is. A new StatefulSet gets `size` pods, unless more
+ * exist.
+ * @param before the result of `findStatefulSet`
+ * @returns its state, or a text that says what went wrong
  */
 export async function keepStatefulSet(
   scope: Scope,
@@ -84,7 +84,7 @@ export async function keepStatefulSet(
   if (refusal !== null) return refusal
   const applied = await api.apply(wanted, budget)
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
-    // Either a field can only be set at the beginning, or the template is wrong. Then the old object has to stay.
+    // Either an immutable field has changed, or the template is invalid. A dry run tells which, and for an invalid one the old object stays.
     const rehearsal = await api.rehearse(wanted, budget)
     if (rehearsal.kind !== 'done') return troubleOf(reference, rehearsal)
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
@@ -98,15 +98,15 @@ export async function keepStatefulSet(
   return { replicas, revision: isObserved(object) ? textAt(object, 'status', 'updateRevision') : null, olderImages }
 }
 
-/** Kubernetes checks much of a template only when it makes a pod of it. By then the old pod is gone. */
+/** Tries a pod in a dry run, because Kubernetes validates much of a template only when it creates a pod. By then the old pod is gone. */
 async function whyNoPod({ api, budget }: Scope, pod: JsonObject): Promise<string | null> {
   const outcome = await api.rehearse(pod, budget)
-  // A replacement takes the share of the pod before it. The API has no code for this refusal.
+  // An exceeded quota is no obstacle, because a replacement takes the share of the old pod. The API has no code for this refusal.
   if (!('reason' in outcome) || outcome.reason.includes('exceeded quota')) return null
   return `Kubernetes would not create the pods: ${outcome.reason}`
 }
 
-/** Within the volume. */
+/** Returns the data's subPath within the volume. */
 function dataFolder(pod: JsonObject): string {
   const mounts = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'volumeMounts'))
   const mount = mounts.find((one) => textAt(one, 'mountPath') === DATA_MOUNT)
@@ -125,10 +125,7 @@ export function statefulSetOf({ namespace, name }: Pick<Reference, 'namespace' |
   return { apiVersion: 'apps/v1', kind: 'StatefulSet', namespace, name }
 }
 
-/**
- * The part for the first start stays as the pods got it: a change of it would replace them all, and change nothing in a cluster that
- * exists.
- */
+/** The `bootstrap` section stays as the pods got it, because a change would replace them all and have no effect on an existing cluster. */
 function firstConfiguration(pod: JsonObject | undefined, wanted: JsonObject): string {
   const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
   const entry = variables.find((one) => textAt(one, 'name') === 'SPILO_CONFIGURATION')

@@ -30,7 +30,7 @@ export async function perform(
     case 'restart':
       return attempt(`restart of ${step.member}`, async () => {
         const agent = agents.get(step.member)
-        // The store may be a moment behind what the member itself knows.
+        // The member is asked again, because the DCS may be a moment behind what the member itself knows.
         const status = await agent?.status({ signal })
         if (!status?.pending_restart || status.state !== 'running') return
         if (status.problems?.some(({ code }) => code === 'parameters_reverted')) return

@@ -3,7 +3,7 @@ import { textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
 import type { ScopeByName } from './reconcile-scope.ts'
 
-/** On a Service that lives as long as the cluster: the StatefulSet may be made anew. */
+/** This annotation is on a Service that lives as long as the cluster, because the StatefulSet may be recreated. */
 const STOPPED_WITH = 'matriarch/stopped-with'
 const COUNT = /^(\d\d?|100)$/
 
@@ -14,7 +14,7 @@ export async function noteStoppedSize({ api, manifest, budget }: ScopeByName, po
   return outcome.kind === 'done' ? null : troubleOf(service, outcome)
 }
 
-/** @returns 0: the cluster was never stopped; as text: why it is not known */
+/** @returns the number of pods, 0 if the cluster was never stopped, or a text that says why it is not known */
 export async function readStoppedSize({ api, manifest, budget }: ScopeByName): Promise<number | string> {
   const service = serviceOf(manifest)
   const found = await api.get(service, budget)

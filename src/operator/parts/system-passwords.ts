@@ -18,14 +18,20 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 
 const INVALID_PASSWORD = '28P01'
 
-/** @returns `null`: none are recorded yet. @throws when the API server does not answer */
+/**
+ * @returns `null` if no passwords are recorded yet
+ * @throws when the API server does not answer
+ */
 export async function readApplied({ api, manifest, budget }: ReconcileScope): Promise<AppliedPasswords | null> {
   return parseApplied(
     await readData({ api, namespace: manifest.namespace, budget }, 'Secret', appliedSecret(manifest.name)),
   )
 }
 
-/** Pods read their passwords from the record, so it has to be there before them. @returns what went wrong */
+/**
+ * Pods read their passwords from the Secret `NAME.applied`, so it has to exist before them.
+ * @returns what went wrong
+ */
 export async function recordFirstPasswords(scope: ReconcileScope, wanted: SystemPasswords): Promise<string | null> {
   const stored = await ensureSecret(scope, appliedSecret(scope.manifest.name), () =>
     printApplied(appliedAfter(null, wanted)),
@@ -34,8 +40,8 @@ export async function recordFirstPasswords(scope: ReconcileScope, wanted: System
 }
 
 /**
- * Carries an edited Secret of a system user through: first to the server, then to the record, whose counters replace the pods.
- * @returns whether the record has changed; what went wrong, as text
+ * Applies an edited Secret of a system user: first to the server, then to the Secret `NAME.applied`, whose counters replace the pods.
+ * @returns whether `NAME.applied` has changed, or a text that says what went wrong
  */
 export async function applySystemPasswords(
   scope: ReconcileScope,
@@ -87,7 +93,7 @@ async function setAll(client: Client, { manifest, settings }: ReconcileScope, wa
     await setPassword(client, rolname, passwords.get(rolname) ?? '', rolpassword ?? '')
 }
 
-/** With the first of the passwords that the server takes. */
+/** Logs in with the first of the passwords that the server accepts. */
 async function loggedIn(
   access: Access,
   candidates: readonly string[],

@@ -1,6 +1,6 @@
 /*
- * The Secret of each user. Invariants: a change of its name never changes the password, and a Secret that is not this user's is neither
- * read for a password nor written.
+ * Keeps each user's Secret. Invariants: renaming a Secret never changes the password, and a Secret that is not this user's is neither read for
+ * a password nor written.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Reference, troubleOf } from '../api.ts'
@@ -21,18 +21,18 @@ type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'recent' | '
 const FORBIDDEN = 403
 
 export interface UserSecrets {
-  /** By the name with which each user logs in. */
+  /** The key is the name with which the user logs in. */
   readonly passwords: ReadonlyMap<string, string>
   /** Where each user's Secret is. */
   readonly references: ReadonlyMap<string, Reference>
-  /** These keep no pod from running. */
+  /** These failures do not keep any pod from running. */
   readonly failures: readonly string[]
 }
 
 /**
- * Each user who can log in has a Secret; one that is there already under the usual name counts, so that a cluster can be made with known
- * passwords. A deleted Secret of a system user is restored, and never invented for data that exist.
- * @returns why the passwords are not known, as text
+ * Each user who can log in has a Secret. One that exists under the default name is used, so that a cluster can be created with known
+ * passwords. A deleted Secret of a system user is restored, and its password is never invented for existing data.
+ * @returns the Secrets, or a text that says why the passwords are not known
  */
 export async function keepUserSecrets(
   scope: Scope,
@@ -128,15 +128,18 @@ const userOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'annot
 
 interface Wanted {
   readonly user: string
-  /** By `secret_name_template`. */
+  /** This is the default name, from `secret_name_template`. */
   readonly usual: Reference
-  /** The entries of a first Secret; as text: why it must not be created. */
+  /** Returns the entries of a new Secret, or a text that says why it must not be created. */
   readonly make: () => SecretData | string
   /** An earlier manifest may have given the Secret a name. */
   readonly mayHaveMoved: boolean
 }
 
-/** While the name in the manifest is in use, the user keeps the Secret that it has, or gets the usual one. @returns what went wrong, as text */
+/**
+ * While the manifest's name for the Secret is taken by another, the user keeps the Secret that it has, or gets the default one.
+ * @returns the Secret, or a text that says what went wrong
+ */
 async function findOrCreate(scope: Scope, wanted: Wanted): Promise<Found | string> {
   const { api, manifest, budget } = scope
   const { user, usual } = wanted
@@ -159,7 +162,10 @@ function isNamedFor(owner: Owner, user: string, reference: Reference, secret: Js
   return userOf(secret) === user && hasLabels(owner, reference, secret)
 }
 
-/** The user's Secret under another name than the wanted one. @returns `null`: there is none; as text: why that is not known */
+/**
+ * Finds the user's Secret under another name than the wanted one.
+ * @returns the Secret, `null` if there is none, or a text that says why that is not known
+ */
 async function findEarlier(scope: Scope, { user, usual }: Wanted): Promise<Found | null | string> {
   const { api, budget } = scope
   const listed = await api.listOrFailure(
@@ -168,7 +174,7 @@ async function findEarlier(scope: Scope, { user, usual }: Wanted): Promise<Found
     labelsAt(scope, usual),
     budget,
   )
-  // In another namespace, an installation may have the right to single Secrets only.
+  // In another namespace, the operator's RBAC may allow only single Secrets and no list.
   const isForbidden = 'status' in listed && listed.status === FORBIDDEN
   if ('reason' in listed && !isForbidden) return `the Secrets of ${usual.namespace} cannot be listed: ${listed.reason}`
   const named = 'items' in listed ? listed.items.find((one) => userOf(one) === user) : undefined
@@ -178,7 +184,7 @@ async function findEarlier(scope: Scope, { user, usual }: Wanted): Promise<Found
   return found.kind === 'done' ? { reference: usual, secret: found.object } : null
 }
 
-/** @param before its entries move into the new Secret. One that the user has made is not deleted. */
+/** @param before the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels */
 async function create(
   scope: Scope,
   wanted: Wanted,

@@ -15,9 +15,9 @@ export function claimReference({ manifest }: Pick<Scope, 'manifest'>, name: stri
 }
 
 /**
- * Those of removed members too.
- * @param expected names to ask for: a claim that was made by hand, as from a snapshot, may lack the labels
- * @returns why they are not known, as text
+ * Reads the cluster's claims, including those of removed members.
+ * @param expected names to read one by one, because a claim made by hand, as from a snapshot, may lack the labels
+ * @returns the claims, or a text that says why they are not known
  */
 export async function readClaims(scope: Scope, expected: readonly string[] = []): Promise<readonly Claim[] | string> {
   const { api, manifest, settings, budget } = scope
@@ -29,7 +29,10 @@ export async function readClaims(scope: Scope, expected: readonly string[] = [])
   return objects.flatMap((object) => readClaim(object, manifest.name) ?? [])
 }
 
-/** While a WAL volume is being added: see `stalled-set.ts`. @returns what went wrong */
+/**
+ * Creates and removes pods for the StatefulSet controller while a WAL volume is being added, as `stalled-set.ts` explains.
+ * @returns what went wrong
+ */
 export async function helpStalledSet(
   { api, budget }: Scope,
   set: JsonObject,

@@ -24,15 +24,15 @@ import { claimReference, readClaims } from './claims.ts'
 type Scope = ScopeByName & Pick<ReconcileScope, 'settings' | 'recent'>
 
 export interface Volumes {
-  /** What the largest data claim asks for; `null`: there is none. */
+  /** The largest request of a data claim, or `null` if there is no claim. */
   readonly size: string | null
   readonly failures: readonly string[]
-  /** When the disks are to be measured again; `null`: no volume grows by itself. */
+  /** When to measure the disks again, or `null` if no volume grows automatically. */
   readonly againMs: number | null
 }
 
 interface Members extends Pick<Observation, 'pods' | 'agents'> {
-  /** What is known of the contents of a data volume. Asked after it has been told to grow. */
+  /** Describes the contents of a data volume for the Event. It is called only after the expansion has been requested. */
   readonly contents: () => Promise<string>
 }
 
@@ -88,8 +88,10 @@ export async function growVolumes(
 }
 
 /**
- * A mistake elsewhere in a manifest must not let a volume fill up. A changed `size` waits for its correction.
- * @param object of the kind `postgresql` @returns whether any volume grows by itself
+ * Grows volumes while the manifest is invalid, because a mistake elsewhere must not let a volume fill up. A changed `size` waits until the
+ * mistake is corrected.
+ * @param object of the kind `postgresql`
+ * @returns whether any volume grows automatically
  */
 export async function growAsNeeded(
   scope: Scope,
@@ -106,7 +108,7 @@ export async function growAsNeeded(
   return true
 }
 
-/** By pod, of the agents that answer. */
+/** Returns each pod's name with its agent's report, which is `null` if the agent does not answer. */
 async function memberReports({ budget }: Scope, { agents }: Members): Promise<readonly (readonly [string, Json])[]> {
   const asked = [...agents].map(async ([pod, agent]) => {
     const document: unknown = await agent.report({ signal: budget.signal }).catch(() => null)
@@ -115,12 +117,12 @@ async function memberReports({ budget }: Scope, { agents }: Members): Promise<re
   return Promise.all(asked)
 }
 
-/** The volumes of one kind. */
+/** Holds all data volumes, or all WAL volumes. */
 interface Group {
   readonly kind: VolumeKind
   readonly volume: ClaimSpec
   readonly claims: readonly Claim[]
-  /** By pod. */
+  /** The key is the pod's name. */
   readonly disks: ReadonlyMap<string, Disk>
 }
 
@@ -165,7 +167,7 @@ async function resize(scope: Scope, group: Group, members: Members, report: Repo
   }
 }
 
-/** A storage class that cannot expand is named now, not when the volume is full. A dry run needs no right to read storage classes. */
+/** Reports a storage class that cannot expand now, and not only when the volume is full. A dry run needs no permission to read storage classes. */
 function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Group): Promise<string | null> {
   const { api, recent, manifest, budget } = scope
   if (maxSize === null) return Promise.resolve(null)
@@ -186,7 +188,10 @@ const DATABASES = `SELECT datname AS name, bytes::text, (sum(bytes) OVER ())::te
   FROM (SELECT datname, pg_database_size(oid) AS bytes FROM pg_database) AS sizes ORDER BY sizes.bytes DESC NULLS LAST LIMIT 1`
 const DATABASES_MS = 5000
 
-/** @param passwords by user @returns empty where the leader does not tell */
+/**
+ * @param passwords by user name
+ * @returns an empty string if the leader does not answer
+ */
 export async function databaseSizes(
   scope: ReconcileScope,
   leader: ReachablePod | null,

@@ -15,9 +15,9 @@ import { readClaims } from './claims.ts'
 const MEASURE_MS = 5000
 
 /**
- * Before the StatefulSet gets a WAL volume: creates larger claims if the WAL needs them. A claim that waits for its first pod cannot be
+ * Creates larger claims before the StatefulSet gets a WAL volume, if the WAL needs them. A claim that waits for its first pod cannot be
  * expanded later. A member that does not answer is not measured.
- * @param passwords by user
+ * @param passwords by user name
  * @returns why the pods must stay as they are
  */
 export async function makeRoomForWal(

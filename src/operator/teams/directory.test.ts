@@ -12,7 +12,7 @@ import { TeamDirectory } from './directory.ts'
 
 const TOKEN = 'token-of-the-operator'
 
-/** With a Teams API on loopback, and an API server that has the token and no `PostgresTeam` kind. */
+/** Creates a directory with a Teams API on loopback, and an API server that has the token and no `PostgresTeam` kind. */
 async function directoryOf(t: TestContext, listener: RequestListener, given: JsonObject = {}): Promise<TeamDirectory> {
   const server = createServer(listener).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -37,7 +37,7 @@ async function directoryOf(t: TestContext, listener: RequestListener, given: Jso
   })
 }
 
-test('a team is asked for once for all its clusters, with the token, and its name stays one step of the path', async (t) => {
+test("the Teams API is asked once for all clusters of a team, with the token, and the team's name stays one path segment", async (t) => {
   const asked: string[] = []
   const directory = await directoryOf(t, ({ url, headers }, response) => {
     asked.push(`${url} ${headers.authorization}`)
@@ -69,7 +69,7 @@ for (const [what, listener, reason] of NONSENSE)
     assert.match(gaps.join(), reason)
   })
 
-test('mappings that cannot be read are a gap, and the members of the own team are still known', async (t) => {
+test("unreadable mappings are a gap, and the members of the cluster's own team are still known", async (t) => {
   const directory = await directoryOf(t, (_, out) => out.end('["ann"]'), { enable_postgres_team_crd: true })
   assert.deepEqual(await directory.roster('a'), {
     members: new Map([['ann', false]]),

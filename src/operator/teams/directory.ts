@@ -11,11 +11,11 @@ import { readData } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
 type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'settings'> & {
-  /** Whose `PostgresTeam` objects count. An empty name stands for all. */
+  /** The `PostgresTeam` objects of these namespaces count. An empty name means all namespaces. */
   readonly namespaces: readonly string[]
 }
 
-/** How long an answer serves all clusters. A failure too: a Teams API in trouble is not asked by each of them. */
+/** An answer is cached this long for all clusters. So is a failure, so that not every cluster asks a Teams API that is in trouble. */
 export const TEAMS_VALID_MS = 30_000
 const REQUEST_MS = 5000
 const BODY_MAX = 1024 * 1024
@@ -39,7 +39,7 @@ export class TeamDirectory {
     this.#token = new Remembered(deps.clock)
   }
 
-  /** A `PostgresTeam` has changed. */
+  /** The controller calls this when a `PostgresTeam` has changed. */
   forget(): void {
     this.#mappings.clear()
     this.#answers.clear()
@@ -63,7 +63,7 @@ export class TeamDirectory {
     return { members, gaps: [...own, ...gaps] }
   }
 
-  /** Not that of a reconcile: others wait for the same answer. */
+  /** A request has its own budget and not that of one reconcile, because other clusters wait for the same answer. */
   #budget(): Budget {
     return budgetOf(this.#deps.clock, REQUEST_MS, new AbortController().signal)
   }
@@ -82,7 +82,7 @@ export class TeamDirectory {
     const base = this.#deps.settings.teams_api_url.replace(/\/+$/, '')
     try {
       if (base === '') throw new Error('teams_api_url is not set')
-      // A URL would take these for steps in its path.
+      // A URL would resolve `.` and `..` as path segments.
       if (/^\.\.?$/.test(team)) throw new Error('this is no name of a team')
       const token = await this.#token.get('', () => this.#readToken())
       const headers = { accept: 'application/json', ...(token === '' ? {} : { authorization: `Bearer ${token}` }) }
@@ -91,14 +91,14 @@ export class TeamDirectory {
       const first = await this.#http.request(request, limits)
       const answer = first.kind === 'failed' && first.stale ? await this.#http.request(request, limits) : first
       if (answer.kind === 'failed') throw new Error(answer.reason)
-      // The status quotes it.
+      // The token is masked, because the cluster's status quotes the body.
       return readTeamAnswer(answer.status, token.length < 8 ? answer.body : answer.body.replaceAll(token, '***'))
     } catch (error) {
       return { kind: 'failed', reason: errorText(error) }
     }
   }
 
-  /** @returns empty: there is no such Secret */
+  /** @returns an empty string if there is no such Secret */
   async #readToken(): Promise<string> {
     const { api, settings } = this.#deps
     const [name = '', namespace = settings.operator_namespace] = settings.oauth_token_secret_name
@@ -112,7 +112,7 @@ export class TeamDirectory {
   }
 }
 
-/** Results by key, also while they are awaited. */
+/** Caches results by key, including those that are still pending. */
 class Remembered<T> {
   readonly #clock: ReconcileScope['clock']
   readonly #entries = new Map<string, { readonly at: Instant; readonly value: Promise<T> }>()

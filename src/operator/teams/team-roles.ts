@@ -13,8 +13,9 @@ import type { TeamDirectory } from './directory.ts'
 const PROBLEMS_MAX = 3
 
 /**
- * The roles of team members follow the teams. Trouble here is no failure of the cluster: its clients do not depend on the Teams API.
- * @returns `null`: the operator manages no team roles in this cluster
+ * Keeps the roles of team members in line with the teams. Trouble here is no failure of the cluster, because its clients do not depend on the
+ * Teams API.
+ * @returns `null` if the operator manages no team roles in this cluster
  */
 export async function keepTeamRoles(
   scope: ReconcileScope,

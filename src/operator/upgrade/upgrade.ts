@@ -23,7 +23,7 @@ import { statefulSetOf } from '../parts/stateful-set.ts'
 import { type Store, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
-/** What an upgrade makes of one reconcile. */
+/** Says how a major upgrade changes this reconcile's step and status. */
 interface UpgradeOutcome {
   readonly step: RolloutStep
   readonly failure: string | null
@@ -37,13 +37,13 @@ interface Situation {
   readonly seen: Observation
   /** What the pods would need next without an upgrade. */
   readonly step: RolloutStep
-  /** By user. */
+  /** The key is the user's name. */
   readonly passwords: ReadonlyMap<string, string>
 }
 
 /**
- * The manifest for the template of the pods. A new pod has to copy the data that there are, so it gets a new version only when the upgrade
- * is finished.
+ * Returns the manifest for the pod template. A new pod has to copy the existing data, so it gets the new version only when the upgrade is
+ * finished.
  * @param known `status.majorVersion`
  */
 export function withVersionOfData(manifest: Manifest, store: Store, known: string): Manifest {
@@ -79,7 +79,7 @@ export async function keepVersion(scope: ReconcileScope, situation: Situation): 
   }
 }
 
-/** @returns `null`: the agent that has answered a moment ago does not */
+/** @returns `null` if the agent has stopped answering since the observation */
 async function gatherFacts(
   scope: ReconcileScope,
   situation: Situation,
@@ -144,7 +144,7 @@ function obstacleOf({ spec }: Manifest, { store, seen }: Situation): string | nu
   return null
 }
 
-/** By the template: the upgrade begins only when all pods have it. */
+/** Checks the pod template rather than the pods, because the upgrade begins only when all pods have it. */
 async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
   const set = await readObject(scope, statefulSetOf(manifest), manifest.name)

@@ -9,13 +9,13 @@ import { services } from '../objects/services.ts'
 import { statefulSet } from '../objects/stateful-set.ts'
 import type { Settings } from '../settings.ts'
 
-/** Without them backups end, or go elsewhere. */
+/** Without these variables backups stop, or go to another repository. */
 const OF_BACKUPS =
   /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|WAL_BUCKET_SCOPE_SUFFIX|AWS_(ACCESS_KEY_ID|ENDPOINT)|GOOGLE_APPLICATION_CREDENTIALS|AZURE_STORAGE_\w+)$/
-/** With other values the new pods would not find or not enter the cluster. None is a secret. */
+/** With other values the new pods would not find the cluster, or could not log in. None of them is a secret, so they may be printed. */
 const OF_IDENTITY = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SCOPE_LABEL', 'KUBERNETES_ROLE_LABEL']
 
-/** How the pods of a running StatefulSet differ from ours. Values of variables are not printed: they may be secrets. */
+/** Lists how the pods of a running StatefulSet would change. The values of dropped variables are not printed, because they may be secrets. */
 export function podChanges(
   manifest: Manifest,
   settings: Settings,
@@ -31,7 +31,7 @@ export function podChanges(
   const variable = (container: Json | undefined, name: string): Json | undefined =>
     listAt(container, 'env').find((one) => textAt(one, 'name') === name)
   const lost = missing(old, next, 'env')
-  // Zalando's operator copies the entries of these into `env`; ours refers to them.
+  // Zalando's operator copies the entries of this ConfigMap and this Secret into `env`, while this operator refers to them.
   const hasSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
   const ofBackups = hasSources ? [] : lost.filter((name) => OF_BACKUPS.test(name))
   const differs = (name: string, ...path: readonly string[]): readonly string[] => {
@@ -126,7 +126,7 @@ function removed(what: string, names: readonly string[]): readonly string[] {
   return names.length === 0 ? [] : [`dropped ${what}: ${names.join(', ')}`]
 }
 
-/** Entries of a list that only `before` has, by their `key`. */
+/** Returns the `key` of each list entry that only `before` has. */
 function missing(before: Json | undefined, after: Json | undefined, list: string, key = 'name'): readonly string[] {
   const kept = listAt(after, list).map((one) => textAt(one, key))
   return listAt(before, list)

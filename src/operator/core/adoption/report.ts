@@ -9,13 +9,13 @@ import { hasTeams, whyNoLogin } from '../teams/login.ts'
 import { podChanges, serviceChanges } from './changes.ts'
 
 interface Effects {
-  /** The operator would refuse, or data or backups would be at risk. */
+  /** With any of these the operator would refuse, or data or backups would be at risk. */
   readonly blockers: readonly string[]
   readonly changes: readonly string[]
   readonly ignored: readonly string[]
 }
 
-/** What this operator, with these settings, would do to the clusters among the objects. */
+/** Reports what this operator, with these settings, would do to the clusters among the objects. */
 export function adoptionReport(
   objects: readonly JsonObject[],
   outcome: SettingsOutcome,

@@ -4,10 +4,10 @@ const GROUP = 'operator.matriarch'
 export const BACKUP = { apiVersion: `${GROUP}/v1`, kind: 'Backup' } as const
 export const SCHEDULED_BACKUP = { apiVersion: `${GROUP}/v1`, kind: 'ScheduledBackup' } as const
 
-/** On a Backup: the name of the ScheduledBackup that made it. */
+/** This label of a Backup names the ScheduledBackup that made it. */
 export const SCHEDULE_LABEL = `${GROUP}/schedule`
 
-/** The Secret that says where a backup is. With it the backup can be restored when its cluster is gone. */
+/** This Secret describes the repository of a Backup, so that the backup can be restored after its cluster is gone. */
 export const placeSecretOf = (backup: string): string => `${backup}.place.${GROUP}`
 
 const UNCHANGEABLE = { 'x-kubernetes-validations': [{ rule: 'self == oldSelf', message: 'cannot be changed' }] }
@@ -29,7 +29,6 @@ const SCHEDULE = {
   suspend: { description: 'No more backups are made.', type: 'boolean' },
 }
 
-/** The definitions of the kinds `Backup` and `ScheduledBackup`. */
 export function backupDefinitions(): readonly JsonObject[] {
   return [
     definition({
@@ -42,7 +41,7 @@ export function backupDefinitions(): readonly JsonObject[] {
     definition({
       kind: SCHEDULED_BACKUP.kind,
       shortName: 'pgschedule',
-      // Its name becomes the value of a label.
+      // A ScheduledBackup's name becomes the value of a label, which has at most 63 characters.
       nameMax: 63,
       spec: { type: 'object', required: ['cluster', 'schedule'], properties: { ...ORDER, ...SCHEDULE } },
       columns: { Schedule: '.spec.schedule', Last: '.status.lastScheduleTime', Next: '.status.nextScheduleTime' },
@@ -55,7 +54,7 @@ interface Kind {
   readonly shortName: string
   readonly nameMax: number
   readonly spec: JsonObject
-  /** Path of the value by heading. */
+  /** Maps each column heading to the JSONPath of its value. */
   readonly columns: Readonly<Record<string, string>>
 }
 

@@ -32,12 +32,12 @@ test('only a backup that began after the order, and is of its type, completes a 
   assert.equal(next(stored('new', 11, { has_errors: true }))['phase'], 'Failed')
 })
 
-test('a backup that is under way already is waited for, not taken', () => {
+test('a Backup waits for a backup that is already running, and does not count it as its own', () => {
   const { kind, status } = nextBackupStep(full(), report([], { running: {} }), minute(10))
   assert.deepEqual([kind, status['phase']], ['note', 'Pending'])
 })
 
-test('a backup that does not come is ordered three times, then the Backup fails with the reason of the agent', () => {
+test("a backup that never appears is ordered three times, and then the Backup fails with the agent's reason", () => {
   let status: JsonObject = {}
   const kinds = [10, 10.1, 11, 12, 13].map((at) => {
     const step = nextBackupStep(full(status), report([], { failure: { reason: 'disk full' } }), minute(at))
@@ -59,7 +59,7 @@ test('a Backup waits an hour for a leader', () => {
   )
 })
 
-test('a Backup expires only when its own repository has newer backups alone', () => {
+test('a Backup expires only when its own repository keeps nothing that old', () => {
   const backup = full({ phase: 'Completed', series: 'one', finishedAt: printMoment(minute(1)) })
   const from = (at: number): Report => report([], { restorable_from: printMoment(minute(at)) })
   assert(hasExpired(backup, from(2), 'one'))
@@ -68,14 +68,14 @@ test('a Backup expires only when its own repository has newer backups alone', ()
   assert(!hasExpired(backup, report([]), 'one'))
 })
 
-test('the status of a cluster names the last good backup, and an archive that fails', () => {
+test("a cluster's status names the last good backup, and reports failing archiving", () => {
   const { last, problem } = backupSummary(
     report([stored('good', 0), stored('bad', 5, { has_errors: true })], { archiving: { state: 'failing' } }),
   )
   assert.deepEqual([last, problem], ['good', 'the archiving of WAL is failing'])
 })
 
-test('a gap in the WAL archive stands in the status, beside the oldest backup', () => {
+test("a cluster's status reports a gap in the WAL archive", () => {
   const gaps = [{ from: printMoment(minute(3)), until: null, missing: '000000010000000000000007' }]
   const summary = backupSummary(report([stored('a', 0)], { recovery_window: { intervals: [], gaps, unknown: null } }))
   assert.match(JSON.stringify(summary['problem']), /WAL 000000010000000000000007 is missing/)

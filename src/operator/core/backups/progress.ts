@@ -10,26 +10,26 @@ export function phaseOf(backup: JsonObject): Phase {
   return PHASES.find((phase) => phase === textAt(backup, 'status', 'phase')) ?? 'Pending'
 }
 
-/** It has neither been made nor given up. */
+/** An open Backup has neither completed nor failed. */
 export function isOpen(backup: JsonObject): boolean {
   return phaseOf(backup) === 'Pending' || phaseOf(backup) === 'Running'
 }
 
 export interface BackupStep {
-  /** `order`: the leader is asked for a backup, after the status is written. `complete`: its place is kept, before that. */
+  /** `order` writes the status and then asks the leader for a backup. `complete` saves the repository's Secret and then writes the status. */
   readonly kind: 'note' | 'order' | 'complete'
-  /** Changes to the status. */
+  /** This is a merge patch for the Backup's status. */
   readonly status: JsonObject
 }
 
 const ATTEMPTS_MAX = 3
-/** An agent that is reading its repository begins an order only in its next cycle. */
+/** An order is not repeated within this time, because an agent that is reading its repository begins the backup only in its next cycle. */
 const BEGIN_MS = 20_000
-/** So long a Backup waits for a leader that can read the repository. */
+/** A Backup waits this long for a leader that can read the repository. */
 const PATIENCE_MS = 3_600_000
 
 /**
- * The next step of a Backup that is open. It is complete when the repository has a backup that began after it was ordered, so neither a
+ * Decides the next step of an open Backup. It is complete when the repository has a backup that began after it was ordered, so neither a
  * failover nor a new operator loses track of it.
  */
 export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
@@ -79,8 +79,8 @@ function note(phase: Phase, reason: string | null): BackupStep {
 }
 
 /**
- * Whether the repository has dropped a backup for its age.
- * @param series what the report is about: it says nothing of the backups in another place, or of another major version
+ * Tells whether retention has removed the backup from its repository.
+ * @param series what the report covers; it says nothing about backups in another repository, or of another major version
  */
 export function hasExpired(backup: JsonObject, { restorableFrom }: Report, series: string): boolean {
   return (

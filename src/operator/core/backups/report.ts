@@ -4,21 +4,21 @@ import { gapText, isoMoment, parseWindow, type RecoveryWindow } from '../../../c
 import { listAt, textAt, valueAt } from '../fields.ts'
 import { inManifestTerms } from '../health.ts'
 
-/** What the agent of the leader says of its repository. Times are by its clock, as `printMoment` writes them; empty: there is none. */
+/** The leader's agent reports this about its repository. Times come from its clock, in the format of `printMoment`; a missing time is empty. */
 export interface Report {
   readonly kind: 'report'
   readonly readAt: string
   readonly isBusy: boolean
   readonly failure: string | null
   readonly archiving: string
-  /** Which backups of the place it lists, and their major version. */
+  /** Identifies the series of backups in the repository that the report lists, and their major version. */
   readonly series: { readonly id: string; readonly version: string }
   readonly restorableFrom: string
   /** The newest gap in the WAL archive. */
   readonly gap: string | null
-  /** `null`: the leader has not checked the WAL archive, or cannot. */
+  /** It is `null` if the leader has not checked the WAL archive, or cannot. */
   readonly window: RecoveryWindow | null
-  /** Oldest first, without those of a cluster whose repository this one has taken over. */
+  /** The oldest comes first. Backups of a cluster whose repository this one has taken over are left out. */
   readonly backups: readonly StoredBackup[]
 }
 
@@ -76,7 +76,7 @@ export function parseReport(document: Json | undefined): ReportOutcome {
   }
 }
 
-/** Changes to `status.backup` of the cluster. Without a report the last backup that was seen stays there. */
+/** Returns a merge patch for the cluster's `status.backup`. Without a report, the last known backup stays there. */
 export function backupSummary(report: ReportOutcome): JsonObject {
   if (report.kind !== 'report') return { problem: report.reason }
   const last = report.backups.findLast(({ hasErrors }) => !hasErrors)

@@ -7,10 +7,10 @@ import { SCHEDULE_LABEL } from './kinds.ts'
 import { judgeSchedule } from './schedule.ts'
 import { dueTimes } from './timetable.ts'
 
-/** A Thursday. */
+/** This day is a Thursday. */
 const NOW_MS = momentMs('2026-12-17T12:00:00Z') ?? 0
 
-test('lines of cron and schedules of the agents have a last and a next time', () => {
+test("cron expressions and the agents' schedule forms give the last and the next due time", () => {
   for (const [text, last, next] of [
     ['0 2 * * *', '2026-12-17T02:00:00Z', '2026-12-18T02:00:00Z'],
     ['30 0 2 * * 7', '2026-12-13T02:00:30Z', '2026-12-20T02:00:30Z'],
@@ -59,12 +59,12 @@ test('a new schedule waits for its time, unless it is immediate', () => {
   assert.equal(made(nightly(NEW, { immediate: true }, { lastScheduleTime: NEW })), '')
 })
 
-test('of the times that were missed the last one is made up for, once', () => {
+test('a schedule catches up only on the last missed time, and only once', () => {
   assert.equal(made(nightly(OLD)), 'nightly-20261217020000')
   assert.equal(made(nightly(OLD, {}, judgeSchedule(nightly(OLD), [], NOW_MS).status)), '')
 })
 
-test('a schedule makes nothing while it is suspended or wrong, or its last backup is open', () => {
+test('a schedule makes no Backup while it is suspended or invalid, or while its last Backup is unfinished', () => {
   assert.equal(made(nightly(OLD, { suspend: true })), '')
   assert.equal(made(nightly(OLD), [backup('a', 'Running')]), '')
   assert.match(

@@ -7,20 +7,20 @@ import { isOpen, phaseOf } from './progress.ts'
 import { dueTimes } from './timetable.ts'
 
 export interface ScheduleVerdict {
-  /** To be created before the status is written. Its name has its time, so a second attempt makes no second backup. */
+  /** The caller creates this Backup before it writes the status. Its name contains the due time, so a retry makes no second backup. */
   readonly backup: JsonObject | null
   readonly status: JsonObject
-  /** Since 1970; `null`: not before the object changes. */
+  /** The next due time in milliseconds since 1970, or `null` if there is none until the object changes. */
   readonly nextMs: number | null
-  /** Backups of this schedule that are of no use any more. */
+  /** The caller deletes these expired and older failed Backups of the schedule. */
   readonly obsolete: readonly JsonObject[]
 }
 
 const FAILURES_KEPT = 3
 
 /**
- * What a ScheduledBackup asks for now. Of the times that were missed only the last one is made up for.
- * @param backups of its cluster, oldest first
+ * Decides what a ScheduledBackup asks for now. Of several missed times, it catches up only on the last.
+ * @param backups the Backups of its cluster, oldest first
  */
 export function judgeSchedule(schedule: JsonObject, backups: readonly JsonObject[], nowMs: number): ScheduleVerdict {
   const name = textAt(schedule, 'metadata', 'name')

@@ -12,7 +12,7 @@ const S3 = { bucket: 'b', region: 'eu-central-1' }
 const key = (name: string): JsonObject => ({ name: 'keys', key: name })
 const parsed = (spec: JsonObject) => parseManifest({ metadata: { name: 'shop' }, spec: { ...LEAST, ...spec } })
 
-/** The member's variables for backups, and its pod. */
+/** Returns a member's backup variables, dynamic configuration and StatefulSet for this `spec.backup`. */
 function made(backup: JsonObject, more: JsonObject = {}) {
   const outcome = parsed({ backup, ...more })
   assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
@@ -66,7 +66,7 @@ test('the schedule is in the dynamic configuration, beside its other backup sett
   assert.equal(own.set, usual.set)
 })
 
-test('a mistake is named with its field', () => {
+test('the error for an invalid spec.backup names the field', () => {
   const env = (name: string): JsonObject => ({ env: [{ name, value: 'x' }] })
   const cases: readonly (readonly [JsonObject, RegExp])[] = [
     [{ backup: 'nightly' }, /^spec.backup is .*expected a map$/],
@@ -103,13 +103,13 @@ test('a mistake is named with its field', () => {
   }
 })
 
-test('only a file may have several lines', () => {
+test("a Secret's value may have several lines only if the pods get it as a file", () => {
   const secret = { field: 'spec.backup.gcs.credentials', name: 'keys', key: 'k' }
   assert.equal(whyUnusable({ ...secret, variable: null }, '{\n}\n'), null)
   assert.match(whyUnusable({ ...secret, variable: 'X' }, 'value\n') ?? '', /has a line break/)
 })
 
-test('a CA is mounted, and so are the keys, but not into released pods that keep their image', () => {
+test("the storage's CA and keys are mounted, but the pods of an earlier release get the keys' volume only with a new image", () => {
   const s3 = { ...S3, accessKeyId: key('id'), secretAccessKey: key('pw'), ca: key('pem') }
   const { variables, set } = made({ s3 })
   assert.ok(variables.includes('WALG_S3_CA_CERT_FILE=/etc/backup-repository/ca.crt'))

@@ -1,4 +1,7 @@
-/** `spec.backup`. It becomes the variables and volumes that the image reads, so clones and Backups find the repository as for any cluster. */
+/**
+ * Reads `spec.backup`. It becomes the variables and volumes that the image reads, so clones and Backups find the repository as for any
+ * cluster.
+ */
 import {
   BACKUP_TOOLS,
   parseSchedule,
@@ -15,7 +18,7 @@ import { namesPlace } from '../origin/place.ts'
 
 interface Storage extends BackupNeeds {
   readonly variables: Readonly<Record<string, string | undefined>>
-  /** As in `spec.additionalVolumes`. */
+  /** This has the form of an entry of `spec.additionalVolumes`. */
   readonly volume: JsonObject | null
 }
 
@@ -53,7 +56,7 @@ function secretKey(part: FieldReader, field: string, variable: string | null): r
 const bucketOf = (part: FieldReader, key = 'bucket'): string =>
   needed(part, key, BACKUP_FORMS.word, 'a name without a path or s3://')
 
-/** A storage whose tool reads one key of a Secret from a file. */
+/** Mounts one key of a Secret as a file, for a setting that the backup tool reads only from a file. */
 function withFile(storage: Storage, key: SecretKey | undefined, variable: string, file: string): Storage {
   if (!key) return storage
   const secret = { secretName: key.name, items: [{ key: key.key, path: file }] }
@@ -137,7 +140,10 @@ function refuseOtherWay(spec: FieldReader, { pod }: ClusterSpec, names: readonly
     spec.complain('additionalVolumes', `uses the name ${VOLUME} or the path ${path} of spec.backup`)
 }
 
-/** In the dynamic configuration, so that a change replaces no pod: the image gives its variable only to a cluster without a schedule. */
+/**
+ * The schedule goes into the dynamic configuration, so that a change replaces no pod. The image applies `BACKUP_SCHEDULE` only to a cluster
+ * without a schedule.
+ */
 function withPlan(backup: FieldReader, tool: string, dynamic: JsonObject): JsonObject {
   const [schedule, section] = [backup.text('schedule'), mapAt(dynamic, 'backup')]
   if (schedule !== undefined && parseSchedule(schedule) === null)
@@ -213,7 +219,10 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
   return { ...manifest, spec: { ...manifest.spec, pod: { ...pod, volumes } } }
 }
 
-/** @param value empty where the Secret lacks the key @returns why no pod could use it. The text has no part of the value. */
+/**
+ * @param value it is empty if the Secret lacks the key
+ * @returns why no pod could use the value, in a text that quotes no part of it
+ */
 export function whyUnusable({ field, name, key, variable }: SecretKey, value: string): string | null {
   if (value === '') return `${field}: the Secret ${name} has no value for the key ${key}`
   if (variable === null || !/[\r\n\0]/.test(value)) return null

@@ -6,7 +6,7 @@ export interface DueTimes {
   readonly nextMs: number
 }
 
-/** @returns `null`: the text is no schedule */
+/** @returns `null` if the text is no valid schedule */
 export function dueTimes(text: string, nowMs: number): DueTimes | null {
   const schedule = parseSchedule(text)
   return schedule && { lastMs: lastDueMs(schedule, nowMs), nextMs: nextDueMs(schedule, nowMs) }

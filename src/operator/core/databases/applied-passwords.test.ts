@@ -31,7 +31,7 @@ test('new REST passwords reach the poolers at once, and the old ones leave them 
   assert.deepEqual(appliedAfter(ended, wanted, true), ended)
 })
 
-test("poolers keep each routers' password that a member may have, even if the change is taken back", () => {
+test('poolers keep every router password that a member may have, even if the change is undone', () => {
   const begun = appliedAfter(appliedAfter(null, first), { ...first, router: '"new"\n' })
   const undone = appliedAfter(begun, first, true)
   assert.deepEqual([undone.poolerChanges, undone.routerOfPoolers, undone.nextRouters], [2, 'o', ['"new"\n', 'o']])

@@ -1,7 +1,7 @@
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, textAt } from '../fields.ts'
 
-/** The passwords that pods read when they start. Empty: the cluster has no such user. */
+/** Pods read these passwords when they start. A password is empty if the cluster has no such user. */
 export type SystemPasswords = Readonly<
   Record<'superuser' | 'replication' | 'pooler' | 'exporter' | 'agent' | 'router', string>
 >
@@ -10,20 +10,20 @@ export type SystemPasswords = Readonly<
 export interface AppliedPasswords extends SystemPasswords {
   /** A failover may undo a change that was not replicated yet, and the operator must still get in. */
   readonly previousSuperuser: string
-  /** Of pods that a change of `agent` has not replaced yet; empty: there are none. */
+  /** Pods that have not been replaced since `agent` changed still have this password. It is empty if there are none. */
   readonly previousAgent: string
-  /** The `router` that all members had last. Poolers need it for the switchover away from the old leader. */
+  /** This is the last router password that all members had. Poolers need it for the switchover away from the old leader. */
   readonly routerOfPoolers: string
-  /** Each `router` since then: a member may have any of them, so poolers get them first. Empty: no change is under way. */
+  /** These are the router passwords since then. A member may have any of them, so poolers get them first. The list is empty between changes. */
   readonly nextRouters: readonly string[]
-  /** Each change replaces the pods that hold the password. */
+  /** The two counters go into the pod templates, so each change replaces the pods that hold the password. */
   readonly memberChanges: number
   readonly poolerChanges: number
 }
 
 /**
- * The record once the server has the wanted passwords.
- * @param areMembersCurrent all their pods have the passwords of `before`
+ * Returns the record to store once the server has the wanted passwords.
+ * @param areMembersCurrent whether all member pods have the passwords of `before`
  */
 export function appliedAfter(
   before: AppliedPasswords | null,
@@ -65,12 +65,15 @@ export function printApplied(applied: AppliedPasswords): Readonly<Record<string,
 
 const CHANGES = 'operator.matriarch/password-changes'
 
-/** For a pod template. A counter, since a digest would let readers of pods guess the password. */
+/**
+ * This annotation of a pod template replaces the pods after a password change. It is a counter, since a digest would let readers of pods guess
+ * the password.
+ */
 export function passwordAnnotation(changes: number): JsonObject {
   return changes === 0 ? {} : { [CHANGES]: String(changes) }
 }
 
-/** Whether this pod of a pooler has started too early to know the newest of `nextRouters`. */
+/** Tells whether this pooler pod started too early to know the newest of `nextRouters`. */
 export function lacksNextRouter(pod: JsonObject, { poolerChanges }: AppliedPasswords): boolean {
   return textAt(pod, 'metadata', 'annotations', CHANGES) !== String(poolerChanges)
 }

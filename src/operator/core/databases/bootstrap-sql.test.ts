@@ -24,7 +24,7 @@ test('only a cluster that has never had data gets the scripts, and the decision 
   assert.deepEqual([...others, phase({}, true), phase({}, false, { majorVersion: '17' })], Array(4).fill('Skipped'))
 })
 
-test('data that initdb made before the manifest are told by their system identifier, also after 2038', () => {
+test('the system identifier shows whether initdb ran before the manifest existed, also after 2038', () => {
   const systemOf = (iso: string): string => String(BigInt.asIntN(64, (BigInt(Date.parse(iso) / 1000) << 32n) + 77n))
   assert.ok(isInitializedSince(systemOf('2040-01-01T00:00:05Z'), '2040-01-01T00:00:00Z'))
   assert.ok(!isInitializedSince(systemOf('2026-01-01T00:00:00Z'), '2026-01-01T00:05:00Z'))

@@ -1,4 +1,4 @@
-/** `spec.bootstrapSQL`, and `status.bootstrapSQL`, which says whether it is still to run. */
+/** Reads `spec.bootstrapSQL`, and decides `status.bootstrapSQL`, which says whether the scripts are still to run. */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import type { BootstrapScript, ClusterSpec } from '../manifest/manifest.ts'
@@ -28,7 +28,7 @@ export function readBootstrapSql(spec: FieldReader): readonly BootstrapScript[] 
 export const SKIPPED = { phase: 'Skipped', message: 'the data were not created by initdb for this manifest' } as const
 
 /**
- * Decided once, before the first pod exists, and kept until the section is removed.
+ * The operator decides once, before the first pod exists, whether the scripts run. The decision stays until the section is removed.
  * @returns `status.bootstrapSQL`
  */
 export function bootstrapRecord(
@@ -42,12 +42,13 @@ export function bootstrapRecord(
   return isNew ? { phase: 'Pending', since: nowIso } : SKIPPED
 }
 
-/** For the clock of a node that is behind the operator's. */
+/** This allows for a node whose clock is behind the operator's. */
 const SKEW_S = 60
 
 /**
- * Volumes that were kept, and a clone by variables, look like a new cluster until PostgreSQL runs.
- * @param system the system identifier, whose upper half is the second of initdb
+ * Retained volumes, and a clone configured by variables, look like a new cluster until PostgreSQL runs. Only the time of initdb tells them
+ * apart.
+ * @param system the system identifier, whose upper 32 bits are the Unix time of initdb
  */
 export function isInitializedSince(system: string, sinceIso: string): boolean {
   return Number(BigInt.asUintN(64, BigInt(system)) >> 32n) >= Date.parse(sinceIso) / 1000 - SKEW_S
@@ -56,15 +57,15 @@ export function isInitializedSince(system: string, sinceIso: string): boolean {
 export interface SqlError {
   readonly code?: string | undefined
   readonly message: string
-  /** Within the script, in characters from 1. */
+  /** The position of the error in the script, in characters from 1. */
   readonly internalPosition?: string | undefined
   readonly internalQuery?: string | undefined
 }
 
-/** Connection, read-only server, deadlock, resources, shutdown: the script itself may be right. */
+/** These SQLSTATEs mean a lost connection, a read-only server, a deadlock, lack of resources or a shutdown, so the script itself may be right. */
 export const isTransient = ({ code = '08' }: SqlError): boolean => /^(08|25006|40|53|57P)/.test(code)
 
-/** PostgreSQL's messages quote names and values, so that of a Secret's script is withheld. */
+/** PostgreSQL's messages quote names and values, so the message is withheld if the script comes from a Secret. */
 export function failureText({ kind }: BootstrapScript, sql: string, error: SqlError): string {
   const { code, message, internalPosition, internalQuery } = error
   const before =

@@ -12,7 +12,7 @@ export interface InfrastructureRole extends RoleGrants {
   readonly flags: readonly RoleFlag[]
 }
 
-/** Each names a Secret in `secretname`, and its keys. */
+/** Each source names a Secret in `secretname`, and the keys to read from it. */
 export function infrastructureSources(settings: Settings): readonly JsonObject[] {
   const secretname = settings.infrastructure_roles_secret_name
   const numbered = { secretname, userkey: 'user', passwordkey: 'password', rolekey: 'inrole', template: true }
@@ -20,9 +20,9 @@ export function infrastructureSources(settings: Settings): readonly JsonObject[]
 }
 
 /**
- * The roles of one source.
+ * Reads the roles of one source.
  * @param described the parsed entries of the ConfigMap with the Secret's name, by role
- * @returns what is wrong, as text
+ * @returns the roles, or a text that says what is wrong
  */
 export function infrastructureRoles(
   source: JsonObject,

@@ -5,7 +5,7 @@ import { listOf, type Settings } from '../settings.ts'
 import { type Provision, roleOid } from './provision.ts'
 import { databasesOf } from './roles.ts'
 
-/** Group memberships and role parameters: of infrastructure roles, of database owners and of the exporter. */
+/** Lists the group memberships and role parameters of infrastructure roles, database owners and the exporter. */
 export function membershipProvisions(spec: ClusterSpec, settings: Settings): readonly Provision[] {
   const owners = new Set(databasesOf(spec).values())
   return [

@@ -3,8 +3,9 @@ import type { PoolerSpec } from '../manifest/manifest.ts'
 import { type Provision, roleOid } from './provision.ts'
 
 /**
- * The right by which PgBouncer learns the password of a client. It is needed in every database: before version 1.19 PgBouncer asks in
- * that of the client. A function would not do: the owner of a new database could make one of that name, and the pooler would run it.
+ * Grants the privilege with which PgBouncer looks up a client's password. Every database needs it, because before version 1.19 PgBouncer
+ * queries the client's database. A function would not do: the owner of a new database could make one of that name, and the pooler would run
+ * it.
  */
 export function poolerLookup({ user }: Pick<PoolerSpec, 'user'>): Provision {
   return {

@@ -2,7 +2,7 @@ import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import { type PreparedDatabase, type PreparedRole, preparedRoles } from './prepared.ts'
 import { type Provision, roleOid } from './provision.ts'
 
-/** What is done inside of a prepared database, once it and its roles exist. Nothing is dropped. */
+/** Lists what a prepared database needs once it and its roles exist. Nothing is dropped. */
 export function preparedProvisions(database: PreparedDatabase): readonly Provision[] {
   const { name, schemas, extensions } = database
   const owners = (prefix: string, hasUsers: boolean): readonly string[] => [
@@ -52,7 +52,10 @@ function schemaOf(name: string, owner: string): Provision {
   }
 }
 
-/** The reader and the writer of a family may use what `creator` makes from now on. @param schema `null`: anywhere */
+/**
+ * Sets default privileges, so that the roles `FAMILY_reader` and `FAMILY_writer` may use what `creator` creates from now on.
+ * @param schema `null` means all schemas
+ */
 function privileges(creator: string, family: string, schema: string | null): Provision {
   const [reader, writer] = [quoteIdentifier(`${family}_reader`), quoteIdentifier(`${family}_writer`)]
   const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoteIdentifier(creator)} ${schema === null ? '' : `IN SCHEMA ${quoteIdentifier(schema)}`} GRANT`

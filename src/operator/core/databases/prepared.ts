@@ -1,14 +1,14 @@
 import type { FieldReader } from '../manifest/reader.ts'
 
-/** A database with schemas, and with roles for those who own, write and read it (spec appliance-and-operator.md 3.8). */
+/** An entry of `spec.preparedDatabases` is a database with schemas, and with owner, writer and reader roles. */
 export interface PreparedDatabase {
   readonly name: string
-  /** Each role has a user that can log in. */
+  /** If this is set, each role also gets a user that can log in. */
   readonly hasUsers: boolean
   readonly schemas: readonly { readonly name: string; readonly hasRoles: boolean; readonly hasUsers: boolean }[]
-  /** Where the Secrets of its users are; `null`: with the cluster. */
+  /** The namespace of its users' Secrets, or `null` for the cluster's namespace. */
   readonly secretNamespace: string | null
-  /** Schema by extension. */
+  /** Maps each extension to its schema. */
   readonly extensions: Readonly<Record<string, string>>
 }
 
@@ -19,7 +19,7 @@ export interface PreparedRole {
   readonly searchPath: readonly string[]
 }
 
-/** They become parts of the names of Secrets. */
+/** Names are restricted, because they become parts of the names of Secrets. */
 const NAME = /^[a-z][a-z0-9_]*$/
 const EXTENSION = /^[\w-]{1,63}$/
 const IDENTIFIER_MAX = 63
@@ -60,7 +60,7 @@ function entries(reader: FieldReader, key: string, otherwise: string): readonly 
   return (names.length === 0 ? [otherwise] : names).map((name) => [name, section.part(name)])
 }
 
-/** Three roles for the database, three for each schema, and their users. */
+/** The database and each schema get an owner, a writer and a reader role, and optionally a user for each. */
 export function preparedRoles({ name, hasUsers, schemas }: PreparedDatabase): readonly PreparedRole[] {
   const withRoles = schemas.filter(({ hasRoles }) => hasRoles)
   const owned = withRoles.map((schema) => `${name}_${schema.name}_owner`)

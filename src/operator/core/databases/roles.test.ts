@@ -21,7 +21,7 @@ const server = (roles: Record<string, readonly RoleFlag[]>, databases: Record<st
 const told = (wanted: Manifest, facts: ServerFacts) =>
   roleSteps(wanted, facts).map((step) => (step.kind === 'sql' ? step.text : `password of ${step.user}`))
 
-test('users and databases that are missing are made, with their owners first', () => {
+test('missing users and databases are created, and owners come before their databases', () => {
   assert.deepEqual(told(manifest({ app: ['createdb'], 'team"a': ['nologin'] }, { shop: 'app' }), server({})), [
     'CREATE ROLE "app" INHERIT LOGIN CREATEDB',
     'password of app',
@@ -30,7 +30,7 @@ test('users and databases that are missing are made, with their owners first', (
   ])
 })
 
-test('rights are added and never taken away, and nothing is dropped', () => {
+test('role attributes are added but not removed, and nothing is dropped', () => {
   const facts = server({ app: ['inherit', 'login', 'superuser'], gone: ['login'] }, { shop: 'gone', old: 'gone' })
   assert.deepEqual(told(manifest({ app: ['createrole'] }, { shop: 'app' }), facts), [
     'ALTER ROLE "app" CREATEROLE',
@@ -39,7 +39,7 @@ test('rights are added and never taken away, and nothing is dropped', () => {
   ])
 })
 
-test('a flag that denies a right takes it away', () => {
+test('a flag such as nosuperuser removes the attribute', () => {
   const facts = server({ app: ['inherit', 'login', 'superuser'] })
   assert.deepEqual(told(manifest({ app: ['nosuperuser', 'nocreatedb'] }), facts), [
     'ALTER ROLE "app" NOSUPERUSER',

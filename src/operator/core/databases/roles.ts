@@ -3,19 +3,19 @@ import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import { preparedRoles } from './prepared.ts'
 
-/** What a server has. Roles without rights to log in count as well. */
+/** These are the roles and databases that the server has, including roles that cannot log in. */
 export interface ServerFacts {
   readonly roles: ReadonlyMap<string, { readonly flags: ReadonlySet<RoleFlag> }>
-  /** Owner by database. */
+  /** Maps each database to its owner. */
   readonly databases: ReadonlyMap<string, string>
 }
 
-/** One statement at a time; `secret`: the password that belongs into it is taken from the Secret of this user. */
+/** Each step is one statement. A `password` step takes the password from the user's Secret. */
 export type RoleStep =
   | { readonly kind: 'sql'; readonly text: string }
   | { readonly kind: 'password'; readonly user: string }
 
-/** `NOLOGIN` is the absence of a right. */
+/** These are the positive role attributes. A flag such as `nologin` only means that one is absent. */
 const RIGHTS: readonly RoleFlag[] = [
   'superuser',
   'inherit',
@@ -27,15 +27,15 @@ const RIGHTS: readonly RoleFlag[] = [
 ]
 
 /**
- * Users and databases of the manifest that the server lacks. Nothing is ever dropped, and no right is taken away unless a flag such as
- * `nosuperuser` says so: who removes a line from a manifest by mistake loses nothing.
+ * Plans the statements for the users and databases that the server lacks. Nothing is ever dropped, and no attribute is removed unless a flag
+ * such as `nosuperuser` says so. A line that is removed from a manifest by mistake therefore loses nothing.
  */
 export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts): readonly RoleStep[] {
   const steps: RoleStep[] = []
   for (const [user, given] of usersOf(spec)) {
     const flags = rightsOf(given)
     const role = facts.roles.get(user)
-    // An existing role keeps its login: a prepared role that was given one by hand is `nologin` here.
+    // An existing role never loses LOGIN, because a prepared role counts as `nologin` here even if a DBA has given it a login.
     const denied = RIGHTS.filter((right) => right !== 'login' && given.includes(`no${right}` as RoleFlag))
     const missing = [
       ...flags.filter((flag) => !role?.flags.has(flag)),
@@ -60,12 +60,12 @@ export function roleSteps({ spec }: Pick<Manifest, 'spec'>, facts: ServerFacts):
   return steps
 }
 
-/** Owner by database. */
+/** Maps each database to its owner. */
 export function databasesOf({ prepared, databases }: Manifest['spec']): ReadonlyMap<string, string> {
   return new Map([...prepared.map(({ name }) => [name, `${name}_owner`] as const), ...databases])
 }
 
-/** Those that the manifest names, those of its prepared databases, and those of the pooler and the exporter. */
+/** Lists the roles that the manifest names, those of its prepared databases, and the users of the pooler and the exporter. */
 export function usersOf({ users, pooler, prepared, monitoring }: Manifest['spec']): Manifest['spec']['users'] {
   const roles = prepared
     .flatMap(preparedRoles)
@@ -74,7 +74,7 @@ export function usersOf({ users, pooler, prepared, monitoring }: Manifest['spec'
   return new Map<string, readonly RoleFlag[]>([...roles, ...users, ...own.map((name) => [name, []] as const)])
 }
 
-/** Who is not said to be unable to log in, can. */
+/** A role gets LOGIN and INHERIT unless a flag denies them. */
 export function rightsOf(flags: readonly RoleFlag[]): readonly RoleFlag[] {
   const isUser = !flags.includes('nologin')
   return RIGHTS.filter(

@@ -8,7 +8,7 @@ const at = (way: RotationWay, nextRotation: string) =>
   rotationOf({ user: 'app', way, secret: { nextRotation } }, DEFAULT_SETTINGS, Date.parse('2030-01-01'))
 const nextRotation = '2030-04-01T00:00:00.000Z'
 
-test('a password that gets its first date stays until then', () => {
+test('a password without a rotation date gets one, and stays until then', () => {
   assert.deepEqual(at('new login', ''), { nextRotation })
   assert.equal(at('new login', '2030-01-02T00:00:00Z'), null)
 })
@@ -20,7 +20,7 @@ test('a password that is due changes in the way that the manifest names', () => 
   assert.equal(at('never', due), null)
 })
 
-test('a Secret cannot name another role than a login of its user', () => {
+test('a Secret can name only a rotated login of its own user', () => {
   assert.deepEqual(
     ['app300101', 'postgres', "app300101'"].map((login) => isLoginOf('app', login)),
     [true, false, false],

@@ -5,10 +5,10 @@ import type { Settings } from '../settings.ts'
 import { type Provision, roleOid } from './provision.ts'
 
 const DAY_MS = 86_400_000
-/** Six digits have to fit into the 63 characters of a role's name. */
+/** A rotated login appends six digits, and a role's name has at most 63 characters. */
 export const ROTATED_NAME_MAX = 57
 
-/** Members, poolers and exporters read their passwords only when they start: theirs are never rotated on a schedule. */
+/** Members, poolers and exporters read their passwords only when they start, so their users are never rotated on a schedule. */
 export function rotationWay(user: string, spec: ClusterSpec, settings: Settings): RotationWay {
   if ([settings.super_username, settings.replication_username, spec.pooler?.user].includes(user)) return 'never'
   if (spec.monitoring.exporter && user === EXPORTER_USER) return 'never'
@@ -16,18 +16,18 @@ export function rotationWay(user: string, spec: ClusterSpec, settings: Settings)
   return way === 'new login' && user.length > ROTATED_NAME_MAX ? 'never' : way
 }
 
-/** Whether `login` is one of the roles that rotation makes for `user`. */
+/** Tells whether `login` is one of the roles that rotation creates for `user`. */
 export function isLoginOf(user: string, login: string): boolean {
   return login.startsWith(user) && /^\d{6}$/.test(login.slice(user.length))
 }
 
 export interface SecretChange {
   readonly nextRotation: string
-  /** With it comes a new password. */
+  /** If this is set, the Secret also gets a new password. */
   readonly username?: string
 }
 
-/** What has to change in the Secret of a user now; `null`: nothing. */
+/** Decides how the Secret of a user has to change now, and returns `null` if it can stay. */
 export function rotationOf(
   { user, way, secret }: { user: string; way: RotationWay; secret: Readonly<Record<string, string>> },
   settings: Settings,
@@ -40,7 +40,10 @@ export function rotationOf(
   return dueMs > nowMs ? null : { nextRotation, username: way === 'in place' ? user : user + dayOf(nowMs) }
 }
 
-/** The login that a Secret names acts as its user, and so owns nothing. Logins past their time are closed, the user's own too. */
+/**
+ * A rotated login gets `SET role` to its user, so it owns nothing. When logins pass their retention they are disabled, and the user loses its
+ * own password.
+ */
 export function loginProvisions(user: string, login: string, settings: Settings, nowMs: number): readonly Provision[] {
   const keptDays = Math.max(settings.password_rotation_user_retention, 2 * intervalDays(settings))
   const expired = `SELECT rolname FROM pg_roles r JOIN pg_auth_members ON member = r.oid
@@ -62,7 +65,10 @@ export function loginProvisions(user: string, login: string, settings: Settings,
   ]
 }
 
-/** What PostgreSQL takes from the role that logs in, whichever role it acts as: the right to replicate, and settings such as the search path. */
+/**
+ * Copies the user's REPLICATION attribute and settings, such as the search path. PostgreSQL takes these from the role that logs in, whichever
+ * role it acts as.
+ */
 export function likeUser(user: string, login: string): readonly Provision[] {
   const settingsOf = (role: string): string =>
     `SELECT setdatabase, setting FROM pg_db_role_setting, unnest(setconfig) setting WHERE setrole = ${roleOid(role)} AND setting !~ '^role='`
@@ -73,7 +79,8 @@ export function likeUser(user: string, login: string): readonly Provision[] {
     },
     {
       isThere: `SELECT WHERE NOT EXISTS (${settingsOf(user)} EXCEPT ${settingsOf(login)})`,
-      // As rows: the user chooses these values, and a list among them cannot be quoted safely in a statement.
+      // The settings are copied as catalog rows, because the user chooses their values, and a list among them cannot be quoted safely in a
+      // statement.
       make: `DELETE FROM pg_db_role_setting WHERE setrole = ${roleOid(login)};
         INSERT INTO pg_db_role_setting (setdatabase, setrole, setconfig)
           SELECT setdatabase, ${roleOid(login)}, setconfig FROM pg_db_role_setting WHERE setrole = ${roleOid(user)};

@@ -25,7 +25,7 @@ function change(
   return connectionChange(outcome.manifest, user, { username: user, password: 'x', ...data }, { metadata })
 }
 
-test('both URIs give back any password, and need no change afterwards', () => {
+test('both URIs encode any password correctly, and need no change afterwards', () => {
   const password = `a:b@c/d?e#f%g&h=i+j k'l"(m)*!ü`
   const { data = {}, annotations = {} } = change({ password }) ?? {}
   const uri = new URL(data['uri'] ?? '')
@@ -41,7 +41,7 @@ test("a user's own entry stays, and so does a Secret that another controller kee
   assert.equal(change({}, { ownerReferences: [{ kind: 'ExternalSecret' }] }), null)
 })
 
-test('a further database does not move an application; spec.userSecrets does', () => {
+test('a new database in the manifest does not change the database in a Secret, but spec.userSecrets does', () => {
   const { data = {}, annotations = {} } = change({}) ?? {}
   const databases = { archive: 'app', shop: 'app' }
   assert.equal(change(data, { annotations }, { databases }), null)
@@ -52,7 +52,7 @@ test('a further database does not move an application; spec.userSecrets does', (
   assert.equal(change({}, {}, { preparedDatabases }, 'log_reader_user')?.data['database'], 'log')
 })
 
-test("a name that is another user's or the operator's is refused, and a system user keeps the usual one", () => {
+test('a Secret name that belongs to another user or to the operator is refused, and a system user keeps the default name', () => {
   const said = (userSecrets: JsonObject): string => {
     const outcome = read({ userSecrets })
     return JSON.stringify(outcome.kind === 'invalid' ? outcome.problems : outcome.manifest.ignored)

@@ -1,4 +1,4 @@
-/** `spec.userSecrets`, and the entries with which an application connects. */
+/** Reads `spec.userSecrets`, and computes the entries of a Secret with which an application connects. */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
@@ -15,9 +15,9 @@ const DATABASE = /^[^\0]{1,63}$/
 const PORT = '5432'
 const NO_DATABASE = 'postgres'
 
-/** On a Secret with a name from `spec.userSecrets`: whose it is. */
+/** This annotation names the user of a Secret whose name comes from `spec.userSecrets`. */
 export const USER_ANNOTATION = 'operator.matriarch/user'
-/** On a user's Secret: the entries that the operator has added. One that was there before them belongs to its author. */
+/** This annotation lists the entries that the operator has added to a user's Secret. The operator leaves alone an entry that was there before. */
 const KEYS_ANNOTATION = 'operator.matriarch/connection-keys'
 
 export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec['userSecrets'] {
@@ -49,11 +49,11 @@ function escaped(text: string): string {
 }
 
 /**
- * What a user's Secret needs so that its connection entries agree with its `username` and `password`.
+ * Computes the change that makes a Secret's connection entries agree with its `username` and `password`.
  * @param data its entries, with a new password if it is about to get one
- * @param secret as the API has it; empty for a new one
+ * @param secret the object from the API, which is empty for a new Secret
  * @param present the database that it has named so far
- * @returns `null`: nothing, or another controller keeps the Secret and would undo the change
+ * @returns `null` if nothing has to change, or if another controller owns the Secret and would undo the change
  */
 export function connectionChange(
   { namespace, name, spec }: Cluster,
@@ -82,7 +82,7 @@ export function connectionChange(
   return { annotations: { [KEYS_ANNOTATION]: wanted.map(([key]) => key).join() }, data: Object.fromEntries(wanted) }
 }
 
-/** The entries of a Secret that hold for the same user in another cluster, or under another name. */
+/** Keeps the entries of a Secret that stay valid for the same user in another cluster, or under another name. */
 export function withoutConnection(data: Entries): Entries {
   const { host: _host, port: _port, database: _database, uri: _uri, 'jdbc-uri': _jdbc, ...rest } = data
   return rest

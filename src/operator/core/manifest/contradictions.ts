@@ -6,7 +6,7 @@ import type { FieldProblem } from './reader.ts'
 
 const SERVICE_NAME_MAX = 63
 
-/** Fields that are right each by itself, and cannot be had together. */
+/** Finds fields that are valid by themselves but contradict each other. */
 export function contradictions(name: string, spec: ClusterSpec): readonly FieldProblem[] {
   return [...tooFewMembers(spec), ...requestsAboveLimits(spec), ...longPoolerName(name, spec), ...unverifiable(spec)]
 }

@@ -8,7 +8,7 @@ import { OBJECT_RULES, SPEC_RULES } from './rules.ts'
 import { WINDOW } from './windows.ts'
 
 const text = { type: 'string' } as const
-/** Rules can only use texts whose length has a limit. */
+/** CEL rules can use only strings whose length is limited. */
 const short = { type: 'string', maxLength: 32 } as const
 const flag = { type: 'boolean' } as const
 const texts = { type: 'array', items: text } as const
@@ -65,7 +65,10 @@ const BACKUP = map({
   volume: map({ claimName: text }, ['claimName']),
 })
 
-/** What `kubectl apply` refuses at once. Fields that are not here are kept; the status names those that nobody understands. */
+/**
+ * `kubectl apply` refuses at once what this schema forbids. Other fields are kept, and the status names those that the operator does not
+ * understand.
+ */
 const SPEC = map(
   {
     teamId: text,

@@ -6,7 +6,7 @@ import type { PodOptions } from './pod-options.ts'
 import type { FieldProblem } from './reader.ts'
 import type { Window } from './windows.ts'
 
-/** `new login`: a role with the day in its name, while the one before goes on working. `in place`: the old password ends at once. */
+/** `new login` creates a role with the date in its name, while the previous one goes on working. With `in place` the old password ends at once. */
 export type RotationWay = 'new login' | 'in place' | 'never'
 
 export const API_GROUP = 'acid.zalan.do'
@@ -16,10 +16,10 @@ export const API_VERSION = `${API_GROUP}/v1`
 export const NAME_MAX = 52
 export const CLUSTER_NAME = /^[a-z]([-a-z0-9]*[a-z0-9])?$/
 
-/** Where the data lies: nothing else may be put there. */
+/** The data volume is mounted here, so no other volume may be. */
 export const DATA_MOUNT = '/home/postgres/pgdata'
 
-/** A cluster as somebody wants it: an object of the kind `postgresql`, understood (spec appliance-and-operator.md 3.2). */
+/** A parsed object of the kind `postgresql`, which describes the desired state of one cluster. */
 export interface Manifest {
   readonly namespace: string
   readonly name: string
@@ -27,14 +27,14 @@ export interface Manifest {
   readonly generation: number
   readonly annotations: Readonly<Record<string, string>>
   readonly labels: Readonly<Record<string, string>>
-  /** It is being deleted, and waits for us. */
+  /** The object has a deletion timestamp, and waits for the operator's finalizer. */
   readonly isDeleted: boolean
   readonly deletionAwaits: readonly string[]
   /** A deletion would have to meet conditions. */
   readonly isGuarded: boolean
   readonly finalizers: readonly string[]
   readonly spec: ClusterSpec
-  /** Fields that are not (yet) supported. The cluster is as if they were not there, and its status says so. */
+  /** The operator does not support these fields. It ignores them, and the status says so. */
   readonly ignored: readonly string[]
 }
 
@@ -43,11 +43,11 @@ export interface SecretKey {
   readonly field: string
   readonly name: string
   readonly key: string
-  /** `null`: the pods get it as a file. */
+  /** The environment variable that gets the value, or `null` if the pods get it as a file. */
   readonly variable: string | null
 }
 
-/** What `spec.backup` needs before a pod can start. The rest of that section is in `pod` and `patroni`. */
+/** A pod cannot start without these objects of `spec.backup`. The rest of that section goes into `pod` and `patroni`. */
 export interface BackupNeeds {
   readonly secrets: readonly SecretKey[]
   readonly claim: string | null
@@ -67,13 +67,13 @@ export interface ClusterSpec {
   readonly patroni: HaSpec
   /** Roles with their flags, in lower case. */
   readonly users: ReadonlyMap<string, readonly RoleFlag[]>
-  /** By user. */
+  /** The key is the user's name. */
   readonly userSecrets: ReadonlyMap<string, UserSecret>
   readonly bootstrapSql: readonly BootstrapScript[]
-  /** Owner by database. */
+  /** Maps each database to its owner. */
   readonly databases: ReadonlyMap<string, string>
   readonly prepared: readonly PreparedDatabase[]
-  /** By user; for the others the settings decide. */
+  /** The key is the user's name. The operator's settings decide for users that are not listed. */
   readonly rotation: ReadonlyMap<string, RotationWay>
   readonly windows: readonly Window[]
   readonly services: ServicesSpec
@@ -84,11 +84,11 @@ export interface ClusterSpec {
   readonly deletionProtection: boolean
   readonly logicalBackup: LogicalBackupSpec | null
   readonly monitoring: MonitoringSpec
-  /** By role: what it gets beyond its flags. */
+  /** Maps a role to its memberships and parameters. */
   readonly grants: ReadonlyMap<string, RoleGrants>
 }
 
-/** `null`: the usual one. */
+/** In both fields, `null` means the default. */
 export interface UserSecret {
   readonly name: string | null
   readonly database: string | null
@@ -114,19 +114,19 @@ export interface LogicalBackupSpec {
 }
 
 export interface MonitoringSpec {
-  /** The image of postgres_exporter; `null`: no such sidecar. */
+  /** The image of postgres_exporter, or `null` for no such sidecar. */
   readonly exporter: string | null
-  /** The labels by which Prometheus selects the PodMonitor; `null`: there is none. */
+  /** The labels by which Prometheus selects the PodMonitor, or `null` for no PodMonitor. */
   readonly podMonitor: Readonly<Record<string, string>> | null
 }
 
 export interface VolumeSpec extends ClaimSpec {
   readonly subPath: string | null
-  /** Kubernetes puts variables into `subPath`. */
+  /** If this is set, Kubernetes expands variables in `subPath`. */
   readonly isSubPathExpr: boolean
 }
 
-/** Keys of the section `patroni` that become dynamic configuration, in their own spelling, and those for the first start. */
+/** This is the section `patroni`. `dynamic` becomes the dynamic configuration, and has the keys in that spelling. */
 export interface HaSpec {
   readonly initdb: Readonly<Record<string, string>>
   readonly pgHba: readonly string[] | null
@@ -136,19 +136,19 @@ export interface HaSpec {
 export interface ServicesSpec {
   readonly primary: ServiceSpec
   readonly replica: ServiceSpec
-  /** From where load balancers let clients in. */
+  /** Load balancers admit clients from these address ranges. */
   readonly sources: readonly string[]
 }
 
 export interface ServiceSpec {
-  /** `null`: as the settings of the operator say. */
+  /** With `null`, the operator's settings decide. */
   readonly type: 'ClusterIP' | 'LoadBalancer' | 'NodePort' | null
-  /** `null`: any. */
+  /** With `null`, Kubernetes chooses the port. */
   readonly nodePort: number | null
   readonly annotations: Readonly<Record<string, string>>
 }
 
-/** What is handed on to the pods as it is: the API server checks it. */
+/** Most of these fields reach the pods unchanged, and the API server validates them. */
 export interface PodSpec {
   readonly options: PodOptions
   readonly annotations: Readonly<Record<string, string>>
@@ -165,14 +165,14 @@ export interface PodSpec {
   readonly runAsUser: number | null
   readonly runAsGroup: number | null
   readonly fsGroup: number | null
-  /** The platform assigns those of these three that are `null`. `null`: the settings decide. */
+  /** If this is true, the platform assigns those of the three IDs above that are `null`. With `null`, the operator's settings decide. */
   readonly platformAssignsUser: boolean | null
   readonly livenessProbe: Json | null
   readonly sharedMemory: boolean
   readonly tls: TlsSpec | null
-  /** Replicas and poolers check the server's certificate. `null`: `withConnections` decides. */
+  /** Replicas and poolers verify the server's certificate. With `null`, `withConnections` decides. */
   readonly verifiesServers: boolean | null
-  /** The REST API has TLS, and servers are verified where that is safe. `null`: `withConnections` decides. */
+  /** The REST API has TLS, and servers are verified where that is safe. With `null`, `withConnections` decides. */
   readonly secureConnections: boolean | null
 }
 
@@ -187,18 +187,18 @@ export interface TlsSpec {
 export interface PoolerSpec {
   readonly instances: number
   readonly mode: 'session' | 'transaction'
-  /** Before the primary, and before the replicas; `null`: there is no such pooler. */
+  /** One pooler serves the primary and one the replicas. `null` means that there is no such pooler. */
   readonly services: Readonly<Record<'primary' | 'replica', ServiceSpec | null>>
   /** PgBouncer logs in as this user to look up the passwords of clients. */
   readonly user: string
-  /** To each database, of all instances together. */
+  /** All pooler pods together open at most this many connections to each database. */
   readonly maxConnections: number
-  /** For `pgbouncer.ini`. */
+  /** These go into `pgbouncer.ini`. */
   readonly parameters: Readonly<Record<string, string>>
   readonly resources: JsonObject
 }
 
-/** It follows a server, a WAL-G archive, or both. */
+/** A standby cluster follows a server, a WAL-G archive, or both. */
 export interface StandbySpec {
   readonly host: string | null
   /** `s3://...` or `gs://...`. */

@@ -18,7 +18,7 @@ function problems(spec: JsonObject, metadata?: JsonObject): string {
   return outcome.kind === 'invalid' ? outcome.problems.map(({ key, message }) => `${key} ${message}`).join('; ') : ''
 }
 
-test('a manifest as thousands of them exist is understood', () => {
+test("a typical manifest for Zalando's operator is understood", () => {
   const outcome = read({
     users: { zalando: ['superuser', 'createdb'], foo_user: [], reader: null },
     databases: { foo: 'zalando' },
@@ -42,7 +42,7 @@ test('a manifest as thousands of them exist is understood', () => {
   assert.deepEqual(spec.resources['limits'], { cpu: '1', memory: '500Mi' })
 })
 
-test('what is wrong is named with its key, its value and what was expected', () => {
+test('the error for an invalid field names its key, its value and what was expected', () => {
   assert.equal(problems({ volume: { size: '10 GB' } }), 'spec.volume.size is 10 GB: expected a size such as 10Gi')
   assert.equal(problems({ postgresql: {} }), 'spec.postgresql.version is missing')
   assert.equal(
@@ -59,13 +59,13 @@ test('what is wrong is named with its key, its value and what was expected', () 
   )
 })
 
-test('fields that nobody understands are told, and the rest works', () => {
+test('unknown fields are listed as ignored, and the rest of the manifest works', () => {
   const outcome = read({ streams: [{}], patroni: { ttl: 20, surprise: 1 } })
   assert(outcome.kind === 'manifest')
   assert.deepEqual(outcome.manifest.ignored, ['spec.streams', 'spec.patroni.surprise'])
 })
 
-test('whatever stands in an object, reading it ends with an outcome', () => {
+test('no value of a wrong type makes the parser throw', () => {
   const values = [null, 1, 'x', true, [], [null], {}, { a: null }]
   for (const key of Object.keys({
     ...minimal,

@@ -36,7 +36,7 @@ import { readWindows } from './windows.ts'
 
 const USER_NAME = /^[a-z0-9]([-_a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-_a-z0-9]*[a-z0-9])?)*$/
 const DATABASE_NAME = /^[a-zA-Z_][-a-zA-Z0-9_]*$/
-/** As in the names of Secrets and of PostgreSQL. */
+/** PostgreSQL's identifiers have at most this many characters. */
 const IDENTIFIER_MAX = 63
 const VERSIONS = /^1[2-9]$/
 const POSTGRES_PORT = 5432
@@ -177,7 +177,7 @@ function readHa(patroni: FieldReader): HaSpec {
     slots: patroni.map('slots'),
     synchronous_mode: readSynchronousMode(patroni),
     synchronous_mode_strict: patroni.flag('synchronous_mode_strict') ?? false,
-    // 0 means what it means to leave it out.
+    // A value of 0 means the default.
     synchronous_node_count: patroni.number('synchronous_node_count') || undefined,
     failsafe_mode: patroni.flag('failsafe_mode'),
   }
@@ -314,7 +314,7 @@ function readTls(spec: FieldReader): TlsSpec | null {
   if (!spec.has('tls')) return null
   const tls = spec.part('tls')
   const secret = required(tls, 'secretName', tls.text('secretName'))
-  // Manifests write empty texts for what they leave out.
+  // Existing manifests use an empty string for a field that they leave unset.
   const files = {
     certificateFile: tls.text('certificateFile') || 'tls.crt',
     privateKeyFile: tls.text('privateKeyFile') || 'tls.key',
@@ -328,7 +328,7 @@ const POOLER_MODES = /^(session|transaction)$/
 const POOLER_NAME = /^(?!public$|pg_)[a-z][a-z0-9_]{0,61}[a-z0-9]$/
 const POOLER_NAME_FORM = 'a name for the pooler alone, of lower-case letters, digits and "_"'
 
-/** Not said whether there is a pooler: there is one where the section is. */
+/** Without `enableConnectionPooler`, the section `connectionPooler` alone turns the pooler on. */
 function readPooler(spec: FieldReader, settings: Settings): PoolerSpec | null {
   const isWanted = spec.flag('enableConnectionPooler') ?? spec.has('connectionPooler')
   const isForReplicas = spec.flag('enableReplicaConnectionPooler') ?? false

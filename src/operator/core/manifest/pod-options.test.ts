@@ -19,7 +19,7 @@ const LEAST = {
 }
 const objectOf = (spec: JsonObject): JsonObject => ({ metadata: { name: 'shop' }, spec: { ...LEAST, ...spec } })
 
-/** The templates of the members, both poolers and the job. */
+/** Returns the pod templates of the members, both poolers and the logical backup job. */
 function made(spec: JsonObject, given: JsonObject = {}) {
   const { settings, problems, unknown } = parseSettings({ logical_backup_docker_image: 'dump', ...given })
   assert.deepEqual([problems, unknown], [[], []])

@@ -3,7 +3,7 @@ import { listAt, mapAt, textAt } from '../fields.ts'
 import { listOf, type Settings } from '../settings.ts'
 import type { FieldReader } from './reader.ts'
 
-/** What all pods of a cluster share: members, poolers and jobs. */
+/** These options apply to all pods of a cluster: members, poolers and jobs. */
 export interface PodOptions {
   readonly labels: Readonly<Record<string, string>>
   readonly nodeSelector: Readonly<Record<string, string>>
@@ -23,7 +23,7 @@ export function readPodOptions(spec: FieldReader): PodOptions {
   return { labels: spec.textMap('podLabels') ?? {}, nodeSelector: spec.textMap('nodeSelector') ?? {}, pullSecrets }
 }
 
-/** The labels by which poolers and the pods of Kubernetes' controllers are found, and the one that agents set during a bootstrap. */
+/** These labels select poolers and the pods of Kubernetes' controllers. Agents set `critical-operation` during a bootstrap. */
 const SELECTING =
   /^(connection-pooler|critical-operation|controller-revision-hash|pod-template-hash|controller-uid|job-name|(statefulset|apps|batch)\.kubernetes\.io\/.*)$/
 

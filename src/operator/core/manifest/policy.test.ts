@@ -5,7 +5,7 @@ import { parseSettings } from '../settings.ts'
 import { parseManifest } from './parse-manifest.ts'
 import { withinPolicy } from './policy.ts'
 
-/** Problems, or else what is not in force. */
+/** Returns the invalid keys of a manifest, or else its ignored fields. */
 function told(more: JsonObject, settings: JsonObject = {}, name = 'orders'): string {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
   const read = parseManifest({ metadata: { name }, spec })
@@ -29,7 +29,7 @@ test('a manifest that contradicts itself is refused with the name of the field',
   assert.equal(told({ preparedDatabases: { "a'b": {} } }), "invalid: spec.preparedDatabases.a'b")
 })
 
-test('a value that is not in force is named', () => {
+test('a value that the operator or the agents override is listed as ignored', () => {
   assert.equal(told({ tls: { secretName: '', caFile: '' }, preparedDatabases: {} }), '')
   assert.match(told({}, { max_instances: 1 }), /^spec.numberOfInstances .* make it 1/)
   assert.match(
@@ -50,14 +50,14 @@ test('a parameter that the agents set themselves is named', () => {
   assert.equal(withParameter('recovery_min_apply_delay'), '')
 })
 
-test("what Zalando's operator takes is taken", () => {
+test("manifests that Zalando's operator accepts are accepted", () => {
   const databases = { a: 'postgres', 'my-db': 'app', c: 'b_owner' }
   assert.equal(told({ users: { app: ['nosuperuser', 'NOINHERIT'] }, databases, preparedDatabases: { b: {} } }), '')
   assert.equal(told({ resources: { requests: { cpu: '2' }, limits: { cpu: '0' } } }), '')
   assert.equal(told({ standby: { s3_wal_path: 's3://bucket/wal/17' } }), '')
 })
 
-test('a name that would get no pods, and a misspelt key of a volume, are named', () => {
+test('a name that is too long for pods is refused, and a misspelt key of a volume is listed as ignored', () => {
   assert.equal(told({}, {}, 'a'.repeat(53)), 'invalid: metadata.name')
   const volume = { name: 'v', mountPath: '/v', volumeSource: { emptyDir: {} }, targetContainer: ['all'] }
   assert.equal(told({ additionalVolumes: [volume] }), 'spec.additionalVolumes[0].targetContainer')

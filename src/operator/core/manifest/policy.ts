@@ -11,7 +11,7 @@ import { settablePoolerParameters } from './pooler-parameters.ts'
 import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
-/** The manifest within the limits that the settings of the operator put on all clusters. */
+/** Applies to a manifest the limits that the operator's settings put on all clusters. */
 export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
   const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
   const system = [settings.super_username, settings.replication_username]
@@ -83,7 +83,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
   const users = [...spec.users].flatMap((user) =>
     allowed([user], !protectedRoles.includes(user[0]), `spec.users.${user[0]} (it is in protected_role_names)`),
   )
-  // Pods name the Secrets of the system users, of the pooler and of the exporter.
+  // Pod templates refer to the Secrets of the system users, the pooler and the exporter, so those keep their default names.
   const others = usersOf({ ...spec, users: new Map(users), pooler: null })
   const system = [
     settings.super_username,
@@ -112,7 +112,7 @@ const BOUNDS = [
   ['requests', 'memory', 'max_memory_request'],
 ] as const
 
-/** Limits are raised, and requests are cut. */
+/** Raises limits to the operator's minimum, and lowers requests to its maximum. */
 function boundResources(given: JsonObject, settings: Settings): { resources: JsonObject; notes: readonly string[] } {
   let resources = given
   const notes: string[] = []
@@ -175,7 +175,7 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
   ]
 }
 
-/** In the name of a Secret `_` becomes `-`. */
+/** Two users can end up with the same Secret, because `_` becomes `-` in a Secret's name. */
 function sharedSecrets(manifest: Manifest, settings: Settings): readonly FieldProblem[] {
   const logins = [...usersOf(manifest.spec)].flatMap(([user, flags]) =>
     rightsOf(flags).includes('login') ? [user] : [],

@@ -1,9 +1,12 @@
-/** `spec.connectionPooler.parameters`. PgBouncer gets only what it is known to take: it would not start with a mistake in its file. */
+/**
+ * Checks `spec.connectionPooler.parameters`. PgBouncer gets only known parameters with valid values, because it would not start with a mistake
+ * in its file.
+ */
 import { shortForm } from '../../../cluster/text/values.ts'
 
 type Parameters = Readonly<Record<string, string>>
 
-/** Form, the words for it, and the parameters that have it. */
+/** Each row has a pattern for the value, its description for errors, and the parameters that take such a value. */
 const SETTABLE: readonly (readonly [RegExp, string, string])[] = [
   [/^[1-9]\d{0,8}$/, 'a whole number from 1', 'default_pool_size max_client_conn listen_backlog stats_period'],
   [
@@ -39,7 +42,7 @@ const SETTABLE: readonly (readonly [RegExp, string, string])[] = [
   [/^[^\p{Cc}$]{0,500}$/u, 'one line without $', 'server_reset_query server_check_query'],
 ]
 
-/** Why a parameter of PgBouncer cannot be set. */
+/** Each row has PgBouncer parameters that a manifest cannot set, and the reason. */
 const OWNED: readonly (readonly [RegExp, string])[] = [
   [/^pool_mode$/, 'use spec.connectionPooler.mode'],
   [/^max_db_connections$/, 'use spec.connectionPooler.maxDBConnections'],
@@ -59,7 +62,7 @@ function whyRefused(name: string, value: string): string | null {
   return OWNED.find(([names]) => names.test(name))?.[1] ?? 'unknown'
 }
 
-/** @returns those for PgBouncer, and a note for each of the others */
+/** @returns the parameters that PgBouncer gets, and a note for each of the others */
 export function settablePoolerParameters(given: Parameters): {
   readonly parameters: Parameters
   readonly notes: readonly string[]

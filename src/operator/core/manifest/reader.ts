@@ -2,19 +2,19 @@ import type { KeyProblem } from '../../../cluster/reports/problem.ts'
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 import { shortForm } from '../../../cluster/text/values.ts'
 
-/** What is wrong with one field of an object that somebody wrote: `key` as `spec.volume.size`. */
+/** Describes one invalid field. `key` is its path, such as `spec.volume.size`. */
 export type FieldProblem = Pick<KeyProblem, 'key' | 'message'>
 
-/** `true` and `5` as they are written in YAML. */
+/** Prints a value such as `true` or `5` as it is written in YAML. */
 export function plainText(value: Json): string {
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-/** Quantities of Kubernetes, as the definition of the resource demands them. */
+/** These are the forms of Kubernetes quantities that the CRD accepts. */
 export const MEMORY = /^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$/
 export const CPU = /^(\d+m|\d+(\.\d{1,3})?)$/
 
-/** Reads the fields of an object one by one. What is wrong is collected, each with its key, and the field is as if it were not set. */
+/** Reads the fields of an object one by one. It collects each invalid value with its key, and treats that field as unset. */
 export class FieldReader {
   readonly problems: FieldProblem[]
   readonly #object: JsonObject
@@ -33,7 +33,7 @@ export class FieldReader {
     return this.#path
   }
 
-  /** Whatever stands there: for parts that the API server checks itself. */
+  /** Returns the value unchecked, for fields that the API server validates itself. */
   any(key: string): Json | undefined {
     this.#known.add(key)
     return this.#object[key] ?? undefined
@@ -84,7 +84,7 @@ export class FieldReader {
     return this.#expect(key, 'a map', (value) => (isObject(value) ? value : undefined))
   }
 
-  /** A reader for the map at `key`; where there is none, one for an empty map. */
+  /** Returns a reader for the map at `key`, or for an empty map if there is none. */
   part(key: string): FieldReader {
     const part = new FieldReader(this.map(key) ?? {}, `${this.#path}.${key}`, this.problems)
     this.#parts.push(part)
@@ -123,7 +123,7 @@ export class FieldReader {
     if (!isKnown) this.problems.push({ key: path, message })
   }
 
-  /** Names that stand there and that nobody has asked for. */
+  /** Lists the paths of the fields that the parser has not read, which are the unknown ones. */
   unread(): readonly string[] {
     const own = Object.keys(this.#object).filter((key) => !this.#known.has(key))
     return [...own.map((key) => `${this.#path}.${key}`), ...this.#parts.flatMap((part) => part.unread())]

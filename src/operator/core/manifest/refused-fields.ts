@@ -2,8 +2,8 @@ import type { MemberProblem } from '../../../cluster/reports/member-problem.ts'
 import type { Manifest } from './manifest.ts'
 
 /**
- * The fields of a manifest that the agents could not put in force, with the reason. Only PostgreSQL can judge them. A value that was set in
- * another way is no fault of the manifest, and one that the status lists as ignored is not told twice.
+ * Lists the manifest's fields that the agents could not apply, with the reason. Only PostgreSQL can judge them. A value that was set in
+ * another way is no fault of the manifest, and a field that the status lists as ignored is not reported twice.
  */
 export function refusedFields(manifest: Manifest, problems: readonly MemberProblem[]): readonly string[] {
   const told = problems.flatMap((problem) => {

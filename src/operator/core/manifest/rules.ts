@@ -5,7 +5,7 @@ import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
 /** Stored objects may have names this long. A stricter rule for them would block their status and their deletion. */
 const STORED_NAME_MAX = 58
 
-/** `message` stands in where the API server cannot evaluate `words`. */
+/** `words` is a CEL expression for the error. The API server falls back to `message` if it cannot evaluate that. */
 const rule = (holds: string, message: string, more: { fieldPath?: string; words?: string } = {}): JsonObject => ({
   rule: holds,
   message,
@@ -13,7 +13,7 @@ const rule = (holds: string, message: string, more: { fieldPath?: string; words?
   ...(more.words === undefined ? {} : { messageExpression: more.words }),
 })
 
-/** `holds` for the value before, or for the one that the cluster really has: so a change that never came about can be taken back. */
+/** The rule passes if `holds` for the previous spec or for the real value in the status, so a change that never took effect can be undone. */
 const eitherOf = (path: string, status: string, holds: (now: string, before: string) => string): string =>
   `${holds(`self.${path}`, `oldSelf.${path}`)} || ` +
   `(has(oldSelf.status) && has(oldSelf.status.${status}) && ${holds(`self.${path}`, `oldSelf.status.${status}`)})`
@@ -27,10 +27,10 @@ const neverShrinks = (field: string, unless = ''): JsonObject =>
     words: `'a volume cannot shrink from ' + oldSelf.spec.${field}.size + ' to ' + self.spec.${field}.size`,
   })
 
-/** The status has its size as soon as one claim is bound. */
+/** The status gets `walVolumeSize` as soon as one claim is bound. Until then the WAL volume may still change or go. */
 const NO_WAL_VOLUME = '!has(oldSelf.spec.walVolume) || !has(oldSelf.status) || !has(oldSelf.status.walVolumeSize)'
 
-/** What the API server refuses on `kubectl apply`, in its language CEL: rules for the whole object. */
+/** The API server checks these CEL rules for the whole object on `kubectl apply`. */
 export const OBJECT_RULES: readonly JsonObject[] = [
   rule(
     `self.metadata.name.size() <= ${STORED_NAME_MAX} && self.metadata.name.matches('${CLUSTER_NAME.source}')`,
@@ -51,7 +51,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
     { fieldPath: '.spec.walVolume' },
   ),
   rule(
-    // A cluster that has never run has no data that an older version could not read. An unfinished upgrade still has the old ones.
+    // A cluster that has never run has no data that an older version could not read. An unfinished upgrade still has the old data.
     `${eitherOf('spec.postgresql.version', 'majorVersion', (now, before) => `int(${now}) >= int(${before})`)} || ` +
       '(has(oldSelf.status) && has(oldSelf.status.previousMajorVersion) && self.spec.postgresql.version == oldSelf.status.previousMajorVersion) || ' +
       "(has(oldSelf.status) && has(oldSelf.status.PostgresClusterStatus) && !has(oldSelf.status.majorVersion) && oldSelf.status.PostgresClusterStatus in ['Creating', 'CreateFailed'])",
@@ -66,7 +66,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
 
 const NO_MEMBERS_OR_HA = 'self.numberOfInstances == 0 || !has(self.patroni)'
 
-/** Rules for `spec`. They do not keep the operator from writing the status of an older object that breaks them. */
+/** These rules are attached to `spec`, so they do not keep the operator from writing the status of an older object that breaks them. */
 export const SPEC_RULES: readonly JsonObject[] = [
   ...['volume', 'walVolume'].map((field) =>
     rule(

@@ -5,13 +5,13 @@ import { isInWindow, readWindows } from './windows.ts'
 
 test('a window is open on its day from its first to its last minute, also past midnight', () => {
   const windows = readWindows(new FieldReader({ maintenanceWindows: ['Sat:22:00-04:00', '12:00-12:30'] }, 'spec'))
-  // The fifth was a Saturday.
+  // 5 January 2019 was a Saturday.
   const isOpen = (moment: string): boolean => isInWindow(windows, Date.parse(`2019-01-${moment}Z`))
   for (const moment of ['05T22:00', '06T04:00', '08T12:30']) assert(isOpen(moment), moment)
   for (const moment of ['05T21:59', '06T04:01', '05T03:00', '06T23:00', '08T12:31']) assert(!isOpen(moment), moment)
 })
 
-test('a window that is none is named', () => {
+test('the error for an invalid window quotes it', () => {
   const spec = new FieldReader({ maintenanceWindows: ['25:00-26:00'] }, 'spec')
   readWindows(spec)
   assert.match(spec.problems[0]?.message ?? '', /^has 25:00-26:00: expected/)

@@ -1,9 +1,9 @@
 import type { FieldReader } from './reader.ts'
 
-/** A time for maintenance that comes each day or each week. */
+/** A maintenance window recurs each day or each week. */
 export interface Window {
   readonly periodMs: number
-  /** Since the beginning of the period, in UTC. */
+  /** The offset from the beginning of the period, in UTC. */
   readonly beginMs: number
   readonly lengthMs: number
 }
@@ -33,7 +33,7 @@ export function readWindows(spec: FieldReader, otherwise: readonly string[] = []
   })
 }
 
-/** Without windows it is always time. */
+/** Without windows, maintenance is allowed at any time. */
 export function isInWindow(windows: readonly Window[], nowMs: number): boolean {
   return (
     windows.length === 0 || windows.some(({ periodMs, beginMs, lengthMs }) => (nowMs - beginMs) % periodMs < lengthMs)

@@ -5,9 +5,9 @@ import type { Settings } from '../settings.ts'
 import { cloudIdentity } from './cloud-identity.ts'
 
 /**
- * The account of the pods and what it may do: change the objects of this cluster, and no others. Kubernetes cannot limit `list`,
- * `watch` and `create` to names.
- * @param pods how many there are or will be
+ * Builds the pods' service account with a Role that may change only this cluster's objects. Kubernetes cannot limit `list`, `watch` and
+ * `create` to names.
+ * @param pods how many pods there are or will be
  */
 export function access(manifest: Manifest, settings: Settings, pods: number): readonly JsonObject[] {
   const { namespace, name } = manifest
@@ -56,7 +56,7 @@ export function access(manifest: Manifest, settings: Settings, pods: number): re
   ]
 }
 
-/** What the agents may change: the objects of their store, and their pods. */
+/** Names the objects that the agents may change: those that hold their DCS keys, and their pods. */
 export function changeableNames(
   name: string,
   settings: Settings,
@@ -65,7 +65,7 @@ export function changeableNames(
   const leader = settings.kubernetes_use_configmaps ? `${name}-leader` : name
   return {
     keys: [leader, `${name}-config`, `${name}-failover`, `${name}-sync`],
-    // A rule with no names would be one for all.
+    // A rule with an empty list of names would apply to all pods.
     members: Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`),
   }
 }

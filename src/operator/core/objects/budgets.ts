@@ -4,13 +4,13 @@ import type { Manifest } from '../manifest/manifest.ts'
 import { labelsOf, ROLE, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
-/** On pods whose data is being made or upgraded: nobody may evict them. */
+/** Pods have this label while their data are being created or upgraded, and a disruption budget forbids their eviction. */
 const CRITICAL = { 'critical-operation': 'true' }
 
 /**
- * Evictions that Kubernetes refuses. The leader is never evicted: when its node is drained, another member takes over first, and
- * then the pod is a replica like others.
- * @param isEvictable the leader has nobody to hand over to, and its node is being drained
+ * Builds the disruption budgets. The leader is not evicted: when its node is drained, another member takes over first, and then the pod is an
+ * ordinary replica.
+ * @param isEvictable the leader's node is being drained, and it has no member to hand over to
  */
 export function budgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
   const { name, namespace, spec } = manifest
@@ -35,7 +35,7 @@ export function budgets(manifest: Manifest, settings: Settings, isEvictable = fa
   ]
 }
 
-/** The budget of `budgets` that selects this pod. */
+/** Tells which of the two budgets of `budgets` selects this pod. */
 export function heldAs(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
   const labels = mapAt(pod, 'metadata', 'labels')
   if (selects({ matchLabels: CRITICAL }, labels)) return 'critical'
@@ -45,8 +45,8 @@ export function heldAs(pod: JsonObject, settings: Settings): 'leader' | 'critica
 export type Protection = 'nothing' | 'leader' | 'leader and standby'
 
 /**
- * Whom evictions must leave. In strict mode commits wait without a standby, but with two members a budget for it would block the
- * drain of its node for ever.
+ * Decides which members are protected from eviction. In strict mode commits wait without a standby, but with two members a budget for that
+ * standby would block the drain of its node for ever.
  */
 export function protection({ spec }: Manifest, settings: Settings): Protection {
   if (!settings.enable_pod_disruption_budget) return 'nothing'
@@ -80,7 +80,7 @@ export function replicaLabels(
 }
 
 /**
- * Kubernetes evicts no pod that two budgets select, so the budget of a user takes the place of the standby's.
+ * Kubernetes evicts no pod that two budgets select, so a user's own budget replaces the operator's budget for the standby.
  * @param found the budgets of the namespace
  */
 export function hasOtherBudget(
@@ -112,7 +112,7 @@ function selects(selector: Json | undefined, labels: JsonObject): boolean {
   )
 }
 
-/** With a dot, which no cluster has in its name: `postgres-shop-standby-pdb` is the leader's budget of `shop-standby`. */
+/** The name has a dot, which no cluster name has. `postgres-shop-standby-pdb` would collide with the leader's budget of `shop-standby`. */
 export const standbyBudgetName = (name: string): string => `${name}.standby`
 
 export const leaderBudget = (name: string, settings: Settings): string =>

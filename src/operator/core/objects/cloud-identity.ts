@@ -2,7 +2,7 @@ import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt } from '../fields.ts'
 import type { Settings } from '../settings.ts'
 
-/** How members and logical backups authenticate to a cloud: parts for their service account, pods and containers. */
+/** Members and logical backups authenticate to a cloud with these additions to their service account, pods and containers. */
 export interface CloudIdentity {
   readonly account: { readonly labels: JsonObject; readonly annotations: JsonObject; readonly rest: JsonObject }
   readonly podAnnotations: JsonObject

@@ -43,7 +43,7 @@ test('a new cluster is secure and stays so, unless its manifest or the settings 
   assert.equal(made({ verifyServerCertificates: false }).state, 'https unverified')
 })
 
-test('an existing cluster keeps what it has, also without a template, and moves both ways by one field', () => {
+test('an existing cluster keeps its protocol, even without a pod template, and secureConnections switches it either way', () => {
   assert.deepEqual(made({}, { before: PLAIN }).template, PLAIN)
   assert.equal(made({ verifyServerCertificates: true }, { before: PLAIN }).state, 'http verified')
   assert.equal(made({}, { hadRestTls: false }).state, 'http unverified')

@@ -6,13 +6,13 @@ import type { Settings } from '../settings.ts'
 import { REST_FILES } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
 
-/** What a cluster has now. */
+/** Describes the cluster's current state. */
 export interface ConnectionFacts {
-  /** The template in force, or a pod. */
+  /** The current pod template, or a pod. */
   readonly before: JsonObject | undefined
-  /** Of the members. */
+  /** These are the member pods. */
   readonly pods: readonly JsonObject[]
-  /** Of a cluster with data and neither template nor pods: whether it has had REST over TLS. `null`: it is new. */
+  /** Says whether a cluster with data, but with neither template nor pods, had TLS on its REST API. It is `null` for a new cluster. */
   readonly hadRestTls: boolean | null
 }
 
@@ -25,16 +25,16 @@ export function withConnections(manifest: Manifest, settings: Settings, facts: C
   const { before, pods, hadRestTls } = facts
   const asNew = settings.enable_secure_new_clusters && !needsPlainRest(manifest)
   const isSecure = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? asNew))
-  // A promotion must not replace the pods.
+  // A former standby cluster stays unverified, because its promotion must not replace the pods.
   const wasStandby = textAt(firstConfiguration(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
   const byDefault = isSecure && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
   const verifiesServers = (spec.pod.verifiesServers ?? byDefault) && !changesCertificate(manifest, pods)
   return { ...manifest, spec: { ...spec, pod: { ...spec.pod, secureConnections: isSecure, verifiesServers } } }
 }
 
-/** Why verification could break this cluster, so that only `spec.verifyServerCertificates` turns it on. */
+/** Names the field because of which verification could break this cluster. Then only `spec.verifyServerCertificates` turns it on. */
 export function whyUnverified({ pod, standby, parameters, patroni }: ClusterSpec): string | null {
-  // Its caFile may be that of the clients, and the CA can change without a word to the operator.
+  // `spec.tls.caFile` may be the CA of the clients, and the CA can change without the operator noticing.
   if (pod.tls) return 'spec.tls'
   if (standby?.host) return 'spec.standby'
   if (CERTIFICATE_PARAMETERS.some((name) => name in parameters)) return 'the parameter ssl or ssl_cert_file'
@@ -44,24 +44,27 @@ export function whyUnverified({ pod, standby, parameters, patroni }: ClusterSpec
 
 const CERTIFICATE_PARAMETERS = ['ssl', 'ssl_cert_file']
 
-/** A sidecar or a probe's command that calls the REST API expects HTTP, and a Secret of the user's keeps its name. */
+/**
+ * A new cluster keeps plain HTTP if a sidecar or a probe's command calls the REST API that way, or if `spec.tls` uses a Secret name that the
+ * operator would need.
+ */
 function needsPlainRest({ name, spec: { pod } }: Manifest): boolean {
   const own = [authoritySecret(name), restSecret(name)]
   const callers = JSON.stringify([pod.livenessProbe, pod.sidecars]).replace(/https:\/\/[^\s"]*/g, '')
   return /[^"]:8008\b/.test(callers) || own.some((secret) => secret === pod.tls?.secret || secret === pod.tls?.caSecret)
 }
 
-/** @param pod of a member, or its template */
+/** @param pod a member pod, or its template */
 export function hasRestTls(pod: JsonObject): boolean {
   return variableOf(pod, 'SSL_RESTAPI_CERTIFICATE_FILE') === REST_FILES.certificate
 }
 
-/** @param pod of a pooler */
+/** @param pod a pooler pod */
 export function poolerVerifies(pod: JsonObject): boolean {
   return variableOf(pod, 'POOLER_SERVER_CA_FILE') !== ''
 }
 
-/** Whether PostgreSQL in one of these pods gets its certificate from another place than the manifest says. */
+/** Tells whether PostgreSQL in one of these pods gets its certificate from another source than the manifest says. */
 export function changesCertificate(manifest: Manifest, pods: readonly JsonObject[]): boolean {
   const { name, spec } = manifest
   const wanted = [
@@ -84,7 +87,7 @@ function firstConfiguration(pod: JsonObject | undefined): Json | undefined {
   return parseJson(variableOf(pod, 'SPILO_CONFIGURATION'))
 }
 
-/** A service mesh may put its own container first. */
+/** All containers are searched, because a service mesh may put its own container first. */
 function variableOf(pod: JsonObject | undefined, name: string): string {
   const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
   const found = variables.find((one) => textAt(one, 'name') === name)

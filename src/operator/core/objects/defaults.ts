@@ -4,19 +4,19 @@ import type { Manifest } from '../manifest/manifest.ts'
 import { appliedSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
-/** On a pod template: which generation of defaults it has. A user may set it in `spec.podAnnotations`. */
+/** This annotation of a pod template says which generation of defaults it has. A user may set it in `spec.podAnnotations`. */
 const GENERATION = 'operator.matriarch/defaults'
 const THIRD = '3'
 const NEWEST = '4'
 const SITE = 'PATRONI_SITE'
 
-/** On a pod template that has the defaults that came after the first release. */
+/** This annotation marks a pod template with the defaults that came after the first release. */
 export const CURRENT_DEFAULTS = { [GENERATION]: '2' } as const
 
 /**
  * A template keeps the defaults that it was made with, so an upgrade of the operator replaces no pod. The pods of another operator are
  * replaced anyway.
- * @param before the template in force, or a pod; `undefined`: a new cluster
+ * @param before the current template, a pod, or `undefined` for a new cluster
  */
 function generationOf({ spec }: Manifest, before: JsonObject | undefined): string {
   const variables = listAt(listAt(before, 'spec', 'containers')[0], 'env')
@@ -30,9 +30,11 @@ export function hasCurrentDefaults(manifest: Manifest, before: JsonObject | unde
 }
 
 /**
- * The third generation, for the StatefulSet of the members. They get no variables for the Services of the namespace. And they start with the system passwords
- * that the server has, not with those of a Secret whose change was refused or is still to be applied. Only in the fourth can a manifest make
- * nodes their sites: an older cluster may have `prefer_remote` already, and must not restart for it.
+ * Applies the third and fourth generations of defaults to the members' StatefulSet. From the third on, pods get no variables for the
+ * namespace's Services. They also start with the system passwords that the server has, not with those of a Secret whose change was refused or
+ * is still to be applied.
+ * Only in the fourth can a manifest make nodes the members' sites: an older cluster may have `prefer_remote` already, and must not restart for
+ * it.
  */
 export function withNewestDefaults(
   set: JsonObject,
@@ -76,7 +78,7 @@ function asksForNodeSites({ spec: { pod, patroni } }: Manifest): boolean {
   return mode === 'prefer_remote' && !pod.env.some((one) => textAt(one, 'name') === SITE)
 }
 
-/** A manifest that was written when pods had these variables keeps working. The image ignores them either way. */
+/** A manifest that was written when pods had the variables for Services must keep working. The image itself ignores them either way. */
 function mayNeedServiceLinks({ spec: { pod } }: Manifest): boolean {
   const namesOne = pod.env.some((one) => /\$\(\w+_(SERVICE_HOST|PORT)\w*\)/.test(textAt(one, 'value')))
   return namesOne || pod.sidecars.length + pod.initContainers.length > 0

@@ -11,12 +11,12 @@ import { containerSecurity, podSecurity } from './security.ts'
 export const CRON_JOB = { apiVersion: 'batch/v1', kind: 'CronJob' } as const
 const CRON_JOB_NAME_MAX = 52
 
-/** The name that Zalando's operator gives it, so an adoption leaves no second CronJob. */
+/** The CronJob has the same name as under Zalando's operator, so an adoption leaves no second one. */
 export function logicalBackupName(cluster: string, settings: Settings): string {
   return `${settings.logical_backup_job_prefix}${cluster}`.slice(0, CRON_JOB_NAME_MAX).replace(/-+$/, '')
 }
 
-/** The storage keys from the settings, which must not stand in a CronJob. */
+/** This Secret holds the storage keys from the settings, which must not appear in a CronJob. */
 export const logicalBackupSecret = (cluster: string): string => `${cluster}.logical-backup`
 
 /** A Secret and a CronJob that runs `logical_backup_docker_image` with the variables that Zalando's image reads. */
@@ -40,7 +40,7 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
     volumeMounts: identity.mounts,
     securityContext: { ...containerSecurity(null), readOnlyRootFilesystem: false },
   }
-  // Not the labels of the cluster: agents take every pod with these for a member.
+  // The job's pods must not have the cluster's labels, because agents take every pod with those for a member.
   const own = { application: 'spilo-logical-backup', [settings.cluster_name_label]: name }
   const template = {
     metadata: { labels: own, annotations: identity.podAnnotations },

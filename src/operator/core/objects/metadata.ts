@@ -11,7 +11,7 @@ export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: 
     ...inherited(manifest, settings, 'annotations'),
     ...(kind === 'StatefulSet' || kind === 'Deployment' ? forDownscaler(manifest, settings) : {}),
   }
-  // The garbage collector asks no guard, and would delete Secrets that the settings keep.
+  // The garbage collector ignores deletion protection, and would delete Secrets that the settings keep.
   const isOwned =
     settings.enable_owner_references && !manifest.isGuarded && (kind !== 'Secret' || keepsNothing(settings))
   const owner = {
@@ -43,7 +43,7 @@ export function withInheritance(object: JsonObject, manifest: Manifest, settings
   return { ...object, metadata: { ...added, ...own, ...Object.fromEntries(merged) } }
 }
 
-/** `downscaler/*` and `downscaler/.*` name all keys with that beginning. */
+/** The patterns `downscaler/*` and `downscaler/.*` both match all keys with that prefix. */
 function forDownscaler({ annotations }: Manifest, settings: Settings): JsonObject {
   const matches = (key: string, pattern: string): boolean =>
     pattern.endsWith('*') ? key.startsWith(pattern.replace(/\.?\*$/, '')) : key === pattern

@@ -8,7 +8,10 @@ import { containerSecurity } from './security.ts'
 export const EXPORTER_PORT = 9187
 export const POD_MONITOR = { apiVersion: 'monitoring.coreos.com/v1', kind: 'PodMonitor' } as const
 
-/** postgres_exporter as a member of `pg_monitor`, without access to the data volume. It has no probe: it must not make a member unready. */
+/**
+ * Runs postgres_exporter as a member of `pg_monitor`, without access to the data volume. It has no probe, because it must not make a member
+ * unready.
+ */
 export function exporterContainer(manifest: Manifest, settings: Settings): readonly JsonObject[] {
   const { exporter: image } = manifest.spec.monitoring
   if (image === null) return []
@@ -29,7 +32,10 @@ export function exporterContainer(manifest: Manifest, settings: Settings): reado
   ]
 }
 
-/** Makes the Prometheus Operator scrape the agents, and the exporters if there are any. @param hasRestTls any of the members */
+/**
+ * Makes the Prometheus Operator scrape the agents, and the exporters if there are any.
+ * @param hasRestTls whether any member has TLS on its REST API
+ */
 export function podMonitor(manifest: Manifest, settings: Settings, hasRestTls = false): JsonObject | null {
   const { name, namespace, spec } = manifest
   if (spec.monitoring.podMonitor === null) return null

@@ -20,7 +20,7 @@ function manifest(spec: JsonObject = {}) {
   return outcome.manifest
 }
 
-test('parameters that PostgreSQL needs at its first moment are in the file of each member, all others are dynamic', () => {
+test("local parameters such as shared_buffers go into each member's file, and all others into the dynamic configuration", () => {
   const parameters = { shared_buffers: '1GB', work_mem: '8MB' }
   const configuration = applianceConfiguration(
     manifest({ postgresql: { version: '17', parameters } }),
@@ -36,7 +36,7 @@ test('a new cluster warms its standbys and rebuilds its replicas', () => {
   assert.deepEqual([dcs['warm_standbys'], dcs['rebuild_replicas']], [true, true])
 })
 
-test('nobody can overrule what makes a cluster out of the pods', () => {
+test('spec.env cannot override the variables that join the pods into a cluster', () => {
   const env = [
     { name: 'scope', value: 'other' },
     { name: 'TZ', value: 'UTC' },
@@ -56,12 +56,12 @@ test('passwords are in no object but their Secrets', () => {
   )
 })
 
-test('a load balancer is open to nobody unless the manifest says for whom', () => {
+test('a load balancer admits no client unless the manifest lists source ranges', () => {
   const [primary] = services(manifest({ enableMasterLoadBalancer: true }), DEFAULT_SETTINGS)
   assert.deepEqual(valueAt(primary, 'spec', 'loadBalancerSourceRanges'), ['127.0.0.1/32'])
 })
 
-test('nobody may evict the leader, unless the cluster is stopped', () => {
+test('the disruption budget forbids evicting the leader, unless the cluster is stopped', () => {
   const limit = (instances: number) => {
     const [budget] = budgets(manifest({ numberOfInstances: instances }), DEFAULT_SETTINGS)
     return valueAt(budget, 'spec', 'minAvailable')
@@ -69,7 +69,7 @@ test('nobody may evict the leader, unless the cluster is stopped', () => {
   assert.deepEqual([limit(2), limit(0)], [1, 0])
 })
 
-test('pods inherit the labels that the settings name, and keep those by which they are found', () => {
+test('pods inherit the labels that the settings name, and keep their selector labels', () => {
   const { settings } = parseSettings({ kubernetes: { inherited_labels: ['stage', 'application'] } })
   const labels = { stage: 'test', application: 'shop', other: 'x' }
   const made = statefulSet({ ...manifest(), labels }, settings, { replicas: 2, firstConfiguration: '{}' })

@@ -4,8 +4,8 @@ import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
 
 /**
- * The nodes on which pods may run.
- * @param matchLabels of the pods that should be on different nodes
+ * Builds the node affinity and the pod anti-affinity.
+ * @param matchLabels selects the pods that should be on different nodes
  * @param isRequired a pod stays pending rather than share a node
  */
 export function affinity(
@@ -28,7 +28,7 @@ export function affinity(
 
 const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
 
-/** A node has to meet one of the terms, and all expressions of that term. */
+/** Adds `node_readiness_label` to the affinity. Kubernetes joins terms with OR, and the expressions of one term with AND. */
 function onReadyNodes(own: Json | null, settings: Settings): Json | null {
   const ready = Object.entries(settings.node_readiness_label).map(([key, value]) => ({
     key,

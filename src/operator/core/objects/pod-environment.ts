@@ -7,10 +7,7 @@ import { loginVariables } from '../teams/login.ts'
 import { memberRestTls } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
 
-/**
- * Parameters that a member has in its own file. To change one of them the pods are replaced; every other parameter is in the
- * dynamic configuration (spec appliance-and-operator.md 3.6).
- */
+/** A member has these parameters in its own file, so a change replaces the pods. Every other parameter is in the dynamic configuration. */
 const LOCAL_PARAMETERS = new Set(
   (
     'archive_command shared_buffers logging_collector log_destination log_directory log_filename log_file_mode ' +
@@ -32,7 +29,6 @@ const BARE_OPTIONS = new Set([
 ])
 const INITDB: Readonly<Record<string, string>> = { 'auth-host': 'scram-sha-256', 'auth-local': 'trust' }
 
-/** The parameters that are in the dynamic configuration. */
 export function dynamicParameters({ spec }: Manifest): JsonObject {
   return Object.fromEntries(Object.entries(spec.parameters).filter(([name]) => !LOCAL_PARAMETERS.has(name)))
 }
@@ -50,7 +46,10 @@ export function dynamicConfiguration(manifest: Manifest, settings: Settings): Js
   }
 }
 
-/** The image would fill in the archive's part, but a promotion removes only what the operator has set. */
+/**
+ * The image would fill in the settings for the archive, but the operator sets them itself, because a promotion removes only what the operator
+ * has set.
+ */
 function standbySection({ host, archive, port, slot }: StandbySpec): JsonObject {
   const fromArchive = {
     restore_command: 'envdir /run/etc/wal-e.d/env-standby /scripts/restore_command.sh "%f" "%p"',
@@ -79,7 +78,7 @@ function standbyVariables(standby: StandbySpec | null): readonly (readonly [stri
   ]
 }
 
-/** What the appliance makes its configuration from: the part for the first start, and the part that each member has in its file. */
+/** Builds `SPILO_CONFIGURATION` for the image: the `bootstrap` section for the first start, and each member's local settings. */
 export function applianceConfiguration(manifest: Manifest, settings: Settings): JsonObject {
   const { parameters, patroni } = manifest.spec
   const local = Object.fromEntries(Object.entries(parameters).filter(([name]) => LOCAL_PARAMETERS.has(name)))
@@ -91,7 +90,7 @@ export function applianceConfiguration(manifest: Manifest, settings: Settings): 
       ...(Object.keys(local).length > 0 ? { parameters: local } : {}),
       ...(patroni.pgHba ? { pg_hba: withAgentAccess(patroni.pgHba, settings) } : {}),
     },
-    // Only here: a cluster that exists keeps the `bootstrap` part that its pods have, and its dynamic configuration.
+    // These defaults reach only new clusters. An existing one keeps the `bootstrap` section that its pods have, and its dynamic configuration.
     bootstrap: {
       initdb,
       dcs: { rebuild_replicas: true, warm_standbys: true, ...dynamicConfiguration(manifest, settings) },
@@ -109,10 +108,7 @@ function withAgentAccess(rules: readonly string[], settings: Settings): readonly
   ]
 }
 
-/**
- * The environment of the container with PostgreSQL. The first entry with a name counts: what makes a cluster out of the pods cannot be
- * overruled, everything else can be by `spec.env` (spec appliance-and-operator.md 3.5).
- */
+/** Builds the environment of the PostgreSQL container. `spec.env` can override every variable except those that join the pods into a cluster. */
 export function podEnvironment(manifest: Manifest, settings: Settings, firstConfiguration: string): readonly Json[] {
   const { spec } = manifest
   const from = (fieldPath: string): JsonObject => ({ valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath } } })
@@ -162,7 +158,10 @@ export function podEnvironment(manifest: Manifest, settings: Settings, firstConf
   return [...fixed, ...bucket, ...own]
 }
 
-/** The bucket that the settings name for all clusters without `spec.backup`. With its uid in the path a cluster never meets the backups of an earlier one. */
+/**
+ * The settings name a bucket for all clusters without `spec.backup`. The path has the cluster's UID, so it never meets the backups of an
+ * earlier cluster of the same name.
+ */
 function bucketEntries({ uid, spec }: Manifest, settings: Settings): readonly { name: string; value?: string }[] {
   if (spec.backup !== null) return []
   const named = Object.entries({ WAL_S3_BUCKET: settings.wal_s3_bucket, WAL_GS_BUCKET: settings.wal_gs_bucket })

@@ -67,7 +67,7 @@ test('a new cluster keeps its template from one reconcile to the next', () => {
   assert.deepEqual(made(spec, {}, { before: template }).template, template)
 })
 
-test('a default limit gives way to a request, and a limit of 0 is none', () => {
+test('a default limit is raised to the request, and a limit of 0 means no limit', () => {
   const resources = (given: JsonObject): unknown =>
     valueAt(
       made({ resources: given }, { default_memory_limit: '500Mi', min_memory_limit: '250Mi' }).containers[0],
@@ -95,7 +95,7 @@ test('sidecars keep their mounts and meet the restricted standard; one of the ma
   assert.equal(valueAt(listAt(pod, 'initContainers')[0], 'securityContext', 'runAsNonRoot'), false)
 })
 
-test('what the settings forbid is left out and named', () => {
+test('fields that the settings forbid are left out and listed as ignored', () => {
   const spec = { sidecars: [{ name: 's', image: 'x' }], users: { admin: ['superuser'] } }
   const { containers, manifest } = made(spec, { enable_sidecars: false, protected_role_names: ['admin'] })
   assert.deepEqual([containers.length, manifest.spec.users.size], [1, 0])
@@ -191,7 +191,7 @@ test('the NetworkPolicy leaves PostgreSQL open, and the REST API to the operator
   assert.match(JSON.stringify(closed), /"port":8008.*"shop-pooler".*\["ops","metrics"\]/)
 })
 
-test('rules without a local line still let the agent in', () => {
+test('pg_hba rules without a local line still let the agent log in', () => {
   const { manifest, settings } = made({ patroni: { pg_hba: ['hostssl all all all md5'] } })
   assert.equal(
     listAt(applianceConfiguration(manifest, settings), 'postgresql', 'pg_hba')[0],
@@ -221,7 +221,7 @@ test('with platform_assigns_user, members and poolers name no ID but those that 
   assert.deepEqual(made({ platformAssignsUser: false }, given).template, made({}).template)
 })
 
-test("a pooler's parameter that is unknown, owned or malformed is named, and changes no pod", () => {
+test('a pooler parameter that is unknown, reserved or malformed is listed as ignored, and changes no pod', () => {
   const poolerWith = (parameters: JsonObject) => {
     const { manifest, settings } = made({ connectionPooler: { parameters } })
     return { ignored: manifest.ignored, objects: poolerObjects(manifest, settings, 'primary') }

@@ -30,7 +30,6 @@ export const POOLER_LABELS = { application: 'db-connection-pooler' } as const
 
 type Named = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
 
-/** What a pooler consists of. */
 export function poolerReferences(
   manifest: Pick<Manifest, 'namespace' | 'name'>,
   role: Role,
@@ -44,8 +43,8 @@ export function poolerReferences(
 }
 
 /**
- * Pods with PgBouncer and a router, and the Service for their clients; nothing where the manifest does not want this pooler.
- * @param before the Deployment as it is: its selector can never change
+ * Builds the Deployment with PgBouncer and a router, its Service and its disruption budget, if the manifest wants this pooler.
+ * @param before the current Deployment, whose selector is immutable
  */
 export function poolerObjects(
   manifest: Manifest,
@@ -59,10 +58,10 @@ export function poolerObjects(
   if (!pooler || !service) return []
   const name = poolerName(manifest.name, role)
   const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
-  // Not the labels of the cluster: agents take every pod with these for a member.
+  // Pooler pods must not have the cluster's labels, because agents take every pod with those for a member.
   const own = { ...POOLER_LABELS, 'connection-pooler': name }
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : own
-  // The pooler carries the clients through a restart.
+  // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
   const isCurrent = hasCurrentDefaults(manifest, before && mapAt(before, 'spec', 'template'))
   const ofRouter = routerPasswords(manifest.name, applied?.nextRouters)
@@ -118,7 +117,10 @@ export function poolerObjects(
 
 const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
 
-/** While the password changes, the usual variable has the old one: an image that knows no other must still find the leader. */
+/**
+ * While the password changes, the usual variable keeps the old one, because an older image reads only that variable and must still find the
+ * leader.
+ */
 function routerPasswords(cluster: string, next: readonly string[] = []): readonly JsonObject[] {
   if (next.length === 0)
     return [{ name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(cluster), 'router-password') }]
@@ -150,7 +152,7 @@ function container(
   })
   return {
     name: 'connection-pooler',
-    // Not the image of the members where there is a choice: a new one for them would end the connections of all clients.
+    // The operator's image is preferred to the manifest's, because a new image for the members would otherwise end all client connections.
     image: settings.docker_image || manifest.spec.image,
     imagePullPolicy: 'IfNotPresent',
     ports: [{ containerPort: 5432, protocol: 'TCP' }],
@@ -161,10 +163,10 @@ function container(
     ],
     resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),
     volumeMounts: [...SCRATCH.mounts, ...tls.mounts, ...rest.mounts],
-    // PgBouncer starts when the router knows where its clients go.
+    // An open port means ready, because PgBouncer starts only when the router knows where to send its clients.
     readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 2 },
     securityContext: containerSecurity(null),
-    // So that the status can quote a PgBouncer that is too old for a parameter.
+    // This lets the status quote the error of a PgBouncer that is too old for a parameter.
     ...(hasParameters ? { terminationMessagePolicy: 'FallbackToLogsOnError' } : {}),
   }
 }

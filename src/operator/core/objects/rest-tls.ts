@@ -9,7 +9,10 @@ export const REST_FILES = {
   authority: `${FOLDER}/ca.crt`,
 } as const
 
-/** On a member whose REST API has TLS. Prometheus takes the scheme from it, so it scrapes both kinds of pods in a rolling update. */
+/**
+ * This annotation marks a member whose REST API has TLS. Prometheus takes the scheme from it, so it scrapes both kinds of pods in a rolling
+ * update.
+ */
 const SCHEME = 'operator.matriarch/rest-scheme'
 
 interface RestTls {
@@ -23,7 +26,7 @@ interface RestTls {
 const PLAIN: RestTls = { scheme: 'http', volumes: [], mounts: [], variables: [], annotations: {} }
 const MOUNT = { name: 'tls-rest', mountPath: FOLDER, readOnly: true }
 
-/** What gives a member TLS on its REST API. The certificate is always of the cluster's own CA, whatever PostgreSQL has. */
+/** Gives a member TLS on its REST API. The certificate always comes from the cluster's own CA, whichever certificate PostgreSQL has. */
 export function memberRestTls({ name, spec }: Manifest): RestTls {
   if (!spec.pod.secureConnections) return PLAIN
   return {
@@ -44,7 +47,7 @@ export function memberRestTls({ name, spec }: Manifest): RestTls {
   }
 }
 
-/** What lets a pooler verify the members' REST API. It gets no key. */
+/** Gives a pooler the CA with which it verifies the members' REST API, but no private key. */
 export function poolerRestTls({ name, spec }: Manifest): RestTls {
   if (!spec.pod.secureConnections) return PLAIN
   const items = [{ key: 'ca.crt', path: 'ca.crt' }]
@@ -57,7 +60,7 @@ export function poolerRestTls({ name, spec }: Manifest): RestTls {
   }
 }
 
-/** A probe of the REST API follows its scheme: otherwise the kubelet would restart the container without end. */
+/** Switches probes of the REST API to HTTPS. Otherwise the kubelet would restart the container for ever. */
 export function withRestProbes(container: JsonObject, { spec }: Manifest): JsonObject {
   if (!spec.pod.secureConnections) return container
   const secured = ([key, probe]: [string, Json]): [string, Json] => {

@@ -2,11 +2,11 @@ import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, valueAt } from '../fields.ts'
 import type { PodSpec } from '../manifest/manifest.ts'
 
-/** User and group of PostgreSQL in the image. */
+/** PostgreSQL runs with these IDs in the image. */
 const USER = 101
 const GROUP = 103
 
-/** With these two contexts a pod meets the level `restricted` of Kubernetes' Pod Security Standards. */
+/** With this context and `containerSecurity`, a pod meets the level `restricted` of Kubernetes' Pod Security Standards. */
 export function podSecurity(
   pod: Partial<Pick<PodSpec, 'runAsUser' | 'runAsGroup' | 'fsGroup' | 'platformAssignsUser'>>,
 ): JsonObject {
@@ -16,13 +16,13 @@ export function podSecurity(
   return {
     runAsNonRoot: true,
     ...Object.fromEntries(Object.entries(ids).filter(([, id]) => id !== null)),
-    // Else the kubelet visits every file of the database at each start.
+    // Otherwise the kubelet would change the owner of every database file at each start.
     fsGroupChangePolicy: 'OnRootMismatch',
     seccompProfile: { type: 'RuntimeDefault' },
   }
 }
 
-/** @param user earlier images write another user than their own into /etc/passwd, which then has to be writable */
+/** @param user earlier images add any user but their default one to /etc/passwd, so the root file system then has to be writable */
 export function containerSecurity(user: number | null, capabilities: readonly string[] = []): JsonObject {
   return {
     allowPrivilegeEscalation: false,
@@ -32,9 +32,9 @@ export function containerSecurity(user: number | null, capabilities: readonly st
 }
 
 /**
- * A sidecar or init container. Without a security context of its own it meets `restricted` too. One that asks for root is exempted
- * from the pod's `runAsNonRoot`, or the kubelet would not start it.
- * @param isLeftBare it runs without a security context, and a new one would replace the pods
+ * Gives a sidecar or init container a `restricted` security context unless it has its own. One that asks for root is exempted from the pod's
+ * `runAsNonRoot`, or the kubelet would not start it.
+ * @param isLeftBare the container already runs without a security context, and adding one would replace the pods
  */
 export function withSecurity(container: JsonObject, isLeftBare: boolean): JsonObject {
   if (valueAt(container, 'securityContext', 'runAsUser') === 0)
@@ -43,7 +43,7 @@ export function withSecurity(container: JsonObject, isLeftBare: boolean): JsonOb
   return { securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } }, ...container }
 }
 
-/** Where the image writes. /run holds passwords: it stays off the node's disk. */
+/** The image writes to these directories. /run holds passwords, so it stays off the node's disk. */
 export const SCRATCH = {
   mounts: [
     { name: 'scratch-run', mountPath: '/run' },

@@ -7,7 +7,10 @@ import type { Settings } from '../settings.ts'
 
 const NOBODY = '127.0.0.1/32'
 
-/** For clients that write, for those that only read, for routers that look for members, and the one that keeps the Endpoints with the configuration alive. */
+/**
+ * Builds the Services for the primary, for the replicas, and for routers that discover members. With Endpoints as the DCS, a fourth one keeps
+ * Kubernetes from deleting the Endpoints that hold the configuration.
+ */
 export function services(
   manifest: Manifest,
   settings: Settings,
@@ -15,7 +18,7 @@ export function services(
 ): readonly JsonObject[] {
   const { name, spec } = manifest
   const { primary, replica } = spec.services
-  // With Endpoints the agents say themselves where the leader is; a selector would overwrite that.
+  // With Endpoints as the DCS, the agents write the leader's address themselves, and a selector would overwrite it.
   const selector = settings.kubernetes_use_configmaps ? roleLabels(manifest, settings, 'primary') : null
   const everyPod = {
     clusterIP: 'None',
@@ -46,7 +49,7 @@ export function services(
   ]
 }
 
-/** Versions whose new leader may leave the label on the pod of the old one: Patroni's, and 5.0. */
+/** In Patroni and in Matriarch 5.0, a new leader may leave the leader label on the old leader's pod. */
 const LEAVES_STALE_LABELS = /^([0-4]|5\.0)\./
 
 /**
@@ -63,7 +66,7 @@ interface ClientService {
   readonly name: string
   readonly role: Role
   readonly service: ServiceSpec
-  /** It is a load balancer unless the manifest says otherwise. */
+  /** The Service is a load balancer unless the manifest says otherwise. */
   readonly isBalanced: boolean
   readonly selector: JsonObject | null
   readonly ignoresReadiness?: boolean
@@ -102,7 +105,7 @@ export function clientService(
         },
       ],
       ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
-      // A load balancer is open to everybody unless it is told otherwise.
+      // Without source ranges Kubernetes opens a load balancer to all addresses, so the default admits none.
       ...(type === 'LoadBalancer' ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NOBODY] } : {}),
       ...(selector ? { selector } : {}),
       ...(ignoresReadiness ? { publishNotReadyAddresses: true } : {}),

@@ -20,17 +20,17 @@ import { containerSecurity, podSecurity, SCRATCH, withSecurity } from './securit
 import { tlsFiles } from './tls.ts'
 
 export interface StatefulSetFacts {
-  /** How many pods there are to be right now: while a cluster shrinks, the old number until the leader has moved. */
+  /** While a cluster shrinks, this stays at the old number until the leader has moved. */
   readonly replicas: number
-  /** What the members got for their first start; it stays as it is, since it would replace the pods and change nothing. */
+  /** This is `SPILO_CONFIGURATION`. Its `bootstrap` section stays as at the first start, since a change would replace the pods to no effect. */
   readonly firstConfiguration: string
-  /** The template in force, or a pod; none in a new cluster. */
+  /** The current pod template, or a pod. A new cluster has neither. */
   readonly before?: JsonObject | undefined
   /** How often the superuser's or the replication password has changed. */
   readonly passwordChanges?: number
 }
 
-/** The pods with PostgreSQL. They are replaced one by one by us, never by Kubernetes: it does not know which is the leader. */
+/** The update strategy is `OnDelete`: the operator replaces the pods one by one, because Kubernetes does not know which is the leader. */
 export function statefulSet(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
   const { name, namespace, spec } = manifest
   const labels = labelsOf(manifest, settings)
@@ -51,7 +51,7 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
   }
 }
 
-/** Kubernetes deletes claims without asking a guard. A cluster that is stopped, or about to be, keeps its data. */
+/** Kubernetes deletes claims regardless of deletion protection, so a guarded cluster retains them. So does one that is stopped, or about to be. */
 function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): JsonObject {
   const policy = (key: string, isSafe: boolean): string =>
     isSafe && settings.persistent_volume_claim_retention_policy[key] === 'delete' ? 'Delete' : 'Retain'
@@ -103,7 +103,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
       timeoutSeconds: 3,
     },
     securityContext: containerSecurity(pod.runAsUser, listOf(settings.additional_pod_capabilities)),
-    // So that the status can quote why the container has ended.
+    // This lets the status quote why the container has ended.
     ...(isCurrent ? { terminationMessagePolicy: 'FallbackToLogsOnError' } : {}),
     ...(pod.livenessProbe === null ? {} : { livenessProbe: pod.livenessProbe }),
   }
@@ -122,7 +122,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     },
     spec: {
       serviceAccountName: accountOf(manifest.name, settings),
-      // A clean end of the primary writes a checkpoint first.
+      // A clean shutdown of the primary needs time for a checkpoint.
       terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
       securityContext: podSecurity(pod),
       ...affinity(
@@ -157,7 +157,7 @@ export function environmentSources({ name, spec }: Manifest, settings: Settings)
     ...(map === '' ? [] : [{ configMapRef: { name: map.split('/').at(-1) ?? map } }]),
     ...(secret === '' ? [] : [{ secretRef: { name: secret } }]),
     { secretRef: { name: originSecretOf(name), optional: true } },
-    // Where a name is there twice, the later one counts.
+    // `spec.envFrom` comes last, because Kubernetes lets the later source of a variable win.
     ...spec.pod.envFrom,
   ]
 }
@@ -165,11 +165,14 @@ export function environmentSources({ name, spec }: Manifest, settings: Settings)
 interface Additions {
   readonly containers: readonly JsonObject[]
   readonly volumes: readonly Json[]
-  /** Of the container with PostgreSQL. */
+  /** These are the mounts of the PostgreSQL container. */
   readonly mounts: readonly Json[]
 }
 
-/** Sidecars and volumes. A volume is seen by PostgreSQL unless it names its containers; a sidecar sees what PostgreSQL sees. */
+/**
+ * Builds the sidecars and volumes. An additional volume goes to PostgreSQL unless it has `targetContainers`. Every sidecar mounts the data and
+ * the WAL.
+ */
 function additions(manifest: Manifest, settings: Settings): Additions {
   const { pod, volume } = manifest.spec
   const data = {

@@ -5,13 +5,13 @@ import { certificateSecret } from '../names.ts'
 export interface TlsFiles {
   readonly volumes: readonly JsonObject[]
   readonly mounts: readonly JsonObject[]
-  /** They tell the image where the files are. */
+  /** These variables tell the image where the files are. */
   readonly variables: readonly (readonly [name: string, path: string])[]
-  /** The CA file against which servers are verified; `null`: they are not. */
+  /** The CA file against which servers are verified, or `null` if they are not. */
   readonly verifyWith: string | null
 }
 
-/** How a container gets its certificate: from the Secret that the manifest names, or from that of the cluster's own authority. */
+/** Mounts the certificate from the Secret that the manifest names, or else from the one that the cluster's own CA has issued. */
 export function tlsFiles({ name, spec }: Manifest): TlsFiles {
   const { secret, certificateFile, privateKeyFile, caFile, caSecret } = spec.pod.tls ?? {
     secret: certificateSecret(name),

@@ -3,18 +3,18 @@ import type { FieldReader } from '../manifest/reader.ts'
 import { momentMs } from '../moments.ts'
 import { type Variables, withoutAddress } from './place.ts'
 
-/** Where the first data of a cluster come from. Clusters and Backups are those of the same namespace. */
+/** Says where the first data of a cluster come from. The source cluster or Backup is in the same namespace. */
 export type CloneSpec =
   /** A copy of a running cluster. */
   | { readonly kind: 'server'; readonly cluster: string }
-  /** @param given what the manifest itself says of the place of the backups */
+  /** `given` has what the manifest itself says about the source's repository. */
   | { readonly kind: 'archive'; readonly cluster: string; readonly target: Variables; readonly given: Variables }
-  /** @param target the image's variable for it; none: the end of the backup */
+  /** `target` has the image's variable for the recovery target. Without one, recovery stops at the end of the backup. */
   | { readonly kind: 'backup'; readonly backup: string; readonly target: Variables }
 
 /**
- * The Secret with the variables `CLONE_...`, which is there until the cluster has its data. Every pod names it as optional, so a section
- * `clone` that is corrected or removed replaces no pod.
+ * This Secret holds the `CLONE_...` variables until the cluster has its data. Every pod names it as optional, so correcting or removing
+ * `spec.clone` replaces no pod.
  */
 export const originSecretOf = (cluster: string): string => `${cluster}.origin.operator.matriarch`
 
@@ -38,7 +38,7 @@ export function readClone(spec: FieldReader): CloneSpec | null {
   const keys = Object.keys(spec.map('clone') ?? {})
   if (keys.length === 0) return null
   const clone = spec.part('clone')
-  // To ignore a misspelt timestamp would make a clone with other data.
+  // An unknown key is an error, because ignoring a misspelt `timestamp` would make a clone with other data.
   for (const key of keys) if (!FIELDS.includes(key)) clone.complain(key, `is unknown: expected ${FIELDS.join(', ')}`)
   const cluster = clone.text('cluster', NAME, 'the name of a cluster')
   const backup = clone.text('backup', NAME, 'the name of a Backup')
@@ -75,12 +75,12 @@ function withoutEmpty(given: Readonly<Record<string, string | undefined>>): Vari
   return Object.fromEntries(Object.entries(given).flatMap(([name, value]) => (value ? [[name, value]] : [])))
 }
 
-/** The place that was found, with what the manifest says of it. */
+/** Overrides the repository variables that were found with those that the manifest gives. */
 export function withGiven(found: Variables, given: Variables): Variables {
   return { ...('WALG_S3_PREFIX' in given ? withoutAddress(found) : found), ...given }
 }
 
-/** What makes the image restore from a place: up to a target, or up to the end of the backup `label`. */
+/** Builds the variables that make the image restore from a repository, up to a target or to the end of the backup `label`. */
 export function restoreVariables(place: Variables, target: Variables, label: string | null = null): Variables {
   // The image finds the best backup for a time or an LSN, but cannot know where a restore point is.
   const isLabelNeeded = label !== null && !('CLONE_TARGET_TIME' in target || 'CLONE_TARGET_LSN' in target)

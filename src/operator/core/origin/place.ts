@@ -1,7 +1,6 @@
-/** The environment of a container, by name. */
 export type Variables = Readonly<Record<string, string>>
 
-/** What the image reads to reach a repository (docs/image.md). */
+/** The image reads these variables to reach a repository (docs/image.md). */
 const OF_REPOSITORY =
   /^(SCOPE$|USE_WALG|BACKUP_TOOL$|WAL[EG]?_|AWS_|AZURE_|GCS_|SSH_|GOOGLE_APPLICATION_CREDENTIALS$|PGBACKREST_)/
 const NAMES_PLACE =
@@ -12,7 +11,7 @@ function only(variables: Variables, isKept: (name: string, value: string) => boo
   return Object.fromEntries(Object.entries(variables).filter(([name, value]) => isKept(name, value)))
 }
 
-/** The variables that say where the backups of a cluster are, with the keys to them. */
+/** A "place" is the set of variables that locate a cluster's backup repository, including its credentials. */
 export function placeOf(variables: Variables): Variables {
   return only(variables, (name) => OF_REPOSITORY.test(name))
 }
@@ -25,7 +24,10 @@ export function hasAddress(place: Variables): boolean {
   return Object.entries(place).some(([name, value]) => NAMES_PLACE.test(name) && value !== '')
 }
 
-/** Why WAL-G would mix the WAL of two major versions in this place; `null`: the image gives each its own archive. */
+/**
+ * Explains why WAL-G would mix the WAL of two major versions in this repository. It returns `null` if the image gives each version its own
+ * archive.
+ */
 export function whyOneArchive(place: Variables): string | null {
   const mixed = 'WAL-G would write the WAL of both versions into one archive'
   if (!hasAddress(place)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
@@ -35,7 +37,7 @@ export function whyOneArchive(place: Variables): string | null {
   return fixed.length === 0 ? null : `${mixed}. Add /{major} to the end of ${fixed.join(' and ')}`
 }
 
-/** The same for two places whose keys differ, and nothing else. */
+/** Identifies a repository without its credentials, so that new keys do not make it another repository. */
 export function addressOf(place: Variables): string {
   const named = only(place, (name) => NAMES_PLACE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
   return Object.entries(named)
@@ -48,7 +50,7 @@ export function withoutAddress(place: Variables): Variables {
   return only(place, (name) => !NAMES_PLACE.test(name))
 }
 
-/** A file or folder of the place that lies in none of these mounts. */
+/** Finds a file or folder that the repository needs and that lies in none of these mounts. */
 export function unmountedPath(place: Variables, mounts: readonly string[]): string | undefined {
   return NAMES_FILE.flatMap((name) => place[name] || []).find(
     (path) => !mounts.some((mount) => `${path}/`.startsWith(mount.endsWith('/') ? mount : `${mount}/`)),

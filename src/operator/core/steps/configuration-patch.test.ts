@@ -20,7 +20,7 @@ test('a parameter that leaves the manifest leaves the configuration', () => {
   assert.equal(configurationPatch(shorter, shorter, managed), null)
 })
 
-test('what somebody else has set stays', () => {
+test('a value that the manifest never had stays in the configuration', () => {
   const current = {
     ...wanted,
     synchronous_mode: true,
@@ -29,7 +29,7 @@ test('what somebody else has set stays', () => {
   assert.equal(configurationPatch(current, wanted, managedPaths(wanted)), null)
 })
 
-test('a slot comes and goes as a whole, with values or without', () => {
+test('a slot is added and removed as a whole, with or without values', () => {
   const both = { slots: { cdc: { type: 'logical', database: 'shop' }, bare: {} } }
   const current = { slots: { ...both.slots, foreign: {} } }
   const managed = managedPaths(both)

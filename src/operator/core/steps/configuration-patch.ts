@@ -5,9 +5,9 @@ import { valueAt } from '../fields.ts'
 export type ManagedPaths = readonly string[]
 
 /**
- * What has to change in the dynamic configuration. Only what the manifest says, or said before, is touched: a value that somebody set
- * with `edit-config` and that the manifest never named stays.
- * @returns `null` where nothing has to change
+ * Computes the patch for the dynamic configuration. It touches only what the manifest says or said before, so a value that a DBA set with
+ * `edit-config` and that the manifest never named stays.
+ * @returns `null` if nothing has to change
  */
 export function configurationPatch(current: JsonObject, wanted: JsonObject, managed: ManagedPaths): JsonObject | null {
   const now = managedPaths(wanted)
@@ -36,7 +36,7 @@ function isSlot(path: readonly string[]): boolean {
   return path.length === 2 && ['slots', 'permanent_slots', 'permanent_replication_slots'].includes(path[0] ?? '')
 }
 
-/** Every value that is not a map, and every slot without values, by its path. */
+/** Lists the path of every value that is not a map, and of every slot without values. */
 export function managedPaths(wanted: JsonObject): ManagedPaths {
   const paths = (value: Json, path: readonly string[]): readonly string[] =>
     isObject(value) && !(isSlot(path) && Object.keys(value).length === 0)
@@ -45,7 +45,7 @@ export function managedPaths(wanted: JsonObject): ManagedPaths {
   return paths(wanted, [])
 }
 
-/** `"100"` of a manifest and the `100` of somebody who wrote a number are the same. */
+/** The string `"100"` in a manifest equals the number `100` in the dynamic configuration. */
 function isSame(a: Json | undefined, b: Json | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   // A slot without values only has to be there.

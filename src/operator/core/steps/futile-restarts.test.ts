@@ -7,7 +7,7 @@ const reasons = [{ parameter: 'max_connections', from: '200', to: '100' }]
 const leader = { name: 'db-0', isLeader: true, reasons }
 const replica = { name: 'db-1', isLeader: false, reasons }
 
-/** Five minutes of reconciles in which no restart has any effect. */
+/** Simulates five minutes of reconciles in which no restart has any effect. */
 function run(waiting: readonly WaitingMember[], stored: readonly RestartRecord[] = [], generation = 1) {
   const restarted: string[] = []
   let verdict = judgeRestarts(waiting, stored, { generation, nowMs: 0 })

@@ -2,19 +2,19 @@ import type { Json } from '../../../cluster/text/json.ts'
 import { listAt, textAt, valueAt } from '../fields.ts'
 import { isLowering, type WaitingMember } from './restart-order.ts'
 
-/** A restart that the operator has carried out. Kept in `status.restarts`, so that the next operator knows it too. */
+/** Records a restart that the operator has carried out. It is kept in `status.restarts`, so that it survives the operator's own restart. */
 export type RestartRecord = {
   readonly member: string
   /** The changes that were pending. */
   readonly changes: string
-  /** Of the manifest: a new one earns a new attempt. */
+  /** This is the manifest's generation. A changed manifest allows a new attempt. */
   readonly generation: number
   readonly attempts: number
   readonly atMs: number
 }
 
 export interface RestartVerdict {
-  /** Members for which a restart can still help. */
+  /** A restart can still help these members. */
   readonly restarts: readonly WaitingMember[]
   /** A member has just restarted, and may not have published the result. */
   readonly isSettling: boolean
@@ -27,7 +27,7 @@ const SETTLE_MS = 15_000
 /** A replica keeps a higher limit until it has replayed the leader's restart, so its first attempt can come too early. */
 const REPLICA_ATTEMPTS = 2
 
-/** Holds back restarts that have already failed to put their parameters in force. */
+/** Holds back restarts that have already failed to apply their parameters. */
 export function judgeRestarts(
   waiting: readonly WaitingMember[],
   stored: Json | undefined,
@@ -43,7 +43,7 @@ export function judgeRestarts(
     const member = pendingOf(record)
     return member && !isFresh(record) && (member.isLeader || record.attempts >= REPLICA_ATTEMPTS) ? [member] : []
   })
-  // What the leader cannot take, its replicas cannot either.
+  // If a restart of the leader cannot apply a change, a restart of its replicas cannot either.
   const isFutile = (one: WaitingMember): boolean =>
     futile.some((other) => other === one || (other.isLeader && changesOf(other) === changesOf(one)))
   return {

@@ -1,10 +1,10 @@
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { isObserved, listAt, mapAt, textAt } from '../fields.ts'
 
-/** On the StatefulSet: the digest of its template without images, and the earlier revisions that had the same. */
+/** This annotation of the StatefulSet holds the digest of its template without images, and the earlier revisions with the same digest. */
 export const IMAGE_REVISIONS = 'operator.matriarch/image-revisions'
 
-/** The template without the images of PostgreSQL and of the init containers. */
+/** Blanks the images of the PostgreSQL container and of the init containers. */
 export function withoutImages(template: JsonObject): JsonObject {
   const bare = (container: JsonObject): JsonObject => ({ ...container, image: '' })
   const [postgres, ...sidecars] = listAt(template, 'spec', 'containers')
@@ -16,9 +16,9 @@ export function withoutImages(template: JsonObject): JsonObject {
 }
 
 /**
- * The revisions of pods that differ from the wanted template by images at most.
+ * Lists the revisions of pods that differ from the wanted template at most by their images.
  * @param set the StatefulSet before the wanted template is applied
- * @param digest of the wanted template without images
+ * @param digest the digest of the wanted template without images
  */
 export function sameButForImages(
   set: JsonObject | null,

@@ -8,7 +8,7 @@ function judge(usesMaps: boolean, ...variables: string[]): string {
   return otherStore([pod], { ...DEFAULT_SETTINGS, kubernetes_use_configmaps: usesMaps }) ?? 'the same'
 }
 
-test('a cluster whose pods keep their lock elsewhere than new pods would is not touched', () => {
+test('a cluster is left alone if new pods would keep the leader lock in another DCS object than its present pods', () => {
   const [here, maps] = ['DCS_ENABLE_KUBERNETES_API', 'KUBERNETES_USE_CONFIGMAPS']
   assert.equal(judge(true, here, maps), 'the same')
   assert.equal(judge(false, here), 'the same')

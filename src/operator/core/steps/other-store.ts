@@ -3,8 +3,8 @@ import { listAt, textAt } from '../fields.ts'
 import type { Settings } from '../settings.ts'
 
 /**
- * Pods of another operator, or of earlier settings, may keep their lock in another place. A new pod would find no leader there, and become
- * a second primary.
+ * Pods of another operator, or of earlier settings, may keep the leader lock in another DCS or kind of object. A new pod would then find no
+ * leader, and become a second primary.
  * @returns why the cluster must not be touched
  */
 export function otherStore(pods: readonly JsonObject[], settings: Settings): string | null {

@@ -3,7 +3,7 @@ import { listAt, textAt, valueAt } from '../fields.ts'
 
 const TEXT_MAX = 300
 
-/** Why Kubernetes does not run a pod, in its own words: no node has room, the image is not found. `null`: it names no reason. */
+/** Quotes Kubernetes' reason for not running a pod, such as no node with room or a missing image. It returns `null` if there is none. */
 export function podTrouble(pod: JsonObject): string | null {
   const words = (state: Json | undefined): string =>
     [textAt(state, 'reason'), textAt(state, 'message')].filter(Boolean).join(': ').slice(0, TEXT_MAX)
@@ -20,13 +20,13 @@ export function podTrouble(pod: JsonObject): string | null {
   return [...unscheduled.map(words), ...waiting].find(Boolean) ?? null
 }
 
-/** From the end of a container's log: the last error of PostgreSQL or the image, else the last line. */
+/** Picks the last error of PostgreSQL or the image from the end of a container's log, or else the last line. */
 function lastError(log: string): string {
   const lines = log.trim().split('\n').toReversed()
   // PgBouncer's own FATAL line does not name the parameter.
   const ofPooler = lines.find((one) => one.includes('unknown parameter: pgbouncer/'))
   const line =
     ofPooler ?? lines.find((one) => /\b(FATAL|PANIC)\b|^matriarch image:.*expected/.test(one)) ?? lines[0] ?? ''
-  // Without its timestamp: a status that differs after each crash would make an event each time.
+  // The timestamp is cut off, because a status that differs after each crash would cause an Event each time.
   return line.replace(/^.*?\b(?=(FATAL|PANIC|CRITICAL|ERROR)\b)/, '').slice(0, TEXT_MAX)
 }

@@ -20,7 +20,7 @@ test('a new pooler that waits for a long restore is not rolling, whatever its de
   assert.equal(isRolling(deployment(status)), false)
 })
 
-test('the pod that does not run is named at once, and is a failure after the deadline', () => {
+test('a pod that does not run is reported at once, and counts as a failure after the deadline', () => {
   const containerStatuses = [{ state: { waiting: { reason: 'ErrImagePull', message: 'not found' } } }]
   const pods = [{ metadata: { name: 'old' } }, { metadata: { name: 'new' }, status: { containerStatuses } }]
   const cause = 'pod new does not run: ErrImagePull: not found'
@@ -54,7 +54,7 @@ test('the wait for an old pooler is overdue a minute after its grace period', ()
   assert.match(at(61, { deletionTimestamp }).reason, /^pod old lacks a password, .* if node n1 is lost/)
 })
 
-test('a parameter that the PgBouncer of a new pod does not have is named', () => {
+test('the status quotes a parameter that the PgBouncer of a new pod does not know', () => {
   const message =
     'UTC [7] ERROR unknown parameter: pgbouncer/max_db_client_connections\nUTC [7] FATAL cannot load config file\n'
   const container = { state: { waiting: { reason: 'CrashLoopBackOff' } }, lastState: { terminated: { message } } }

@@ -12,7 +12,7 @@ export function isRolling(deployment: JsonObject): boolean {
   return !isObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')
 }
 
-/** Of a Deployment that `isRolling`. Its `progressDeadlineSeconds` is the deadline. */
+/** Describes the wait for a Deployment that `isRolling`. The wait is overdue after the Deployment's `progressDeadlineSeconds`. */
 export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[]): Wait {
   const conditions = isObserved(deployment) ? listAt(deployment, 'status', 'conditions') : []
   const refusal = conditions.find((one) => textAt(one, 'type') === 'ReplicaFailure' && textAt(one, 'status') === 'True')
@@ -20,7 +20,7 @@ export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[
     const trouble = podTrouble(pod)
     return trouble === null ? [] : [`pod ${textAt(pod, 'metadata', 'name')} does not run: ${trouble}`]
   })
-  // The generated name differs with each attempt, and a changed status is an event.
+  // The generated pod name is cut off, because it differs with each attempt, and each changed status causes an Event.
   const cause = refusal ? textAt(refusal, 'message').replace(/^pods "[^"]*" is /, 'a new pod is ') : troubles[0]
   const isOverdue = conditions.some((one) => textAt(one, 'reason') === 'ProgressDeadlineExceeded')
   const state = isOverdue ? 'is stuck' : 'is not complete'
@@ -28,7 +28,7 @@ export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[
   return { kind: 'wait', reason, isOverdue }
 }
 
-/** For a pod that keeps the members from their update. On a lost node it stays until the Node is deleted. */
+/** Describes the wait for a pooler pod that blocks the members' update. On a lost node such a pod stays until the Node is deleted. */
 export function waitForEnd(pod: JsonObject, why: string, nowMs: number): Wait {
   const reason = `pod ${textAt(pod, 'metadata', 'name')} ${why}, and has to end first`
   const isOverdue = nowMs > Date.parse(textAt(pod, 'metadata', 'deletionTimestamp')) + AFTER_GRACE_MS

@@ -15,7 +15,7 @@ test('replicas restart before the leader', () => {
   assert.equal(nextRestart([]), undefined)
 })
 
-test('the leader restarts first where a limit is lowered that a standby may not go below', () => {
+test('the leader restarts first if a limit is lowered that must not be lower on a standby', () => {
   assert.equal(nextRestart([waiting('b', false, '100'), waiting('a', true, '100')])?.name, 'a')
 })
 

@@ -5,7 +5,7 @@ export interface WaitingMember {
   readonly reasons: readonly { readonly parameter: string; readonly from: string; readonly to: string }[]
 }
 
-/** A standby does not start with less of these than its primary had when it wrote the WAL (PostgreSQL's documentation, "Hot Standby"). */
+/** A standby does not start with a lower value than its primary had when it wrote the WAL (PostgreSQL's documentation, "Hot Standby"). */
 const NOT_BELOW_PRIMARY = new Set([
   'max_connections',
   'max_prepared_transactions',
@@ -15,8 +15,8 @@ const NOT_BELOW_PRIMARY = new Set([
 ])
 
 /**
- * Whose PostgreSQL restarts next. The leader is the last one, so that it has somebody to hand over to if it does not come back; the
- * first one where a limit is lowered that its standbys may not go below, once the replicas have started with all other changes.
+ * Chooses the member whose PostgreSQL restarts next. The leader comes last, so that a replica can take over if it does not come back. If a
+ * limit in `NOT_BELOW_PRIMARY` is lowered, the leader comes first, once the replicas have started with all other changes.
  */
 export function nextRestart(waiting: readonly WaitingMember[]): WaitingMember | undefined {
   const leader = waiting.find(({ isLeader }) => isLeader)

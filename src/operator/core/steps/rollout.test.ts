@@ -38,7 +38,7 @@ const facts = (changes: Partial<RolloutFacts> = {}): RolloutFacts => ({
 
 const old = { isCurrent: false }
 
-test('outdated replicas that are ready and get no WAL are replaced, one after the other has begun to stream', () => {
+test('outdated replicas that are ready but get no WAL are replaced one by one, each after the previous one streams', () => {
   const cutOff = { isHealthy: false, isCutOff: true }
   const members = [member(0), member(1, cutOff), member(2, cutOff)]
   assert.equal(step({ members, pods: [pod(0, old), pod(1, old), pod(2, old)] }), 'replace db-1')
@@ -48,7 +48,7 @@ test('outdated replicas that are ready and get no WAL are replaced, one after th
   assert.match(step({ members: members.with(1, member(1)), pods, hold: { kind: 'wait', reason: 'held' } }), /^wait/)
 })
 
-/** What happens, in words: `replace db-2`. */
+/** Returns the next step as text, such as `replace db-2`. */
 function step(changes: Partial<RolloutFacts>): string {
   const next = nextStep(facts(changes))
   switch (next.kind) {
@@ -80,7 +80,7 @@ test('the member that the forecast names gets the switchover, whatever the membe
   assert.equal(step({ pods, members, isSynchronous: true }), 'db-0 to db-2')
 })
 
-test('a whole cluster is left alone', () => {
+test('a healthy and current cluster is left alone', () => {
   assert.equal(step({}), 'nothing')
 })
 
@@ -89,7 +89,7 @@ test('replicas are replaced before the leader, the one that is furthest behind f
   assert.equal(step({ pods, members: [member(0), member(1, { lagBytes: 900 }), member(2)] }), 'replace db-1')
 })
 
-test('no pod is replaced before the one before it streams again', () => {
+test('no pod is replaced until the previously replaced one streams and has caught up', () => {
   const pods = [pod(0, old), pod(1, old), pod(2)]
   const copying = member(2, { isHealthy: false, lagBytes: null })
   assert.equal(step({ pods, members: [member(0), member(1), copying] }), 'wait: member db-2 does not stream yet')
@@ -128,7 +128,7 @@ test('the leader leaves a node that is being drained, and does not go to another
   assert.equal(step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)] }), 'db-0 to db-1')
 })
 
-test('a cluster shrinks only after its leader is one of those that stay', () => {
+test('a cluster shrinks only after the leader has moved to a pod that stays', () => {
   const members = [member(0, { isLeader: false }), member(1), member(2, { isLeader: true })]
   assert.equal(step({ wanted: 2, members }), 'db-2 to db-0')
   assert.equal(step({ wanted: 2 }), 'scale to 2')
@@ -141,7 +141,7 @@ test('a cluster can be stopped and started as a whole', () => {
   assert.equal(step({ wanted: 3, replicas: 0, pods: [], members: null }), 'scale to 3')
 })
 
-test('nothing is taken away while no agent answers', () => {
+test('no pod is replaced while no agent answers or a pod is terminating', () => {
   assert.equal(step({ pods: [pod(0, old), pod(1, old), pod(2, old)], members: null }), 'wait: no agent answers')
   assert.equal(step({ pods: [pod(0), pod(1, { isEnding: true }), pod(2)] }), 'wait: pod db-1 is ending')
 })
@@ -164,7 +164,7 @@ test('no member restarts while one runs with its last good parameters', () => {
   })
 })
 
-test('the leader does not restart first only because it has read the configuration first', () => {
+test('the leader does not restart first merely because it has read the new configuration first', () => {
   assert.match(step({ restarts: waiting(0), isSpreading: true }), /^wait/)
 })
 
@@ -172,7 +172,7 @@ test('no pod of a paused cluster is replaced', () => {
   assert.equal(step({ pods: [pod(0), pod(1, old), pod(2)], isPaused: true }), 'wait: the cluster is paused')
 })
 
-test('a replica stays on a node that is only cordoned: its volume may be there', () => {
+test('a replica stays on a node that is only cordoned, because its volume may be local', () => {
   assert.equal(step({ pods: [pod(0), pod(1, { mustMove: true }), pod(2)] }), 'nothing')
 })
 
@@ -183,12 +183,12 @@ test('the leader leaves a drained node although another pod finds no room', () =
   assert.equal(step({ pods: [pod(0), ...others], members }), 'wait: pod db-2 does not run: Unschedulable')
 })
 
-test('a cluster shrinks in stages where the leader and its synchronous standby both go', () => {
+test('a cluster shrinks in stages if both the leader and its synchronous standby have to go', () => {
   const members = [member(0, { isLeader: false }), member(1, { isLeader: true }), member(2, { isSynchronous: true })]
   assert.deepEqual(nextStep(facts({ wanted: 1, isSynchronous: true, members })), { kind: 'scale', to: 2 })
 })
 
-test('the leader leaves a drained node only in a window for maintenance', () => {
+test('the leader leaves a drained node only in a maintenance window', () => {
   assert.match(
     step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)], isInWindow: false }),
     /^wait.*maintenanceWindows/,
@@ -208,7 +208,7 @@ test('a stopped cluster starts with all members that it had', () => {
   assert.equal(step({ ...stopped, wanted: 0 }), 'nothing')
 })
 
-test('a leader hands over to a member that has the logical slots, or says how to go on without', () => {
+test('a leader hands over to a member that has the logical slots, or the status says how to proceed without them', () => {
   const lacking = { unreadySlots: ['cdc'] }
   for (const leader of [pod(0, old), pod(0, { mustMove: true })]) {
     const pods = [leader, pod(1), pod(2)]
@@ -222,7 +222,7 @@ test('a leader hands over to a member that has the logical slots, or says how to
   }
 })
 
-test('a pod that is stuck on a lost node is named with its node, and keeps no new member away', () => {
+test('a pod that is stuck on a lost node is reported with its node, and does not block a scale-up', () => {
   const node = { state: 'lost', isDrained: false, zone: '' } as const
   const pods = [pod(0), pod(1, { isEnding: true, nodeName: 'node1', node }), pod(2)]
   assert.match(step({ pods }), /^wait: pod db-1 is ending on node node1, which is not ready. .*delete the Node/)

@@ -1,24 +1,24 @@
 import { isNotReady, type NodeFacts } from '../nodes.ts'
 import { nextRestart, type WaitingMember } from './restart-order.ts'
 
-/** A pod of the cluster as Kubernetes has it. */
+/** Describes one member pod as Kubernetes reports it. */
 export interface Pod {
   readonly name: string
   readonly uid: string
   readonly ordinal: number
-  /** Made from the template as it is now. */
+  /** The pod was made from the current template. */
   readonly isCurrent: boolean
   readonly isReady: boolean
   readonly isEnding: boolean
   /** Its node is being drained. */
   readonly mustMove: boolean
-  /** Which of its labels a disruption budget protects. */
+  /** Says which disruption budget protects the pod by its labels. */
   readonly heldAs?: 'leader' | 'critical' | null
-  /** Missing: it is not scheduled. */
+  /** It is missing if the pod is not scheduled. */
   readonly nodeName?: string
-  /** Missing: the operator could not read its node. */
+  /** It is missing if the operator could not read the node. */
   readonly node?: NodeFacts
-  /** As its agent has published it. */
+  /** The pod's agent has published this site. */
   readonly site?: string
   /** Why Kubernetes does not run it. */
   readonly trouble: string | null
@@ -33,70 +33,70 @@ export interface Member {
   /** A leader that does not answer, or leads without the DCS, cannot hand over. */
   readonly isOutOfReach?: boolean
   readonly isSynchronous: boolean
-  /** PostgreSQL runs; a replica streams. */
+  /** PostgreSQL runs, and a replica also streams. */
   readonly isHealthy: boolean
-  /** A replica whose PostgreSQL runs, and gets no WAL from a leader that runs too. It is not healthy. */
+  /** The replica's PostgreSQL runs but gets no WAL, although the leader runs too. Such a member is not healthy. */
   readonly isCutOff?: boolean
-  /** Bytes behind the leader; `null`: nobody knows. */
+  /** The lag behind the leader, or `null` if it is unknown. */
   readonly lagBytes: number | null
-  /** What its agent says is wrong. */
+  /** Its agent has published this problem. */
   readonly problem?: string
   /** Why it runs with its last good parameters instead of the configured ones. */
   readonly fallback?: string
-  /** Whether it could lead, by the agents' forecast. */
+  /** The agents' forecast says whether it could lead. */
   readonly fitness?: 'fit' | 'unfit' | 'unknown'
   /** Logical slots for which the leader would refuse a switchover to it. */
   readonly unreadySlots?: readonly string[]
-  /** For longer than a copy takes, by the word of its agent. */
+  /** Its agent reports that the slots have been unready for longer than their copy takes. */
   readonly areSlotsOverdue?: boolean
 }
 
 export interface RolloutFacts {
   /** How many pods the manifest wants. */
   readonly wanted: number
-  /** How many Kubernetes has been told to keep. */
+  /** The StatefulSet's current `replicas`. */
   readonly replicas: number
-  /** Of a stopped cluster: how many it had. */
+  /** A stopped cluster had this many pods. */
   readonly stoppedWith?: number
   readonly pods: readonly Pod[]
-  /** `null`: no agent answers. */
+  /** It is `null` if no agent answers. */
   readonly members: readonly Member[] | null
-  /** Only a synchronous standby may take over without loss. */
+  /** In synchronous mode, only a synchronous standby can take over without losing commits. */
   readonly isSynchronous: boolean
   readonly restarts: readonly WaitingMember[]
-  /** The dynamic configuration has just changed: `restarts` may lack members. */
+  /** The dynamic configuration has just changed, so `restarts` may still lack members. */
   readonly isSpreading: boolean
-  /** In pause an agent does not start PostgreSQL in a new pod. */
+  /** In a pause, an agent does not start PostgreSQL in a new pod. */
   readonly isPaused: boolean
-  /** Outside of the windows for maintenance the leader stays on a node that is drained. */
+  /** Outside the maintenance windows, the leader stays on a node that is being drained. */
   readonly isInWindow: boolean
   /** Why no healthy pod may get the new template yet. */
   readonly hold?: Wait | null
 }
 
-/** `reason` for people: it stands in the status of the cluster. `isOverdue`: as a failure, since it needs a person. */
+/** `reason` appears in the cluster's status. An overdue wait counts as a failure, because it needs a person. */
 export interface Wait {
   readonly kind: 'wait'
   readonly reason: string
   readonly isOverdue?: boolean
 }
 
-/** The next thing to do to the pods. One at a time: after it everything is looked at again. */
+/** The operator takes one step at a time, and reads the whole cluster again after each. */
 export type RolloutStep =
   | { readonly kind: 'nothing' }
   | Wait
   | { readonly kind: 'replace'; readonly pod: Pod; readonly reason: string }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: string; readonly parameters: readonly string[] }
-  /** The number of pods may become the wanted one. */
+  /** This sets the StatefulSet's `replicas`. */
   | { readonly kind: 'scale'; readonly to: number }
 
-/** Further behind than this a replica does not count as caught up: replacing the next pod would leave the cluster with old copies only. */
+/** A replica that lags more has not caught up. Replacing the next pod would then leave the cluster with stale copies only. */
 const CAUGHT_UP_BYTES = 16 * 1024 * 1024
 
 /**
- * Pods are replaced replicas first, the leader's last, after another member has taken over. Nothing is taken away before all others
- * stream again. What this prevents: the night in which every copy was being rebuilt when the last one failed.
+ * Decides the next step of a rolling update, a scaling or a drain. Replicas are replaced first, and the leader's pod last, after a switchover.
+ * No working pod is removed until all others stream again, so that a failure never meets a cluster whose copies are all being rebuilt.
  */
 export function nextStep(facts: RolloutFacts): RolloutStep {
   const { pods, members, wanted, replicas: kept } = facts
@@ -109,7 +109,7 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   // A pod on a lost node never ends, and a new member is what the cluster needs then. Only a scale-down has to finish first.
   const mayGrow = wanted > kept && pods.every(({ ordinal }) => ordinal < kept)
   if (ending && !mayGrow) return waitForPod(ending)
-  // Any member of a stopped cluster may be the only one with the last commits: all start, and then it shrinks.
+  // Any member of a stopped cluster may be the only one with the last commits. So all of them start before the cluster shrinks.
   if (wanted > kept) return { kind: 'scale', to: Math.max(wanted, facts.stoppedWith ?? 0) }
   if (wanted === 0) return { kind: 'nothing' }
   const step = wanted < kept ? shrink(facts, leaderPod) : renew(facts, leaderPod)
@@ -127,14 +127,14 @@ function waitForPod({ name, nodeName, node }: Pod): Wait {
 export type DrainFacts = Pick<RolloutFacts, 'pods' | 'members' | 'isSynchronous' | 'isPaused' | 'isInWindow'>
 
 /**
- * Moves the leader from a drained or lost node. A drain waits for this alone, and it takes no copy away. Replicas are left to the eviction: a node
- * that is only cordoned keeps them.
+ * Moves the leader off a drained or lost node. It checks nothing else, because a drain waits for this step and the step removes no copy.
+ * Replicas are left to the eviction, so a node that is only cordoned keeps them.
  */
 export function drainStep(facts: DrainFacts): RolloutStep {
   const { pods, members, isPaused, isInWindow } = facts
   const leader = members?.find(({ isLeader }) => isLeader)
   const pod = pods.find(({ name }) => name === leader?.name)
-  // Kubernetes will evict the pod of a lost node, whatever the maintenance windows say. Until then the Service leads to it.
+  // Kubernetes will evict the pod of a lost node, whatever the maintenance windows say. Until then the Service sends clients to it.
   if (pod?.node?.state === 'lost' && !leader?.isOutOfReach && !isPaused) {
     const steady = pods.filter(({ node, isReady }) => node?.state === 'steady' && isReady)
     const step = handOver(facts, pod, steady, `its node ${pod.nodeName} is not ready`)
@@ -167,7 +167,7 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const isDown = !members?.some((member) => member.isHealthy)
   if (broken && (leaderPod || isDown)) return { kind: 'replace', pod: broken, reason: OUTDATED }
   if (pods.length < kept) return { kind: 'wait', reason: `${pods.length} of ${kept} pods are there` }
-  // The old template may also keep a replica from streaming, as with the replication password. The next waits until this one streams.
+  // The old template may also keep a replica from streaming, as with the replication password. The next replica waits until this one streams.
   const cutOff = outdated.filter((pod) => members?.some(({ name, isCutOff }) => name === pod.name && isCutOff))
   if (cutOff[0] && !facts.hold && pods.every((pod) => cutOff.includes(pod) || isHealthy(facts, pod.name)))
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
@@ -186,7 +186,7 @@ function renew(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   return handOver(facts, leaderPod, pods, reason)
 }
 
-/** Only in a cluster that is whole: a value with which PostgreSQL does not start is tried on one member, and no more. */
+/** Restarts happen only in a healthy cluster, so a value with which PostgreSQL does not start is tried on one member at most. */
 function restart({ restarts, isSpreading, members }: RolloutFacts): RolloutStep {
   if (isSpreading) return { kind: 'wait', reason: 'the members are reading the configuration' }
   const failed = members?.find(({ fallback }) => fallback)
@@ -196,7 +196,7 @@ function restart({ restarts, isSpreading, members }: RolloutFacts): RolloutStep 
   return { kind: 'restart', member: next.name, parameters: next.reasons.map(({ parameter }) => parameter) }
 }
 
-/** Pods with the highest numbers go. Kubernetes does not ask whether one of them is the leader. */
+/** Kubernetes removes the pods with the highest ordinals, even if one of them is the leader. So the leader has to move first. */
 function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const { wanted, pods, replicas: kept } = facts
   if (!leaderPod) return { kind: 'wait', reason: 'no member is the leader: it is not known which pods can go' }
@@ -211,7 +211,7 @@ function shrink(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
   const reason = `pod ${leaderPod.name} is one of those that go`
   const direct = handOver(facts, leaderPod, below(wanted), reason)
   if (direct.kind === 'switchover' || !facts.isSynchronous || missing(facts, below(wanted)) !== null) return direct
-  // The synchronous standby goes too. The cluster shrinks in stages, until the agents choose one that stays.
+  // The synchronous standby has to go too. The cluster shrinks in stages, until the agents choose a standby that stays.
   if (leaderPod.ordinal + 1 < kept) return { kind: 'scale', to: leaderPod.ordinal + 1 }
   return handOver(facts, leaderPod, below(leaderPod.ordinal), reason)
 }
@@ -223,8 +223,8 @@ function handOver(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reas
       member.isHealthy &&
       candidates.some((pod) => pod.name === member.name && !pod.mustMove && !pod.isEnding && !isNotReady(pod.node)),
   )
-  // The forecast is about a lost leader, and a switchover asks for less. So where it names no member, the leader itself judges a member
-  // that may do, and a drain does not hang.
+  // The forecast is about a lost leader, and a switchover demands less. If the forecast names no member, the operator proposes a plausible one
+  // and the leader judges it, so that a drain does not hang.
   const others = streaming.filter(
     ({ lagBytes, isSynchronous }) => lagBytes !== null && (isSynchronous || !facts.isSynchronous),
   )
@@ -243,7 +243,7 @@ function handOver(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reas
   return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, best)
 }
 
-/** Only a person may give a slot up: its consumer then needs a new snapshot. */
+/** Only a person may give up a logical slot, because its consumer then needs a new snapshot. */
 function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
   const slots = `logical slot${unreadySlots.length > 1 ? 's' : ''} ${unreadySlots.join(', ')}`
   const command = `kubectl matriarch promote ${from.name.replace(/-\d+$/, '')} ${name} --allow-slot-loss`
@@ -251,7 +251,7 @@ function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = fa
   return { kind: 'wait', reason, isOverdue: areSlotsOverdue }
 }
 
-/** Why the cluster is not whole; `null`: it is. */
+/** Explains why not all of these pods run, stream and have caught up. It returns `null` if they do. */
 function missing(facts: RolloutFacts, pods: readonly Pod[]): string | null {
   const stuck = pods.find(({ trouble }) => trouble !== null)
   if (stuck) return `pod ${stuck.name} does not run: ${stuck.trouble}`
@@ -259,7 +259,7 @@ function missing(facts: RolloutFacts, pods: readonly Pod[]): string | null {
   const absent = pods.find(({ name }) => !isHealthy(facts, name))
   const problem = facts.members.find(({ name }) => name === absent?.name)?.problem
   if (absent) return `member ${absent.name} does not stream${problem ? `: ${problem}` : ' yet'}`
-  // What an agent has said of itself stays in the store when it dies.
+  // Readiness is checked too, because an agent's member key stays in the DCS after the agent has died.
   const unready = pods.find(({ isReady }) => !isReady)
   if (unready) return `pod ${unready.name} is not ready`
   const behind = pods.find(({ name }) => lagOf(facts, name) > CAUGHT_UP_BYTES)

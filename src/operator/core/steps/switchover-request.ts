@@ -1,11 +1,11 @@
 import { parseJson } from '../../../cluster/text/json.ts'
 import { textAt, valueAt } from '../fields.ts'
 
-/** Annotations of a manifest. The operator replaces the request by its answer. */
+/** The kubectl plugin requests a switchover in an annotation of the manifest. The operator replaces the request with its answer. */
 export const SWITCHOVER_REQUEST = 'operator.matriarch/switchover'
 export const SWITCHOVER_ANSWER = 'operator.matriarch/switchover-answer'
 
-/** It names the old leader too: a request that is read late, or twice, moves no other leader. */
+/** The request also names the old leader, so that one which is read late or twice moves no other leader. */
 export interface SwitchoverRequest {
   readonly from: string
   readonly to: string
@@ -15,7 +15,7 @@ export interface SwitchoverRequest {
 export interface SwitchoverAnswer {
   readonly isDone: boolean
   readonly text: string
-  /** The old leader has not told the result. A drain ends its pod as soon as it has handed over. */
+  /** The old leader has not reported the result, because a drain ends its pod as soon as it has handed over. */
   readonly isUnknown?: boolean
 }
 

@@ -5,7 +5,7 @@ import { amountOf } from '../manifest/quantity.ts'
 import { ordinalOf } from '../names.ts'
 import { type ClaimSpec, type StorageSpec, VOLUMES, type VolumeKind, volumesOf } from './spec.ts'
 
-/** On a claim that the operator has grown beyond the size of the manifest: its size before the last step. */
+/** This annotation marks a claim that the operator has grown beyond the manifest's size. It holds the size before the last step. */
 export const GROWN_FROM = 'operator.matriarch/grown-from'
 
 export interface Claim {
@@ -13,15 +13,15 @@ export interface Claim {
   readonly kind: VolumeKind
   readonly pod: string
   readonly requested: string
-  /** `null`: it has no volume yet. */
+  /** It is `null` while the claim has no volume. */
   readonly capacity: string | null
   readonly isGrown: boolean
-  /** What Kubernetes says of an expansion that has failed, and of one that waits for the node. */
+  /** These quote Kubernetes about an expansion that has failed, and about one that waits for the node. */
   readonly error: string
   readonly wait: string
 }
 
-/** @returns `null`: it is no claim of a member */
+/** @returns `null` if the claim belongs to no member */
 export function readClaim(object: JsonObject, cluster: string): Claim | null {
   const name = textAt(object, 'metadata', 'name')
   const kind = name.startsWith(`${VOLUMES.wal.name}-`) ? 'wal' : 'data'
@@ -50,8 +50,9 @@ export function largest(sizes: readonly string[]): string | null {
 }
 
 /**
- * What all members need, new ones too. The manifest names the least size, and the claims remember the rest, so the operator never
- * writes to a manifest. A request above the limit counts only once it is fulfilled: a lower limit ends an expansion that cannot succeed.
+ * Returns the size that all members need, including new ones. The manifest names the minimum and the claims remember any growth, so the
+ * operator never writes to a manifest. A request above `maxSize` counts only once it is fulfilled, so lowering `maxSize` ends an expansion
+ * that cannot succeed.
  */
 export function sizeInForce({ size, maxSize }: ClaimSpec, claims: readonly Claim[]): string {
   const grown = claims
@@ -70,7 +71,7 @@ export function withSizesInForce<T extends StorageSpec>(spec: T, claims: readonl
   return { ...spec, ...Object.fromEntries(grown) }
 }
 
-/** A claim that never had a volume holds nothing: a WAL volume with a wrong storage class can be taken back. */
+/** A claim that never had a volume holds no WAL, so a `walVolume` with a wrong storage class can still be removed. */
 export function whyWalVolumeStays({ walVolume }: StorageSpec, claims: readonly Claim[]): string | null {
   const used = claims.filter(({ kind, capacity }) => kind === 'wal' && capacity !== null).map(({ name }) => name)
   if (walVolume || used.length === 0) return null

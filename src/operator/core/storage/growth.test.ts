@@ -34,13 +34,13 @@ for (const [title, given, measured, size, warning] of CASES)
     assert.match(verdict.warnings.join(), warning)
   })
 
-test('a grown size outlasts its limit, and an unfulfilled request does not', () => {
+test('a grown size stays after maxSize is removed, but an unfulfilled request does not', () => {
   const fixed = { ...SPEC, maxSize: null }
   assert.equal(sizeInForce(fixed, [claim('15Gi', '15Gi', { isGrown: true })]), '15Gi')
   assert.equal(sizeInForce(fixed, [claim('15Gi', '10Gi', { isGrown: true })]), '10Gi')
 })
 
-test('a WAL volume can be taken back only while none of its claims is bound', () => {
+test('a WAL volume can be removed only while none of its claims is bound', () => {
   const without = { volume: SPEC, walVolume: null }
   const wal = { kind: 'wal', name: 'pgwal-shop-0' } as const
   assert.equal(whyWalVolumeStays(without, [claim('10Gi'), claim('1Gi', null, wal)]), null)

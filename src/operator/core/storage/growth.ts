@@ -1,6 +1,6 @@
 /*
- * When volumes grow by themselves. Nothing is remembered: a volume grows again only when its claim and then its file system have the
- * last size, so one measurement causes one step, whatever restarts in between.
+ * Decides when volumes grow automatically. It keeps no state: a volume grows again only when its claim and then its file system have reached
+ * the last size, so one measurement causes one step, whatever restarts in between.
  *
  * Providers ration expansions (EBS asks for six hours between two), so the steps are few and large.
  */
@@ -13,13 +13,13 @@ import { amountOf } from '../manifest/quantity.ts'
 import { type Claim, sizeInForce } from './claims.ts'
 import { type ClaimSpec, VOLUMES, type VolumeKind } from './spec.ts'
 
-/** As the agent of a member has measured it. */
+/** A member's agent has measured these values. */
 export interface Disk {
   readonly freeBytes: number
   readonly totalBytes: number
-  /** At the present rate; `null`: not soon. */
+  /** The time until the disk is full at the present rate, or `null` if that is not soon. */
   readonly fullInMs: number | null
-  /** The WAL that is filling it. */
+  /** Says what retains the WAL that fills the disk, and how much. */
   readonly retained: { readonly by: string; readonly bytes: number } | null
 }
 
@@ -29,22 +29,25 @@ export interface Filling {
 }
 
 export interface GrowthVerdict {
-  /** What each claim is to ask for. */
+  /** Each claim is to request this size. */
   readonly size: string
-  /** The volume that makes it larger than it was. */
+  /** This volume has caused the growth. */
   readonly cause: Filling | null
-  /** About volumes that fill up and do not grow. Without figures, which would change with each look. */
+  /** These are about volumes that fill up and do not grow. They have no figures, which would change with each reconcile. */
   readonly warnings: readonly string[]
 }
 
 const STEP = { least: 1.5, most: 2, lastsMs: 6 * 3_600_000 }
-/** An expansion takes minutes. */
+/** A disk that will be full within this time grows early, because an expansion takes minutes. */
 const SOON_MS = 15 * 60_000
-/** A file system has nearly the size of its volume. One from before a step has at most two thirds of it. */
+/** A file system has nearly the size of its volume. One that a step has not expanded yet has at most two thirds of it. */
 const OWN_FILE_SYSTEM = { least: 0.75, most: 1.25 }
 const [MI, GI] = [2 ** 20, 2 ** 30]
 
-/** @param report of `GET /dashboard/member` @returns `null`: the agent names no such disk */
+/**
+ * @param report the answer to `GET /dashboard/member`
+ * @returns `null` if the agent reports no such disk
+ */
 export function readDisk(report: Json, kind: VolumeKind): Disk | null {
   const disk = listAt(report, 'dashboard', 'disks').find((one) => textAt(one, 'of') === kind)
   const number = (key: string): number | null => {
@@ -60,7 +63,10 @@ export function readDisk(report: Json, kind: VolumeKind): Disk | null {
   return { freeBytes, totalBytes, fullInMs: number('full_in_ms'), retained }
 }
 
-/** @param claims of one kind @param disks by pod */
+/**
+ * @param claims all data claims, or all WAL claims
+ * @param disks by pod name
+ */
 export function judgeGrowth(
   spec: ClaimSpec,
   claims: readonly Claim[],
@@ -103,7 +109,7 @@ function nextSize(bytes: number, { freeBytes, fullInMs }: Disk, maxSize: string)
   const expected = fullInMs === null ? 0 : (freeBytes / Math.max(1, fullInMs)) * STEP.lastsMs
   const wanted = Math.min(bytes * STEP.most, Math.max(bytes * STEP.least, bytes + expected))
   const next = wanted < GI ? `${Math.ceil(wanted / MI)}Mi` : `${Math.ceil(wanted / GI)}Gi`
-  // A small rest is not worth an expansion of its own.
+  // A step that ends near `maxSize` goes all the way, because a small remainder is not worth its own expansion.
   return amountOf(next) > 0.9 * amountOf(maxSize) ? maxSize : next
 }
 
@@ -111,7 +117,7 @@ export function warningText({ claim, disk }: Filling, obstacle: string): string 
   return `volume ${claim.name} is filling up${disk.retained ? ` with WAL that ${disk.retained.by} retains` : ''}, and ${obstacle}`
 }
 
-/** @param contents what else is known of the volume; empty: nothing */
+/** @param contents what else is known about the volume, or an empty string */
 export function growthText({ claim, disk }: Filling, size: string, contents: string): string {
   const { retained, fullInMs, totalBytes, freeBytes } = disk
   const soon = fullInMs === null ? '' : `, and would be full in ${spanText(fullInMs)}`
@@ -125,7 +131,7 @@ export function growthText({ claim, disk }: Filling, size: string, contents: str
 const FASTEST_BYTES_PER_MS = 50_000
 const LOOK_MS = { least: 5000, most: 120_000 }
 
-/** The next look comes before half of the free space can be used. */
+/** The disks are measured again before half of the free space can be used. */
 export function nextLookMs(disks: readonly Disk[]): number {
   const free = disks.length === 0 ? 0 : Math.min(...disks.map(({ freeBytes }) => freeBytes))
   return Math.min(LOOK_MS.most, Math.max(LOOK_MS.least, free / 2 / FASTEST_BYTES_PER_MS))

@@ -5,7 +5,7 @@ import { type FieldReader, MEMORY } from '../manifest/reader.ts'
 
 export const WAL_MOUNT = '/home/postgres/pgwal'
 
-/** By what the agents call the disk: the name of the volume in a pod, and its field in the manifest. */
+/** Maps the agents' name for a disk to the volume's name in a pod and its field in the manifest. */
 export const VOLUMES = {
   data: { name: 'pgdata', field: 'volume' },
   wal: { name: 'pgwal', field: 'walVolume' },
@@ -16,7 +16,7 @@ export interface ClaimSpec {
   readonly size: string
   readonly storageClass: string | null
   readonly selector: Json | null
-  /** Up to this size it grows by itself; `null`: it does not. */
+  /** The volume grows automatically up to this size. With `null` it does not grow. */
   readonly maxSize: string | null
   readonly growAtPercent: number
 }
@@ -58,7 +58,7 @@ export function readWalVolume(spec: FieldReader): ClaimSpec | null {
 
 export type VolumeSpecs = readonly (readonly [VolumeKind, ClaimSpec])[]
 
-/** Those that each member has. */
+/** Lists the volumes that each member has. */
 export function volumesOf({ volume, walVolume }: StorageSpec): VolumeSpecs {
   return [['data', volume], ...(walVolume ? [['wal', walVolume] as const] : [])]
 }

@@ -1,14 +1,15 @@
 /*
- * The StatefulSet controller would try to add a new claim template to the running pods, and warn each time the API server refuses that.
- * So the selector leaves the old pods out. The controller gives up at the first of them all the same, since its name is taken: it neither
- * creates nor removes a pod with a higher ordinal. Until the last old pod is replaced, the operator does it.
+ * Adds a WAL volume to a StatefulSet whose pods run. Its controller would try to add the new claim template to the running pods, and warn each
+ * time the API server refuses that. So the selector leaves the old pods out.
+ * The controller still stalls at the first old pod, since its name is taken: it neither creates nor removes a pod with a higher ordinal. Until
+ * the last old pod is replaced, the operator creates and removes those pods itself.
  */
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { ordinalOf } from '../names.ts'
 
 export interface SetWork {
-  /** For each missing member its claims, and then its pod. The controller adopts the pods. */
+  /** Each missing member's claims come before its pod. The controller adopts the pods. */
   readonly create: readonly JsonObject[]
   readonly remove: readonly JsonObject[]
 }
@@ -41,8 +42,8 @@ function survey(
 const exclusionsOf = (set: JsonObject | null): readonly Json[] => listAt(set, 'spec', 'selector', 'matchExpressions')
 
 /**
- * A selector cannot change, so the StatefulSet is recreated when the last old pod has a successor.
- * @param before the StatefulSet in force
+ * A selector is immutable, so the StatefulSet is recreated when the last old pod has a successor.
+ * @param before the current StatefulSet
  */
 export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, pods: readonly JsonObject[]): JsonObject {
   const { stalling, missing } = survey(wanted, pods)
@@ -57,7 +58,7 @@ export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, po
   return { ...wanted, spec: { ...spec, selector: { ...mapAt(spec, 'selector'), matchExpressions } } }
 }
 
-/** @param set as the API has it, observed by its controller */
+/** @param set the object from the API, after its controller has observed it */
 export function workOfStalledSet(set: JsonObject, pods: readonly JsonObject[]): SetWork {
   const { stalling, surplus, missing } = survey(set, pods)
   // The controller is not told when a pod outside its selector has gone.

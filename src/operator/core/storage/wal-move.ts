@@ -1,4 +1,4 @@
-/** Whether a WAL volume that is added to a running cluster has room for the WAL that each member moves into it when it restarts. */
+/** Checks that a WAL volume that is added to a running cluster has room for the WAL that each member moves into it when it restarts. */
 import { bytesText } from '../../../cluster/text/quantities.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import type { ClaimSpec } from './spec.ts'
@@ -6,14 +6,17 @@ import type { ClaimSpec } from './spec.ts'
 const MI = 2 ** 20
 /** An agent moves its WAL only if this much stays free. */
 const HEADROOM_BYTES = 64 * MI
-/** For the file system's own blocks. */
+/** This factor leaves room for the file system's own blocks. */
 const LEAST = 1.1
-/** So that the volume does not have to grow again at once. */
+/** This factor leaves enough room that the volume does not have to grow again at once. */
 const AMPLE = 1.5
 
 export type WalMoveVerdict = { readonly size: string } | { readonly refusal: string }
 
-/** @param walBytes of the member that has most @returns the size of the first claims */
+/**
+ * @param walBytes the most WAL that any member has
+ * @returns the size of the first claims, or a refusal
+ */
 export function judgeWalMove({ size, maxSize }: ClaimSpec, walBytes: number): WalMoveVerdict {
   const needed = walBytes + HEADROOM_BYTES
   if (amountOf(size) >= needed * LEAST) return { size }

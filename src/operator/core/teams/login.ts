@@ -5,7 +5,10 @@ export function hasTeams(settings: Settings): boolean {
   return settings.enable_teams_api || settings.enable_postgres_team_crd
 }
 
-/** What tells the image how team members log in. Nothing without a module: settings copied from Zalando replace no pod and end no login by password. */
+/**
+ * These variables tell the image how team members log in. Without a PAM module or OAuth validator there are none, so settings copied from
+ * Zalando's operator replace no pod and end no login by password.
+ */
 export function loginVariables(settings: Settings): readonly (readonly [string, string])[] {
   const pam = { PAM_MODULE: settings.pam_module, PAM_OAUTH2: settings.pam_configuration }
   const oauth = {
@@ -18,7 +21,7 @@ export function loginVariables(settings: Settings): readonly (readonly [string, 
   return [['HUMAN_ROLE', settings.pam_role_name], ...named.filter(([, value]) => value !== '')]
 }
 
-/** @returns why the members of this cluster cannot log in */
+/** @returns why team members cannot log in to this cluster */
 export function whyNoLogin(settings: Settings, { version, patroni }: Manifest['spec']): string | null {
   const methods = [
     ...(hasValidator(settings) && Number(version) >= 18 ? ['oauth'] : []),

@@ -8,7 +8,7 @@ export const POSTGRES_TEAM = { apiVersion: API_VERSION, kind: 'PostgresTeam' } a
 
 const FIELDS = ['additionalTeams', 'additionalSuperuserTeams', 'additionalMembers'] as const
 
-/** All `PostgresTeam` objects together: names by team. */
+/** Merges all `PostgresTeam` objects. Each field maps a team to names. */
 export type TeamMappings = Readonly<Record<(typeof FIELDS)[number], ReadonlyMap<string, readonly string[]>>>
 
 export function teamMappings(objects: readonly JsonObject[]): TeamMappings {
@@ -33,7 +33,7 @@ export interface Team {
   readonly additionalMembers: readonly string[]
 }
 
-/** The teams whose members get a role in the clusters of `owner`, which may be empty. Mappings are transitive. */
+/** Lists the teams whose members get a role in the clusters of the team `owner`, which may be empty. Mappings are transitive. */
 export function teamsOf(owner: string, mappings: TeamMappings, settings: Settings): readonly Team[] {
   const reached = (edges: ReadonlyMap<string, readonly string[]>): readonly string[] => {
     const found = new Set([owner])

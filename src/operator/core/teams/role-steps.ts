@@ -6,13 +6,16 @@ import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
 import type { Roster } from './roster.ts'
 
-/** A group without rights. Only its members ever lose anything, so a role that a DBA has made is safe. */
+/**
+ * This group has no privileges, and marks the roles that the operator manages. Only they ever lose anything, so a role that a DBA has made is
+ * safe.
+ */
 export const MANAGED_GROUP = 'matriarch_team_members'
 
 export interface ServerRole {
   readonly canLogIn: boolean
   readonly isSuperuser: boolean
-  /** Of which it is a direct member. */
+  /** The role is a direct member of these groups. */
   readonly groups: readonly string[]
 }
 
@@ -26,7 +29,10 @@ export interface TeamPlan {
 
 const NAME_MAX = 63
 
-/** Gives each member a role. With `enable_team_member_deprecation` and a roster without gaps, rights also end as they end in the teams. */
+/**
+ * Gives each team member a role. With `enable_team_member_deprecation` and a roster without gaps, it also revokes what the teams no longer
+ * grant.
+ */
 export function teamPlan(
   roster: Roster,
   roles: ReadonlyMap<string, ServerRole>,
@@ -39,7 +45,7 @@ export function teamPlan(
     groups.includes(name) ||
     isReserved(name, manifest, settings) ||
     users.some((user) => user === name || isLoginOf(user, name))
-  // Zalando's operator leaves its members in the group for the login.
+  // Zalando's operator marks its team members only by the group `pam_role_name`.
   const isMember = (name: string): boolean =>
     [MANAGED_GROUP, login].some((group) => roles.get(name)?.groups.includes(group))
   const mayRevoke = settings.enable_team_member_deprecation && roster.gaps.length === 0
@@ -59,7 +65,7 @@ export function teamPlan(
       ...(role ? [] : [`CREATE ROLE ${quoted(name)}`]),
       ...(role?.canLogIn ? [] : [`ALTER ROLE ${quoted(name)} LOGIN`]),
       ...(isSuperuser && !role?.isSuperuser ? [`ALTER ROLE ${quoted(name)} SUPERUSER`] : []),
-      // A role that Zalando's operator has renamed may still have the right.
+      // A role that Zalando's operator has renamed may still be a superuser.
       ...(!isSuperuser && role?.isSuperuser && (mayRevoke || isBack) ? [`ALTER ROLE ${quoted(name)} NOSUPERUSER`] : []),
       ...lacking.map((group) => `GRANT ${quoted(group)} TO ${quoted(name)}`),
     ]
@@ -98,7 +104,7 @@ function adminGrants({ spec }: Manifest, roles: ReadonlyMap<string, ServerRole>,
   const names = new Set([...spec.users.keys(), ...spec.prepared.map(({ name }) => `${name}_owner`)])
   return [...names].flatMap((name) => {
     const role = roles.get(name)
-    // Infrastructure roles are the same in all clusters, and a member of the group cannot be granted to it.
+    // Infrastructure roles are left out, because all clusters share them. So is a member of the admin role, which cannot be granted to it.
     if (!role || name === admin || spec.grants.has(name) || role.groups.includes(admin)) return []
     const isGranted = roles.get(admin)?.groups.includes(name) ?? false
     if (role.isSuperuser) return isGranted ? [{ role: name, sql: `REVOKE ${quoted(name)} FROM ${quoted(admin)}` }] : []

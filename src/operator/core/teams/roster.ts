@@ -27,21 +27,21 @@ function quoted(text: string): string {
   return JSON.stringify(text.slice(0, QUOTE_MAX))
 }
 
-/** Who is to have a role in a cluster. */
+/** Lists the people who are to have a role in a cluster. */
 export interface Roster {
-  /** By name: whether as a superuser. */
+  /** Maps each name to whether it is a superuser. */
   readonly members: ReadonlyMap<string, boolean>
-  /** Why members may be missing. While there is any, no role loses anything. */
+  /** Each gap is a reason why members may be missing. While there is any, no role loses anything. */
   readonly gaps: readonly string[]
 }
 
 const ROLE_NAME = /^(?!pg_|public$|none$)\w[\w.@+-]{0,62}$/
 
-/** @param answers by team; none without a Teams API */
+/** @param answers by team; the map is empty without a Teams API */
 export function rosterOf(teams: readonly Team[], answers: ReadonlyMap<string, TeamAnswer>): Roster {
   const members = new Map<string, boolean>()
   const gaps: string[] = []
-  // A proxy without its backend answers 404 too.
+  // A 404 counts only if the Teams API knows another team, because a proxy without its backend answers 404 too.
   const knowsAny = [...answers.values()].some(({ kind }) => kind === 'members')
   for (const { name: team, isSuperuser, isMapped, additionalMembers } of teams) {
     const answer = answers.get(team)

@@ -15,7 +15,7 @@ const MAPPINGS = teamMappings([
   { spec: { additionalTeams: { a: ['c'], other: ['x'] }, additionalSuperuserTeams: { a: ['dba'], dba: ['oncall'] } } },
 ])
 
-test('mappings of all objects add up and are transitive, also in a circle; superusers need their setting', () => {
+test('mappings of all objects add up and are transitive, even with a cycle, and superuser teams need their setting', () => {
   const teams = (given: JsonObject, owner = 'a'): string =>
     teamsOf(owner, MAPPINGS, settingsOf(given))
       .map(({ name, isSuperuser }) => (isSuperuser ? name.toUpperCase() : name))
@@ -26,7 +26,7 @@ test('mappings of all objects add up and are transitive, also in a circle; super
   assert.equal(teams({ enable_team_superuser: true, postgres_superuser_teams: 'dba' }, ''), 'DBA')
 })
 
-test('only a mapped team may be unknown to the Teams API, and only if that knows another', () => {
+test('a 404 of the Teams API is harmless only for a mapped team, and only if the API knows another team', () => {
   const teams = teamsOf('a', MAPPINGS, settingsOf({}))
   const gaps = (absent: readonly string[]): readonly string[] => {
     const answer = (name: string): TeamAnswer =>
@@ -38,7 +38,7 @@ test('only a mapped team may be unknown to the Teams API, and only if that knows
   assert.equal(gaps(['a', 'virtual', 'b', 'c']).length, 4)
 })
 
-test('a name that no role can have is left out and named', () => {
+test('an invalid role name is left out and reported as a gap', () => {
   const names = ['ann@example.org', 'pg_monitor', 'public', 'x"; DROP ROLE app; --', 'a'.repeat(64), '']
   const answers = new Map([['t', { kind: 'members', names } as const]])
   const { members, gaps } = rosterOf(teamsOf('t', MAPPINGS, settingsOf({})), answers)
@@ -81,7 +81,7 @@ test('the admin role gets the users of the manifest, unless they are superusers'
   assert.equal(sql({ app: { ...OTHER, isSuperuser: true }, admin }), 'REVOKE app FROM admin')
 })
 
-test('rights end only with deprecation on, a roster without gaps, and for roles of the operator', () => {
+test('privileges are revoked only with deprecation on, with a roster without gaps, and from roles that the operator manages', () => {
   const roles = { gone: MEMBER, demoted: { ...MEMBER, isSuperuser: true }, byHand: { ...OTHER, groups: ['zalandos'] } }
   assert.equal(
     plan({ demoted: false }, roles).sql,
@@ -125,7 +125,7 @@ test("Zalando's settings are read, and change no pod until a module is named", (
   assert.match(parseSettings({ oauth_validator_library: 'a,b' }).problems[0]?.message ?? '', /expected one library/)
 })
 
-test('a pg_hba of the manifest replaces the rule for the login, so it needs one of its own', () => {
+test('a manifest with its own pg_hba needs its own rule for team logins', () => {
   const settings = settingsOf({ pam_module: 'pam_oauth2.so' })
   const why = (rule: string): string | null => {
     const spec = {

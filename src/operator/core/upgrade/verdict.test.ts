@@ -35,13 +35,13 @@ const at = (phase: InPlacePhase): InPlaceRecord => ({
   reason: null,
 })
 
-/** The phase that is written, or else the kind of the verdict. */
+/** Returns the phase that the operator would write, or else the kind of the verdict. */
 function outcome(facts: Partial<UpgradeFacts>): string {
   const verdict = judgeUpgrade({ ...RAISED, ...facts })
   return (verdict.kind === 'under way' && verdict.write?.phase) || verdict.kind
 }
 
-test('an upgrade begins when the version is raised and the cluster is whole', () => {
+test('an upgrade begins when the version is raised and the cluster is healthy', () => {
   assert.equal(outcome({}), 'preparing')
   assert.equal(outcome({ isSettled: false }), 'nothing')
   assert.equal(outcome({ isInWindow: false }), 'under way')
@@ -50,7 +50,7 @@ test('an upgrade begins when the version is raised and the cluster is whole', ()
   assert.equal(outcome({ obstacle: 'a standby', consent: 'begin-0' }), 'refused')
 })
 
-test('without a way back, or after an earlier attempt, it begins only with a consent for this attempt', () => {
+test('without a way back, or after an earlier attempt, an upgrade needs consent for this attempt', () => {
   for (const doubt of [{ candidates: [], instances: 1 }, { reservation: 'off' }]) {
     assert.equal(outcome(doubt), 'refused')
     assert.equal(outcome({ ...doubt, consent: 'begin-0' }), 'preparing')
@@ -61,11 +61,11 @@ test('without a way back, or after an earlier attempt, it begins only with a con
   }
 })
 
-test('a replica that does not stream for a moment does not cost the way back', () => {
+test('an upgrade waits for a replica that does not stream for a moment, and does not begin without a way back', () => {
   assert.equal(outcome({ record: at('called off'), consent: 'begin-7', candidates: [] }), 'under way')
 })
 
-test('the old version in the manifest calls an upgrade off while that loses nothing; later it needs consent and the old data', () => {
+test('the old version in the manifest aborts an upgrade while that loses nothing, and later needs consent and the old data', () => {
   assert.equal(outcome({ record: at('converting'), wanted: 15 }), 'called off')
   const late = { record: at('upgraded'), running: 17, wanted: 15, consent: 'back-7' }
   assert.equal(outcome(late), 'returning')

@@ -2,7 +2,7 @@ import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../u
 import type { RolloutStep } from '../steps/rollout.ts'
 
 /**
- * The annotation by which a user agrees to a step, such as `finish-7`. The number is that of the record, so an annotation that stays in a
+ * With this annotation a user agrees to a step, such as `finish-7`. The number is the upgrade record's step, so an annotation that stays in a
  * manifest agrees to nothing in a later upgrade.
  */
 export const CONSENT = 'operator.matriarch/upgrade'
@@ -10,18 +10,18 @@ export const CONSENT = 'operator.matriarch/upgrade'
 export interface UpgradeFacts {
   readonly namespace: string
   readonly name: string
-  /** Major versions: of the manifest, and of the data that count. */
+  /** `wanted` is the manifest's major version, and `running` that of the data in use. */
   readonly wanted: number
   readonly running: number
   readonly consent: string
-  /** Of the last upgrade; `null`: there was none. */
+  /** The record of the last upgrade, or `null` if there was none. */
   readonly record: InPlaceRecord | null
-  /** The system identifier in the store. */
+  /** The system identifier in the DCS. */
   readonly system: string
-  /** `null`: no primary runs. */
+  /** It is `null` if no primary runs. */
   readonly primary: string | null
   readonly instances: number
-  /** Replicas that stream and may lead, by the numbers of their pods. */
+  /** These replicas stream and may lead. They are sorted by the ordinals of their pods. */
   readonly candidates: readonly string[]
   /** The kept replica says that it has the old data. */
   readonly hasWayBack: boolean
@@ -42,9 +42,9 @@ export interface UpgradeFacts {
 
 export type UpgradeVerdict =
   | { readonly kind: 'nothing' }
-  /** The cluster is looked after as usual, on the version that it has. */
+  /** The operator reconciles the cluster as usual, on the version that it has. */
   | { readonly kind: 'refused'; readonly reason: string }
-  /** @param write the next record, for the agents */
+  /** `write` is the next upgrade record for the agents. */
   | { readonly kind: 'under way'; readonly reason: string; readonly write: InPlaceRecord | null }
 
 const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVerdict => ({
@@ -53,7 +53,10 @@ const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVe
   write,
 })
 
-/** What a `spec.postgresql.version` other than the running one leads to. The agents do the work; the operator begins and ends it. */
+/**
+ * Decides what follows when `spec.postgresql.version` differs from the running version. The agents do the work; the operator begins and ends
+ * it.
+ */
 export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   const { record, wanted } = facts
   if (!record || isOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
@@ -104,7 +107,7 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
   })
 }
 
-/** Each attempt may stop the primary, so none is repeated by itself. */
+/** Each attempt may stop the primary, so the operator repeats none without consent. */
 function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | null {
   if (record?.new.major !== wanted) return null
   if (record.phase !== 'returned') return `the upgrade was aborted (${record.reason})`
@@ -126,7 +129,7 @@ function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   )
 }
 
-/** A reverted commit of a manifest must not be enough to lose data. */
+/** Going back needs consent, because reverting a manifest in version control must not be enough to lose data. */
 function goBack(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   const { kept, old, leader } = record
   const stay = `To stay, set spec.postgresql.version to ${record.new.major}`
@@ -151,7 +154,10 @@ function command(facts: UpgradeFacts, decision: Decision): string {
   return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${CONSENT}=${wordOf(facts, decision)}`
 }
 
-/** During an upgrade pods are neither replaced nor taken away. The cluster may still grow or stop, and leave a drained node afterwards. */
+/**
+ * During an upgrade no pod is replaced or removed. The cluster may still grow or stop, and the leader may leave a drained node once it is
+ * upgraded.
+ */
 export function mayGoOn(step: RolloutStep, record: InPlaceRecord | null, pods: number): boolean {
   if (step.kind === 'scale') return step.to === 0 || step.to > pods
   return step.kind === 'switchover' && record?.phase === 'upgraded'
