@@ -11,23 +11,23 @@ import { printServerVersion } from '../cluster/text/quantities.ts'
 export interface MigratingMember {
   readonly name: string
   readonly kind: AgentKind
-  /** Of the agent, as its key says. */
+  /** The agent's version, from its member key. */
   readonly version: string | null
   readonly isLeader: boolean
   readonly isNofailover: boolean
   readonly state: string
   readonly host: string | null
-  /** `null`: its agent does not answer, or its server does not run. */
+  /** The PostgreSQL version, or `null` if the agent does not answer or the server does not run. */
   readonly postgres: string | null
-  /** When its server was started, as its agent says; tells a server that went on from one that was restarted. */
+  /** The postmaster's start time. It shows whether the server kept running or was restarted. */
   readonly startedAt: string | null
-  /** Why its agent cannot be asked; `null`: it answers. */
+  /** Why the agent does not answer, or `null` if it does. */
   readonly silence: string | null
   readonly tags: Tags
   readonly pendingRestart: boolean
 }
 
-/** @param answers to `GET /patroni`, in the order of the members; a text says why there is none */
+/** `answers` has each member's answer to `GET /patroni` in the order of the view, or the reason why there is none. */
 export function migratingMembersOf(
   view: ClusterView,
   settings: ClusterSettings,
@@ -58,7 +58,7 @@ export function migratingMembersOf(
     .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Who is to run the members in the end. */
+/** The agent that is to run all members after the migration. */
 export const DESTINATIONS = ['matriarch', 'patroni'] as const
 export type Destination = (typeof DESTINATIONS)[number]
 export const TITLES: Readonly<Record<AgentKind, string>> = {
@@ -72,31 +72,31 @@ export interface MigrationFacts {
   readonly isPaused: boolean
   /** As configured, in seconds. */
   readonly ttl: number
-  /** A switchover or failover that was asked for and has not happened. */
+  /** A switchover or failover is pending. */
   readonly isMoving: boolean
-  /** The lock belongs to one pod, and PostgreSQL ends with its pod: the agent of a primary cannot be exchanged in place. */
+  /** The lock belongs to one pod, and PostgreSQL ends with its pod, so the agent of a primary cannot be exchanged in place. */
   readonly isInPods: boolean
-  /** The two agents cannot share a Raft group. */
+  /** The DCS is Raft, and Patroni and Matriarch cannot share a Raft group. */
   readonly isOnRaft: boolean
 }
 
 export type NextStep =
   | { readonly kind: 'done' }
-  /** These have to be mended first. */
+  /** These faults must be repaired first. */
   | { readonly kind: 'mend'; readonly faults: readonly string[] }
-  /** There is no way member by member. */
+  /** The members cannot be migrated one by one. */
   | { readonly kind: 'all at once' }
-  /** A step was begun: every agent answers. */
+  /** The cluster is still paused from an earlier step, and every agent answers again. */
   | { readonly kind: 'resume' }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string }
   | { readonly kind: 'exchange'; readonly member: MigratingMember; readonly because: string }
 
-/** The oldest whose keys and answers are known to fit. */
+/** The oldest Patroni whose keys and REST answers are known to be compatible. */
 const OLDEST = [4]
 
 /**
- * What to do next. On the way here the primary comes second, after one replica on which the agent was tried: from then on a lease guard
- * ends it before a member of Patroni takes over. On the way back it comes last, for the same reason.
+ * Chooses the next step. Toward Matriarch, one replica tests the agent and the primary comes second, because from then on a lease guard
+ * fences it before a Patroni member takes over. Toward Patroni the primary comes last, for the same reason.
  */
 export function nextStep(facts: MigrationFacts, to: Destination): NextStep {
   if (facts.isOnRaft && to === 'patroni') return { kind: 'all at once' }
@@ -113,7 +113,7 @@ function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
   if (facts.isPaused) return { kind: 'resume' }
   const left = facts.members.filter(({ kind }) => kind !== to)
   const leader = left.find(({ isLeader }) => isLeader)
-  // One that could lead tells more about the agent than one that never will.
+  // A replica that may lead is a better test of the agent than one with `nofailover`.
   const replica = left
     .filter((one) => one !== leader)
     .sort((a, b) => Number(a.isNofailover) - Number(b.isNofailover))[0]
@@ -135,7 +135,7 @@ function stepInPlace(facts: MigrationFacts, to: Destination): NextStep {
   return replica ? { kind: 'exchange', member: replica, because: 'the primary is guarded already' } : { kind: 'done' }
 }
 
-/** What speaks against exchanging an agent now. Nothing is decided on what is not understood. */
+/** Lists the reasons not to exchange an agent now. A member whose agent or state is unknown is such a reason. */
 export function faultsIn(
   { members, isPaused, ttl, isMoving }: Omit<MigrationFacts, 'isInPods' | 'isOnRaft'>,
   to: Destination,
@@ -166,7 +166,7 @@ function faultsOf({ name, kind, version, silence, state, isLeader }: MigratingMe
     : [`${name}: it is ${state === '' ? 'in no known state' : state}, not ${isLeader ? 'running' : 'streaming'}`]
 }
 
-/** In what the members differ, besides who runs them. */
+/** Lists the differences between the members, apart from the kind of their agents. */
 export function differences(members: readonly MigratingMember[]): readonly string[] {
   const ofPatroni = members.filter(({ kind }) => kind === 'patroni')
   return [
@@ -188,7 +188,7 @@ function differing(
   return [`${what}: ${[...names].map(([value, those]) => `${value} on ${those.join(', ')}`).join('; ')}`]
 }
 
-/** What becomes of clients when something is lost now: it depends on who runs the primary, and who the others. */
+/** Describes the protection against split-brain now, which depends on the agents of the primary and of the replicas. */
 export function protection(members: readonly MigratingMember[]): string {
   const leader = members.find(({ isLeader }) => isLeader)
   const names = (kind: AgentKind): string =>

@@ -1,7 +1,7 @@
 import { type FailoverBlocker, STALL_CAUSES, type StallCause } from '../cluster/reports/progress.ts'
 import type { Json } from '../cluster/text/json.ts'
 
-/** Noun phrases, so that `status` and `why` use the same words in any tense. */
+/** These are noun phrases, so that `status` and `why` can use them in any tense. */
 const CAUSES: Readonly<Record<StallCause, string>> = {
   disk_stalled: 'disk stalled',
   not_responding: 'PostgreSQL not responding',

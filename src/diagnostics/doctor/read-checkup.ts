@@ -3,7 +3,7 @@ import type { Json } from '../../cluster/text/json.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
 import { Fields } from '../status/fields.ts'
 
-/** @returns `null`: it is another document. Patroni and older releases answer an unknown path with their status. */
+/** Returns `null` if the document is no checkup, because Patroni and older releases answer an unknown path with their status. */
 export function readCheckup(document: Json | undefined): Checkup | null {
   const all = new Fields(document).in('checkup')
   const server = all.text('server') ?? readServer(all.in('server'))

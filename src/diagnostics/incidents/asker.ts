@@ -2,9 +2,9 @@ import { isStep, type JournalEvent, textOf } from './events.ts'
 import { askerWords } from './step-words.ts'
 
 /**
- * Who asked for something over REST, the last time between two moments. Any member may have been asked.
- * @param isIt whether this is what was asked for, such as `POST /restart` of `n2`
- * @returns `null`: nobody wrote it down
+ * Names the client that sent the last matching REST request in a time range. The request may have gone to any member.
+ * @param isIt matches the request and the member that received it, such as `POST /restart` on `n2`
+ * @returns `null` if no journal has such a request
  */
 export function askerIn(
   events: readonly JournalEvent[],

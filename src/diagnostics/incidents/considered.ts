@@ -3,21 +3,21 @@ import { isTaking } from './leader-changes.ts'
 import { verdictWords } from './step-words.ts'
 import type { Story } from './story.ts'
 
-/** What is said of a member that might have taken over. */
+/** The verdict of the member `by` on a candidate for the leader lock. */
 export interface Considered {
   readonly by: string
   readonly member: string
   readonly verdict: string
   readonly words: string
-  /** Of those who may lead, which kept a member from standing. */
+  /** The election rule that kept the member from running for the lock. */
   readonly rule?: string
 }
 
-/** Which members were looked at besides the one that took over; the last word about each. */
+/** Returns the last verdict on each candidate that was considered during an incident. */
 export function consideredIn({ events, leaders, anchor }: Story): readonly Considered[] {
   const found = new Map<string, Considered>()
   const last = leaders && isTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
-  // The leader that handed over chose; else the one that got the key. Where their journals can not be read, all that is known is told.
+  // The former and the new leader made the choice, so only their verdicts are shown. If neither recorded one, all verdicts are shown.
   const looked = events.filter(({ kind }) => kind === 'considered').map(({ member }) => member)
   const known = [leaders?.before, leaders?.after].filter(
     (member) => typeof member === 'string' && looked.includes(member),

@@ -55,7 +55,7 @@ test('commits found a day and another failover later belong to the failover that
   ])
 })
 
-test('commits are called unacknowledged only where the settings at the time and every election since give that', () => {
+test('commits are called unacknowledged only if the settings at the time and every later election prove it', () => {
   const detail = {
     found_at: 3 * HOUR,
     commits: 1,

@@ -7,14 +7,14 @@ import {
 import { isStep, type JournalEvent } from './events.ts'
 import type { Story } from './story.ts'
 
-/** The commits and the change of the leader are timed by different hosts. */
+/** Different hosts timestamp the commits and the change of leader, and their clocks may differ by this much. */
 const CLOCK_SKEW_MS = 5000
 
 function reportOf(event: JournalEvent): DivergedWal | null {
   return isStep(event, 'did', 'save diverged WAL') ? parseDivergedWal(event.detail) : null
 }
 
-/** The old primary may come back days later. What it finds then belongs to the failover that lost the commits. */
+/** Attaches each report of diverged WAL to the failover that lost the commits. The old primary may write the report days later. */
 export function withDivergedCommits(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   const saves = events.flatMap((event) => {
     const report = reportOf(event)
@@ -38,7 +38,7 @@ export function withDivergedCommits(stories: readonly Story[], events: readonly 
   })
 }
 
-/** By its own journal, the member's commits waited for a standby from before the first of these to the end of that timeline. */
+/** Whether the member's journal shows that commits waited for a standby, from before the first diverged commit to the end of the timeline. */
 function didWait(save: JournalEvent, report: DivergedWal, events: readonly JournalEvent[]): boolean {
   const { first_commit_at: firstAt, timeline, read_error: readError } = report
   if (firstAt === null || readError !== null) return false
@@ -54,8 +54,8 @@ function didWait(save: JournalEvent, report: DivergedWal, events: readonly Journ
 }
 
 /**
- * Every leader since the member's own was elected as a synchronous standby. A manual failover or a restore can lose commits that a
- * standby had confirmed, and so can a change of which no journal tells how it came about.
+ * Whether every later leader was elected as a synchronous standby. A manual failover or a restore can lose commits that a standby had
+ * confirmed, and so can a change of leader whose cause no journal records.
  */
 function wereElected(save: JournalEvent, report: DivergedWal, stories: readonly Story[]): boolean {
   const changes = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
@@ -69,13 +69,13 @@ function wereElected(save: JournalEvent, report: DivergedWal, stories: readonly 
   )
 }
 
-/** `unacknowledged`: the settings at the time show that. False does not say that they were acknowledged. */
+/** `unacknowledged` is true if the journals prove that no client saw these commits succeed. False does not prove the opposite. */
 type ToldWal = DivergedWal & { readonly member: string; readonly unacknowledged: boolean }
 
 export const UNACKNOWLEDGED =
   'No client was told that they succeeded, unless its session turned synchronous_commit off or its wait was cancelled: they were still waiting for a synchronous standby.'
 
-/** The reports of a story. Of a save that was repeated, the last counts. */
+/** Returns the reports of diverged WAL in an incident. If a member saved the same WAL several times, its last report counts. */
 export function divergedWalIn({ events, unacknowledged = [] }: Story): readonly ToldWal[] {
   const reports = events.flatMap((event) => {
     const report = reportOf(event)

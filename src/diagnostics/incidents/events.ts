@@ -2,14 +2,13 @@ import type { JournalSteps, Position, Verdict } from '../../cluster/reports/jour
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
 
-/** What one member's journal holds. */
 export interface MemberJournal {
   readonly member: string
   readonly records: readonly CycleRecord[]
 }
 
 type KeyOf<T> = T extends unknown ? keyof T : never
-/** Details as a journal has them. Any version may have written it: each of them can be missing, or be something else. */
+/** The details of a step as read from a journal. Any release may have written them, so each field can be missing or have another type. */
 export type Told<T> = { readonly [K in KeyOf<NonNullable<T>>]?: Json }
 
 type Step<K extends keyof JournalSteps> = {
@@ -27,23 +26,20 @@ interface Considered {
   readonly detail: Told<{ readonly verdict: Verdict } & Position>
 }
 
-/** How a cycle ended; `what` is the rule, `text` the line of the log. */
+/** The result of a cycle. `what` names the rule, and `text` is the log line. */
 interface Result {
   readonly kind: 'result'
   readonly what: string
   readonly detail: Told<{ readonly text: string }>
 }
 
-/**
- * One thing that happened somewhere. Steps that this version does not know are among them as well: they match no name, and
- * are shown as they are.
- */
+/** One journal event of one member. A step that this release does not know is an event too. It matches no name, and is shown unchanged. */
 export type JournalEvent = (Step<'saw'> | Step<'asked'> | Step<'decided'> | Step<'did'> | Considered | Result) & {
   readonly at: number
   readonly member: string
-  /** The number of the member's record: tells what was one cycle. */
+  /** The number of the member's journal record. Events with the same member and number belong to one cycle. */
   readonly cycle: number
-  /** How the member's cycle before ended, and when at the earliest: repetitions are written down only once a minute. */
+  /** The result of the member's previous cycle. `until` is a lower bound, because the agent writes repeated cycles only once a minute. */
   readonly previous?: Pick<CycleRecord, 'rule' | 'until'> | undefined
 }
 
@@ -52,7 +48,7 @@ type StepOf<K extends keyof JournalSteps, W extends keyof JournalSteps[K]> = Ext
   { readonly kind: K; readonly what: W }
 >
 
-/** Whether an event is this step: the compiler knows the names, and then its details. */
+/** Tests for a step by its name, and narrows the type of its details. */
 export function isStep<K extends keyof JournalSteps, W extends keyof JournalSteps[K]>(
   event: JournalEvent,
   kind: K,
@@ -61,7 +57,7 @@ export function isStep<K extends keyof JournalSteps, W extends keyof JournalStep
   return event.kind === kind && event.what === what
 }
 
-/** Everything that members wrote down, merged by the clocks of the members. Results that are as the one before are left out. */
+/** Merges the journals in the order of the members' clocks. A result that repeats the previous one is left out. */
 export function mergedEvents(journals: readonly MemberJournal[]): readonly JournalEvent[] {
   return journals.flatMap(eventsOf).sort((one, other) => one.at - other.at)
 }
@@ -71,7 +67,7 @@ function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
     const [cycle, previous] = [record.number, records[i - 1]]
     const steps = record.entries.map(({ at, kind, what, detail: given }) => {
       const detail = isObject(given) ? given : {}
-      // What was found out later is told where it belongs.
+      // A step that the agent discovered later has its real time in `detail.at`, and is sorted by that time.
       return { at: numberOf(detail['at']) ?? at, member, cycle, previous, kind, what, detail } as JournalEvent
     })
     const isNews = record.rule !== previous?.rule || record.entries.some(({ what }) => what === 'start agent')

@@ -3,7 +3,7 @@ import { isStep, type JournalEvent, type MemberJournal, textOf } from './events.
 import { isTaking } from './leader-changes.ts'
 import { partOf } from './notable.ts'
 
-/** What a member was for a while. `busy`: neither leader nor a healthy follower. `down`: its agent ran no cycle, or does not answer. */
+/** A member's role during a period. `busy` is neither leader nor healthy follower. `down` means that its agent ran no cycle or does not answer. */
 export interface Stretch extends Span {
   readonly part: 'leads' | 'follows' | 'busy' | 'down'
 }
@@ -14,12 +14,12 @@ export interface Span {
   readonly until: number
 }
 
-/** Cycles are ten seconds apart; a member that was silent for longer had no agent, or no time. */
+/** Cycles are ten seconds apart by default. A longer gap than this means that the agent did not run or was starved. */
 const GAP_MS = 45_000
 
 /**
- * How a member spent the time, by its own journal, oldest first.
- * @param events of all members
+ * Returns a member's roles over time according to its own journal, oldest first.
+ * @param events the events of all members
  */
 export function laneOf({ member, records }: MemberJournal, events: readonly JournalEvent[]): readonly Stretch[] {
   const successions = events.filter((event) => isTaking(event) && event.member !== member)
@@ -27,7 +27,7 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
   for (const record of records) {
     const last = lane.at(-1)
     const part = partOf(record)
-    // A cycle that demotes has ended the leadership long before it ends itself.
+    // A demotion ends the leadership long before its cycle ends, so any role but the leader's begins at the start of the cycle.
     const from = Math.max(last?.until ?? 0, part === 'leads' ? record.at : record.at - record.tookMs)
     if (last) {
       const start = record.entries.find(({ what }) => what === 'start agent')
@@ -36,7 +36,7 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
       const lostMs = start && last.part === 'follows' ? Math.min(REWRITE_MS, Math.min(start.at, from) - last.until) : 0
       // A frozen leader learns of its successor late: drawn until then, it would look like split-brain.
       const next = last.part === 'leads' ? successions.find(({ at }) => at > last.until && at < from) : undefined
-      // A crashed leader held the lock in the time that its journal has lost, as the lane that the others infer shows.
+      // A crashed leader still held the lock during the cycles that its journal has lost. `inferredLane` draws it the same way.
       const until = start && next ? Math.min(next.at, last.until + REWRITE_MS) : last.until
       append(lane, { ...last, until })
       const gap = wasDown ? 'down' : next ? 'busy' : last.part
@@ -53,17 +53,17 @@ function append(lane: Stretch[], next: Stretch): void {
   else lane.push(next)
 }
 
-/** What the other members know of one whose journal cannot be read. */
+/** What the other members know about a member whose journal cannot be read. */
 export interface Hearsay {
   readonly events: readonly JournalEvent[]
   readonly lockOwner: string | null
-  /** What their journals cover. */
+  /** The period that their journals cover. */
   readonly known: Span
-  /** When its upstream measured its lag. */
+  /** The periods in which the member's upstream measured its lag. */
   readonly replicated: readonly Span[]
 }
 
-/** The lane of a lost member, from the journals of the others. Where they know nothing it has a gap. */
+/** Infers the lane of a lost member from the journals of the others. The lane has a gap where they know nothing. */
 export function inferredLane(member: string, { events, lockOwner, known, replicated }: Hearsay): readonly Stretch[] {
   const changes = events.flatMap((event) => {
     if (isTaking(event)) return [{ at: event.at, from: null, to: event.member }]
@@ -80,12 +80,12 @@ export function inferredLane(member: string, { events, lockOwner, known, replica
   const followed: Stretch[] = []
   for (const { from, until } of replicated)
     if (!led.some((one) => one.from < until && from < one.until))
-      // Samples join to within the rounding of their times.
+      // The margin joins consecutive samples, whose times are rounded.
       append(followed, { from: from - 50, until, part: 'follows' })
   return [...led, ...followed].sort((a, b) => a.from - b.from)
 }
 
-/** Continues a lane to the present. @param downSince `null`: the member answers */
+/** Continues a lane to the present. `downSince` is `null` if the member answers. */
 export function laneUntil(lane: readonly Stretch[], now: number, downSince: number | null): readonly Stretch[] {
   if (downSince === null) return lane.map((one, i) => (i === lane.length - 1 ? { ...one, until: now } : one))
   const before = lane.filter(({ from }) => from < downSince)

@@ -3,16 +3,16 @@ import { isStep, type JournalEvent, textOf } from './events.ts'
 import { isNotable, isWell, wasFollowing } from './notable.ts'
 import type { Request, Story } from './story.ts'
 
-/** After the lock was taken: promotion, and how the others came to follow. */
+/** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
 const CONSEQUENCE_MS = 60_000
-/** Looks at candidates so long before a request belong to it. */
+/** A check of the candidates up to this long before a request was accepted belongs to that request. */
 const LOOK_MS = 3000
-/** A release is written down when the DCS has answered, and by then a successor may have the lock. */
+/** A release of the lock is journalled when the DCS has answered, and by then a successor may have the lock. */
 const RELEASE_MS = 5000
-/** A request is carried out at once, or not at all. */
+/** A request is carried out at once or not at all, so an older request than this caused no change of leader. */
 const REQUEST_MS = 180_000
 
-/** The lock went to a member: as that member wrote down, or as others saw where its journal cannot be read. */
+/** A member acquired the lock. The event is from its own journal, or from another member's if its own cannot be read. */
 interface Taking {
   readonly at: number
   readonly member: string
@@ -29,12 +29,12 @@ export function isLoss(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'leader') && event.detail.to === null
 }
 
-/** Who lost the leader key, as another member saw it. */
+/** Returns the member that lost the leader key, if the event reports such a loss. */
 export function loserOf(event: JournalEvent): string | null {
   return isStep(event, 'saw', 'leader') && event.detail.to === null ? textOf(event.detail.from) : null
 }
 
-/** The store gave no usable answer: to a read, or to the leader that wanted to keep its key. */
+/** Whether the DCS gave no usable answer to a read or to a renewal of the leader lock. */
 export function isStoreSilent(event: JournalEvent): boolean {
   return (
     isStep(event, 'saw', 'store unreachable') ||
@@ -42,13 +42,16 @@ export function isStoreSilent(event: JournalEvent): boolean {
   )
 }
 
-/** A member gave the lock back, or its agent ended and did so. */
+/** Whether the member released the lock, either in a cycle or while its agent shut down. */
 export function isRelease(event: JournalEvent): boolean {
   if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.detail.releasedEarly === true
   return isStep(event, 'did', 'delete leader key') && event.detail.outcome === 'done'
 }
 
-/** What can have led to a story. What the former leader did when it came back is no reason; the cycle of its release is. */
+/**
+ * Returns the events that can have caused an incident. After the successor took the lock, only the cycle in which the former leader
+ * released it counts. What the former leader did when it came back is no cause.
+ */
 export function causesOf({ events, leaders, anchor }: Story): readonly JournalEvent[] {
   if (!leaders) return events
   const release = events.find(
@@ -70,7 +73,7 @@ function takingsIn(events: readonly JournalEvent[]): readonly Taking[] {
   return all.filter((one, i) => own.includes(one) || !isSameTaking(all[i - 1], one, events))
 }
 
-/** Several may have seen the same. It is another one if the member that saw it has seen that leader lose the key in between. */
+/** Several members may see the same acquisition. It is a new one only if the observer saw that leader lose the key in between. */
 function isSameTaking(
   previous: Taking | undefined,
   { at, member, event }: Taking,
@@ -82,7 +85,7 @@ function isSameTaking(
   return !events.some((one) => one.member === event.member && one.at > since && one.at <= at && loserOf(one) === member)
 }
 
-/** An agent that has just been started sees who leads: that is no change. */
+/** An agent that has just started records the current leader, which is no change of leader. */
 function isFirstLook(events: readonly JournalEvent[], look: JournalEvent): boolean {
   const before = events.findLast(
     (event) =>
@@ -93,14 +96,14 @@ function isFirstLook(events: readonly JournalEvent[], look: JournalEvent): boole
   return before !== undefined && isStep(before, 'did', 'start agent')
 }
 
-/** Each time another member, or the same one again, came to lead: with what led to it and what followed. */
+/** Returns an incident for each acquisition of the lock, even by the same member, with its causes and consequences. */
 export function leaderChanges(events: readonly JournalEvent[]): Story[] {
   const takings = takingsIn(events)
   const starts = takings.map((taking, i) => {
     const previous = takings[i - 1] ?? null
     const before = events.filter(({ at }) => at > (previous?.at ?? -1) && at <= taking.at)
     const former = formerLeader(before, previous)
-    // What it got over did not lead here.
+    // A fault from which the former leader had recovered is no cause of this change.
     const wellAt = before.findLast((event) => event.member === former && isWell(event))?.at ?? 0
     // The new leader writes down the request in the cycle in which it takes the lock.
     const { cycle, member } = taking.event
@@ -135,8 +138,8 @@ export function leaderChanges(events: readonly JournalEvent[]): Story[] {
 }
 
 /**
- * The request that led to a change: as the leader before accepted it, or as another member saw it while it raced. The agent
- * of the leader before is often stopped right after a switchover, and then its journal cannot be read.
+ * Finds the request that caused a change of leader, in the former leader's journal or in that of a member in the election. The former
+ * leader's agent is often stopped right after a switchover, and then its journal cannot be read.
  */
 function requestIn(
   before: readonly JournalEvent[],
@@ -144,7 +147,7 @@ function requestIn(
   former: string | null,
 ): { readonly request: Request; readonly askedBy: string | null; readonly from: number } | null {
   const accepted = before.findLast((event) => isStep(event, 'did', 'accept request') && event.member === former)
-  // A switchover that was under way when the hosts were lost did not lead here.
+  // If `matriarchctl recover` ran afterwards, the hosts were lost during the switchover, which therefore did not cause this change.
   if (
     accepted &&
     isStep(accepted, 'did', 'accept request') &&
@@ -178,13 +181,13 @@ function isRecovery(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'failover request') && event.detail.recovery === true
 }
 
-/** Of one that was planned long before nobody is found. */
+/** Finds no client for a switchover that was scheduled long before. */
 function switchoverAsker(before: readonly JournalEvent[], at: number): string | null {
   const isIt = (request: string): boolean => ['POST /switchover', 'POST /failover'].includes(request)
   return askerIn(before, { from: at - REQUEST_MS, until: Number.POSITIVE_INFINITY }, isIt)
 }
 
-/** While the others are still joining the new leader, something else has happened. */
+/** Whether the event begins a separate incident while the replicas are still joining the new leader. */
 function isAnotherMatter(event: JournalEvent, leader: string, former: string | null): boolean {
   if (loserOf(event) === leader) return true
   if (isStep(event, 'did', 'demote') && wasFollowing(event)) return true
@@ -200,8 +203,8 @@ function isAnotherMatter(event: JournalEvent, leader: string, former: string | n
 }
 
 /**
- * Who led before, as another member saw it go, else as the change before said. The last one that was seen to go: between two
- * takings that are known a member may have led whose journal has lost it.
+ * Returns the last member that was seen to lose the leader key, or else the winner of the previous change. The observed loss comes first,
+ * because a member whose journal lacks the event may have led between two known acquisitions.
  */
 function formerLeader(before: readonly JournalEvent[], previous: Taking | null): string | null {
   const seen = before.findLast(isLoss)

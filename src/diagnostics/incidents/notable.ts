@@ -1,6 +1,6 @@
 import type { JournalEvent } from './events.ts'
 
-/** Rules of a member at which all is well. */
+/** The cycle results of a healthy member. */
 const QUIET_RULES = ['leader-with-lock', 'following-leader', 'no-action', 'following-standby-leader']
 const QUIET_RESULTS = [
   ...QUIET_RULES,
@@ -15,13 +15,13 @@ export function isWell({ kind, what }: JournalEvent): boolean {
   return kind === 'result' && QUIET_RULES.includes(what)
 }
 
-/** Whether an event is told as a step of its own. */
+/** Whether an event gets a line of its own in an incident's timeline. */
 export function isNotable(event: JournalEvent): boolean {
   if (event.kind === 'result') return !QUIET_RESULTS.includes(event.what)
-  // These are told with what came of them.
+  // A REST request and the state of commit waits are reported with their effects.
   if (event.kind === 'saw') return event.what !== 'REST request' && event.what !== 'commits wait for a standby'
   if (event.kind !== 'asked') return true
-  // How far each member was is told where it was considered.
+  // The `considered` events already show each member's WAL position.
   if (event.what.startsWith('status of')) return false
   return event.what !== 'renew lock' || event.detail.answer !== 'done'
 }
@@ -39,12 +39,12 @@ const LEADS = [
 ]
 const FOLLOWS = ['following-leader', 'following-standby-leader', 'no-action', 'old-standby-leader']
 
-/** What a member was in a cycle that ended by this rule. */
+/** Returns a member's role in a cycle that ended with this rule. */
 export function partOf({ rule }: { readonly rule: string }): 'leads' | 'follows' | 'busy' {
   return LEADS.includes(rule) ? 'leads' : FOLLOWS.includes(rule) ? 'follows' : 'busy'
 }
 
-/** In the cycle before this event, its member was a replica at which all was well. */
+/** Whether the member was a healthy replica in the cycle before this event. */
 export function wasFollowing({ previous }: JournalEvent): boolean {
   return previous !== undefined && partOf(previous) === 'follows'
 }

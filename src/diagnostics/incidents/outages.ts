@@ -4,14 +4,14 @@ import { isNotable, isWell, partOf } from './notable.ts'
 import { isPromotion } from './reasons.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/** How the members look while they come back one by one. */
+/** The kinds of incident that members produce while they come back one by one. */
 const COMING_BACK: readonly StoryKind[] = ['start', 'crash', 'leaderless', 'refusal']
-/** Replicas follow so soon after the primary is back. */
+/** A replica that starts within this time after the primary is back still belongs to the outage. */
 const FOLLOW_MS = 30_000
 
 /**
- * The starts that ended a time in which no agent wrote its journal; none if `first` is not the earliest of such starts. The leader
- * must be among them: else it may have served its clients all the time.
+ * Returns the agent starts that ended a period in which no agent wrote its journal, provided that `first` is the earliest of them. The
+ * leader must be among them, because otherwise it may have served its clients all the time.
  */
 function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent): readonly JournalEvent[] {
   const members = new Set(events.filter(({ at }) => at < first.at).map(({ member }) => member))
@@ -21,7 +21,7 @@ function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent
   })
   const leader = starts.find(({ previous }) => previous && partOf(previous) === 'leads')
   if (starts.length < members.size || !starts.includes(first) || !leader) return []
-  // PostgreSQL outlives its agent in a pause, and for as long as the lease lasts.
+  // PostgreSQL outlives its agent in a pause and until the lease ends, so the new agent must have found it stopped.
   const found = events.find(
     (one) =>
       one.member === leader.member &&
@@ -31,7 +31,7 @@ function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent
   return found && isStep(found, 'saw', 'PostgreSQL is not running') ? starts : []
 }
 
-/** Tells a power cut of all members as one story, which includes the failover that may have ended it. */
+/** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
 export function withOutages(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   let all = stories
   for (const first of events.filter((event) => isStep(event, 'did', 'start agent'))) {
@@ -43,7 +43,7 @@ export function withOutages(stories: readonly Story[], events: readonly JournalE
     )
     const backAt = back?.at ?? Number.POSITIVE_INFINITY
     const change = all.find(({ leaders, anchor }) => leaders && anchor.at >= first.at && anchor.at <= backAt)
-    // A start or a crash after the primary was back is a part of it only for a member that was down as well.
+    // A start after the primary was back belongs to the outage only if that member was down as well.
     const parts = all.filter(
       (one) =>
         one === change ||
@@ -74,7 +74,7 @@ export function withOutages(stories: readonly Story[], events: readonly JournalE
   return all
 }
 
-/** A member whose journal cannot be read has taken over. */
+/** Whether the event shows that a member whose journal cannot be read has taken over. */
 function isLedByOther(event: JournalEvent, starts: readonly JournalEvent[]): boolean {
   const leader = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
   return leader !== null && !starts.some(({ member }) => member === leader)

@@ -166,7 +166,7 @@ const STRUCK_N1: MemberJournal = {
   ],
 }
 
-test('a leader whose journal does not say that it took the lock is the former leader all the same, and its strike the reason', () => {
+test("a member counts as the former leader even if its journal lacks the acquisition, and its lease guard's kill is the reason", () => {
   const n3: MemberJournal = {
     member: 'n3',
     records: [
@@ -179,7 +179,7 @@ test('a leader whose journal does not say that it took the lock is the former le
   assert.match(storyText(story as Story), /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard/m)
 })
 
-test('a strike of the lease guard, told by the next agent, stands where it happened and is the reason', () => {
+test('a kill by the lease guard, which the next agent reports, is shown at its real time and is the reason', () => {
   const [, story] = told(STRUCK_N1, N2)
   const text = storyText(story as Story)
   assert.match(text, /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard killed PostgreSQL/m)
@@ -188,7 +188,7 @@ test('a strike of the lease guard, told by the next agent, stands where it happe
   assert.match(text, /n1 {2}the lease guard killed PostgreSQL/)
 })
 
-test('a switchover names who asked for it, whichever member he asked', () => {
+test('a switchover names the client that requested it, whichever member received the request', () => {
   const n1 = (...before: TimedEntry[]): MemberJournal => {
     const accepted = step(10_100, 'did', 'accept request', { action: 'switchover', candidate: 'n2' })
     return { member: 'n1', records: [cycle(10_200, 'demoting-for-request', 'demoting', ...before, accepted)] }
@@ -296,7 +296,7 @@ test('what a former leader found when it came back is no reason for the failover
   assert.match(text, /gives up what only it has: WAL of timeline 1 from 0\/5000000 to 0\/60000A0, by pg_rewind/)
 })
 
-test('a leader that is lost without a successor is a story of its own, with the reason of each who stood back', () => {
+test("the loss of a leader without a successor is an incident of its own, with each member's reason for not running", () => {
   const standBack = (member: string, because: string): MemberJournal => ({
     member,
     records: [
@@ -351,7 +351,7 @@ test('a request that was dismissed is not buried under the start of an agent', (
   assert.match(storyText(stories[1] as Story), /Why: n1 dismissed a request: no healthy members found\./)
 })
 
-/** The winner of a switchover from n1, whose agent was stopped afterwards: nothing can be read there. */
+/** The journal of the winner of a switchover from n1. The agent of n1 was stopped afterwards, so its journal cannot be read. */
 const SWITCHED: MemberJournal = {
   member: 'n2',
   records: [
@@ -374,7 +374,7 @@ test('a switchover is told as one after the agent of the old leader was stopped:
   assert.doesNotMatch(text, /did not renew|Up to/)
 })
 
-test('the promotion after matriarchctl recover is a disaster recovery, and a manual failover is none', () => {
+test('the promotion after matriarchctl recover is called a disaster recovery, and a manual failover is not', () => {
   const after = (request: TimedEntry['detail']): string => {
     const steps = [
       step(10_000, 'saw', 'leader', LOST('n1')),
@@ -391,7 +391,7 @@ test('the promotion after matriarchctl recover is a disaster recovery, and a man
   assert.match(after({ member: 'n2' }), /^Failover at .*\n {2}Why: A failover from n1 to n2 was asked for/)
 })
 
-test('an agent that was started and sees who leads has seen no failover', () => {
+test('no failover is reported when an agent starts and sees the current leader', () => {
   const n3: MemberJournal = {
     member: 'n3',
     records: [
@@ -410,7 +410,7 @@ test('an agent that was started and sees who leads has seen no failover', () => 
   )
 })
 
-test('an outage of the store is what matters, not the start of an agent after it; neither is glued to the other', () => {
+test('a DCS outage stays the main incident when an agent starts after it, and the two are not merged', () => {
   const db3: MemberJournal = {
     member: 'db3',
     records: [
@@ -451,7 +451,7 @@ test('an outage of the store is what matters, not the start of an agent after it
   assert.match(storyText(main), /Why: db3 got no answer from the DCS, .* \(1 of 3 voters answers\)\./)
 })
 
-test('a step of a newer agent is shown as it is', () => {
+test('an unknown step of a newer agent is shown unchanged', () => {
   const n1: MemberJournal = {
     member: 'n1',
     records: [
@@ -468,7 +468,7 @@ test('a step of a newer agent is shown as it is', () => {
   assert.match(storyText(told(n1)[0] as Story), /n1 {2}did sing a song \(verses 3\)\n.*n1 {2}saw constructor$/m)
 })
 
-test('a primary that kept its key through an outage of the store is told until it is a primary again', () => {
+test('the demotion of a primary that kept its key through a DCS outage lasts until it is a primary again', () => {
   const db1: MemberJournal = {
     member: 'db1',
     records: [
@@ -513,7 +513,7 @@ test('a primary that kept its key through an outage of the store is told until i
   assert.match(text, /Took 1 min 31 s: until db1 was a primary again$/m)
 })
 
-test('what happened to a member before it led is another story than what ended its lead', () => {
+test('the start of a member, its bootstrap and its demotion are separate incidents', () => {
   const db1: MemberJournal = {
     member: 'db1',
     records: [
@@ -546,7 +546,7 @@ test('what happened to a member before it led is another story than what ended i
   assert.equal(lastThatMatters(stories)?.kind, 'demotion')
 })
 
-test('a primary that takes the lock again in another store has had no failover', () => {
+test('no failover is reported when a running primary takes the lock again in another DCS', () => {
   const taken = (at: number) =>
     cycle(at + 20, 'acquired-lock', 'acquired', step(at, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 }))
   const story = told({
@@ -556,7 +556,7 @@ test('a primary that takes the lock again in another store has had no failover',
   assert.match(storyText(story as Story), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
 })
 
-test('a server that was adopted has had no failover', () => {
+test('no failover is reported when a running server is adopted', () => {
   const text = 'acquired session lock as a leader'
   const entry = step(100, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 })
   const [story] = told({ member: 'n1', records: [cycle(120, 'acquired-lock', text, entry)] })
@@ -658,7 +658,7 @@ test('a rewind that ends minutes after the failover is no new crash, and a later
   }
 })
 
-test('a release is the reason also where the successor took the lock before it was written down', () => {
+test('a release of the lock is the reason even if the successor took the lock before the release was journalled', () => {
   const released = step(60_050, 'did', 'delete leader key', { outcome: 'done' })
   const text = headline(N2, {
     member: 'n1',
@@ -724,7 +724,7 @@ test('a full Raft disk is named as the reason, and a problem that costs no role 
   )
 })
 
-test('a promotion that had to wait for a cycle is not the rule of a failover', () => {
+test('a failover names the rule of the promotion, not that of a cycle in which the promotion was postponed', () => {
   const taken = [step(60_000, 'saw', 'leader', LOST('n1')), step(60_020, 'asked', 'acquire lock', GOT)]
   const records = [
     cycle(60_100, 'promotion-postponed-votes', 'wait', ...taken),

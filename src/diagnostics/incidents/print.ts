@@ -59,7 +59,7 @@ interface Step {
   readonly text: string
 }
 
-/** Steps in order; what a member says again and again is told once. */
+/** Returns the steps in order. A step that a member repeats is shown once. */
 function steps(story: Story): Step[] {
   const told = new Map<string, string>()
   return story.events.flatMap((event) => {
@@ -71,15 +71,14 @@ function steps(story: Story): Step[] {
   })
 }
 
-/** What goes without saying where the whole story is told. */
+/** Whether the event adds nothing to the rest of the incident's timeline. */
 function isPlain(event: JournalEvent, { leaders }: Story): boolean {
   const { kind, member } = event
   if (isStep(event, 'saw', 'leader')) return textOf(event.detail.to) === member
-  // How the losers of a race voted decides nothing: their result says that they lost.
+  // The verdicts of the members that lost the election decided nothing, and their results already say that they lost.
   return kind === 'considered' && leaders !== null && member !== leaders.after && member !== leaders.before
 }
 
-/** A story in words. */
 export function storyText(story: Story): string {
   const rule = decidingRule(story)
   const width = Math.max(0, ...story.events.map(({ member }) => member.length))
@@ -103,7 +102,7 @@ export function storyText(story: Story): string {
   return `${lines.join('\n')}\n`
 }
 
-/** The same as a document. Times are ISO 8601. */
+/** Returns the incident as JSON, with times in ISO 8601. */
 export function storyDocument(story: Story): JsonObject {
   return {
     kind: story.kind,

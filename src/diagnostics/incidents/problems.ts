@@ -3,7 +3,7 @@ import { isStep, type JournalEvent, textOf } from './events.ts'
 import { causesOf } from './leader-changes.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/** A member can lose its role or its server by these. */
+/** These problems can cost a member its role or stop its server. */
 const DISABLING: readonly string[] = [
   'raft_storage',
   'disk_full',
@@ -19,7 +19,7 @@ function disablingTexts(event: JournalEvent | undefined): readonly string[] {
   return texts.flatMap((text, i) => (DISABLING.includes(textOf(codes[i]) ?? '') ? (textOf(text) ?? []) : []))
 }
 
-/** A problem is written down when it begins, which may be long before it costs the member its role. */
+/** Adds a member's standing problems to its incident. A problem is journalled when it begins, which may be long before it costs the role. */
 export function withStandingProblems(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   return stories.map((story) => {
     if (!EXPLAINED.includes(story.kind)) return story
@@ -34,7 +34,7 @@ export function withStandingProblems(stories: readonly Story[], events: readonly
   })
 }
 
-/** What the member whose part changed said was wrong with it, as sentences. */
+/** Returns a sentence for each disabling problem that the incident's member reported. */
 export function problemWords(story: Story): readonly string[] {
   if (!EXPLAINED.includes(story.kind) || story.request) return []
   const own = causesOf(story).filter(({ member }) => member === story.subject)

@@ -12,14 +12,14 @@ import { stallReason } from './stalls.ts'
 import { actionText, aimed, stepWords } from './step-words.ts'
 import type { Outage, Story } from './story.ts'
 
-/** Why it happened, and what held it up. */
+/** Explains why the incident happened, and what delayed it. */
 export function reasonWords(story: Story): string {
   const stall = stallReason(story)
   const cause = stall !== null && !story.request ? [stall] : [firstSign(story), ...(stall === null ? [] : [stall])]
   return [...new Set([...cause, ...problemWords(story), ...obstacles(story)])].join(' ')
 }
 
-/** What blocked a stop or a promotion. A shutdown reports each thing that it waits for: the last one held it up. */
+/** Explains what blocked a stop or a promotion. A shutdown reports each thing that it waits for, and the last one is what delayed it. */
 function obstacles({ events, subject }: Story): readonly string[] {
   const problems = events.flatMap((event) =>
     event.member === subject && isStep(event, 'saw', 'problems') && Array.isArray(event.detail.texts)
@@ -34,7 +34,7 @@ function obstacles({ events, subject }: Story): readonly string[] {
   ]
 }
 
-/** In one sentence. Where the journal that would know cannot be read, it says "may". */
+/** Names the first cause of an incident. The text says "may" if the journal that would prove it cannot be read. */
 function firstSign(story: Story): string {
   const { leaders, subject, request, anchor } = story
   const plan = planOf(anchor)
@@ -72,7 +72,7 @@ function outageWords({ from, subject, request, leaders }: Story, { members, star
   return `${down} ${cause}${manual}${backAt === null ? ' No journal shows a primary since then.' : ''}`
 }
 
-/** The leader was shut down and gave its lock back, as in a reboot: nothing has failed. */
+/** Whether the leader was shut down and released its lock, as in a reboot. Nothing has failed then. */
 export function isCleanHandover(story: Story): boolean {
   const { kind, leaders, request, outage } = story
   if (kind !== 'failover' || !leaders || request || outage) return false
@@ -86,7 +86,7 @@ function isLossAfterShutdown(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'leader') && event.detail.wasShutDown === true
 }
 
-/** A server that was adopted, or whose agent was exchanged or moved to another store: nothing has failed. */
+/** Whether a running primary took the lock, as after an adoption, a change of agent or a move to another DCS. Nothing has failed then. */
 export function isTakenOverRunning(story: Story): boolean {
   const { kind, leaders, events } = story
   if (kind !== 'failover' || !leaders || story.outage || decidingRule(story)?.rule !== 'acquired-lock') return false
@@ -95,12 +95,12 @@ export function isTakenOverRunning(story: Story): boolean {
   )
 }
 
-/** No other member has led, and only the missing journal would tell why the key was gone. */
+/** Whether the same member took the lock again, and only its unreadable journal could explain why the key was gone. */
 export function isRegainedUnseen({ kind, leaders, outage, request, isFormerSilent }: Story): boolean {
   return kind === 'failover' && !outage && !request && isFormerSilent && leaders?.before === leaders?.after
 }
 
-/** What the member whose part changed says itself. */
+/** Returns the cause that the journal of the incident's own member shows. */
 function ofMember(member: string | null, events: readonly JournalEvent[], story: Story): string | null {
   const { kind } = story
   const own = events.filter((event) => event.member === member)
@@ -120,7 +120,7 @@ function ofMember(member: string | null, events: readonly JournalEvent[], story:
   const stopped = own.find((event) => isStep(event, 'saw', 'PostgreSQL is not running'))
   if (stopped && isStep(stopped, 'saw', 'PostgreSQL is not running')) {
     const wasPrimary = stopped.detail.holdsLock === true
-    // Its agent may have stopped it, as for a rewind.
+    // The agent may have stopped a standby leader itself, as for a rewind, so the text does not claim a crash.
     if (wasPrimary && stopped.detail.role === 'standby_leader')
       return `PostgreSQL of the standby leader ${member} was not running. ${releaseWords(own, story) ?? ''}`.trim()
     const isWithAgent = own.some((event) => isStep(event, 'did', 'start agent') && event.cycle === stopped.cycle)
@@ -139,7 +139,7 @@ function isUnaskedPromotion(event: JournalEvent): boolean {
   return event.kind === 'result' && event.what === 'demote-no-lock' && wasFollowing(event)
 }
 
-/** The agent itself set out to stop its primary. If the stop then outlasted the lease, that is not the cause. */
+/** Returns the reason if the agent began to stop its primary on purpose. A lease that ended during that stop is not the cause. */
 function onPurpose(own: readonly JournalEvent[]): string | null {
   for (const event of own) {
     if (isStep(event, 'did', 'accept request'))
@@ -152,7 +152,7 @@ function onPurpose(own: readonly JournalEvent[]): string | null {
   return null
 }
 
-/** A lock that was released did not expire: the rule of that cycle says why. */
+/** Explains a lock that was released and did not expire, by the rule of the releasing cycle. */
 function releaseWords(own: readonly JournalEvent[], { events }: Story): string | null {
   const released = own.find(isRelease)
   if (!released) return null
@@ -164,7 +164,7 @@ function releaseWords(own: readonly JournalEvent[], { events }: Story): string |
   return `${released.member} released the leader lock${result ? `: ${stepWords(result)}` : ''}.`
 }
 
-/** What others saw of a leader that was gone. */
+/** Explains the loss of the leader key from what the other members saw. */
 function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): string | null {
   const gone = events.find(isLoss)
   if (!gone || !isStep(gone, 'saw', 'leader')) return null
@@ -178,7 +178,7 @@ function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): 
     : `${leader} did not renew ${lease}: its agent, its host or its connection to the DCS was gone.`
 }
 
-/** The rule by which it was decided, with its words: how the very cycle ended in which it happened. */
+/** Returns the rule and the log line of the cycle that decided the incident. */
 export function decidingRule({ anchor, events, leaders }: Story): {
   readonly member: string
   readonly rule: string
@@ -188,12 +188,12 @@ export function decidingRule({ anchor, events, leaders }: Story): {
     (event) =>
       event.kind === 'result' &&
       event.member === anchor.member &&
-      // Of a change of the leader that is seen from outside only there is no rule.
+      // If only other members saw the change of leader, its rule is unknown.
       (!leaders || isTaking(anchor)) &&
       (event.cycle === anchor.cycle || (leaders !== null && event.at >= anchor.at)) &&
       isNotable(event),
   )
-  // Waiting for a cycle before the promotion decided nothing.
+  // A cycle that postponed the promotion decided nothing.
   const chosen = results.find(({ what }) => !what.startsWith('promotion-postponed')) ?? results[0]
   if (!chosen || isLoss(anchor) || planOf(anchor)) return null
   return {
@@ -203,12 +203,12 @@ export function decidingRule({ anchor, events, leaders }: Story): {
   }
 }
 
-/** The end of a promotion that worked. */
+/** Whether the event is the end of a successful promotion. */
 export function isPromotion(event: JournalEvent): boolean {
   return isStep(event, 'did', 'promote') && event.detail.outcome === 'promoted'
 }
 
-/** The action may end while PostgreSQL is still in recovery: that is no new primary yet. */
+/** The promote action may end while PostgreSQL is still in recovery. The step `promotion finished` then marks the new primary. */
 function endOfPromotion(events: readonly JournalEvent[]): JournalEvent | undefined {
   const attempt = events.findLast((event) => isStep(event, 'did', 'promote'))
   if (attempt && !isPromotion(attempt)) return events.find((event) => isStep(event, 'saw', 'promotion finished'))
@@ -219,7 +219,7 @@ function endOfPromotion(events: readonly JournalEvent[]): JournalEvent | undefin
 export interface StoryTime {
   readonly what: string
   readonly ms: number
-  /** Nobody wrote down how long it was. */
+  /** No journal has the exact duration, so `ms` is an upper bound. */
   readonly isLimit?: true
 }
 
@@ -234,7 +234,7 @@ export function storyTimes(story: Story): readonly StoryTime[] {
   const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
   const gone = events.find(isLoss)
   const ttlMs = gone && isStep(gone, 'saw', 'leader') ? numberOf(gone.detail.ttlMs) : null
-  // A key that was given back in good order made nobody wait.
+  // The members waited for the lease to end only if the key was neither released nor revoked.
   if (leaders && !request && !wasReleased && gone?.at === from && ttlMs !== null && revocationWords(events) === null)
     times.push({
       what: `before that, waiting for the lease of ${leaders.before ?? 'the leader'} to end`,

@@ -5,18 +5,18 @@ import { isStoreSilent } from './leader-changes.ts'
 import { duration, stepWords } from './step-words.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/** Stalls that begin so close to each other are one incident: a standby's disk hangs, and commits wait for it. */
+/** Stalls that begin within this time are one incident, as when a standby's disk hangs and commits wait for that standby. */
 const TOGETHER_MS = 30_000
 /** A stall ends when the server is stopped for it, a moment before the demotion is in the journal. */
 const ENDED_BY_MS = 2_000
-/** A primary can lose its role by these. */
+/** These stalls can cost a primary its role. */
 const DISABLING = ['disk_stalled', 'not_responding', 'login_fails', 'unreachable', 'wal_stalled']
 const LOST_ROLE: readonly StoryKind[] = ['failover', 'demotion', 'leaderless']
 
 /** One stall of one member. */
 interface Episode {
   readonly began: JournalEvent
-  /** `null`: it lasts, as far as the journal tells. */
+  /** `null` if the journal shows no end. */
   readonly ended: JournalEvent | null
   /** When the fault began, which is before the agent recognized it. */
   readonly from: number
@@ -48,7 +48,7 @@ function episodesIn(events: readonly JournalEvent[]): readonly Episode[] {
 /** Each stall joins the change of primary that it caused or accompanied; the others become stories of their own. */
 export function withStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   const all = [...stories]
-  // Causes first: they move the beginning of their stories, and so decide what else belongs there.
+  // Disabling stalls come first, because they move the beginning of their incidents and so decide which other stalls belong there.
   for (const episode of episodesIn(events).toSorted((a, b) => Number(b.isDisabling) - Number(a.isDisabling))) {
     const story = all.find((one) => isCauseOf(episode, one)) ?? all.findLast((one) => accompanies(episode, one))
     if (story) all[all.indexOf(story)] = joined(story, episode, events)
@@ -57,7 +57,7 @@ export function withStalls(stories: readonly Story[], events: readonly JournalEv
   return [...all, ...dcsStalls(all, events)]
 }
 
-/** Times without the DCS that no other story tells, because the primary outlasted them. */
+/** Returns the DCS outages that no other incident reports, because the primary outlasted them. */
 function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   const runs: [JournalEvent, ...JournalEvent[]][] = []
   for (const event of events.filter(isStoreSilent)) {
@@ -127,7 +127,7 @@ function isReaction(event: JournalEvent): boolean {
   )
 }
 
-/** The stalls that a story is about, or that cost the primary its role; `null`: there were none. */
+/** Describes the stalls that an incident is about or that cost the primary its role. Returns `null` if there were none. */
 export function stallReason(story: Story): string | null {
   if (isStoreSilent(story.anchor))
     return `${namesText([...new Set(story.events.map(({ member }) => member))].sort())} got no answer from the DCS.`

@@ -4,7 +4,7 @@ import { blockerWords, causeWords } from '../stall-words.ts'
 import { type JournalEvent, numberOf, type Told, textOf } from './events.ts'
 import { isNotable } from './notable.ts'
 
-/** Words for each step that the journal can hold: one that is missing here does not compile. */
+/** The text for each step that the journal can hold. A missing step is a compile error. */
 type StepWords = {
   readonly [K in keyof JournalSteps]: {
     readonly [W in keyof JournalSteps[K]]: (detail: Told<JournalSteps[K][W]>) => string
@@ -141,7 +141,7 @@ const WORDS: StepWords = {
   },
 }
 
-/** One step of a story; `null`: nothing to say of it. */
+/** Returns the text of one step, or `null` if the step is not shown. */
 export function stepWords(event: JournalEvent): string | null {
   if (!isNotable(event)) return null
   if (event.kind === 'result') return `${textOf(event.detail.text) ?? event.what} [rule ${event.what}]`
@@ -152,7 +152,7 @@ export function stepWords(event: JournalEvent): string | null {
   return Object.hasOwn(words, what) ? (words[what]?.(detail) ?? null) : unknownStep(kind, what, detail)
 }
 
-/** Of a newer agent: as it is. */
+/** A step that only a newer agent knows is shown unchanged. */
 function unknownStep(kind: string, what: string, detail: JsonObject): string {
   const shown = Object.entries(detail).map(([key, value]) => `${key} ${plain(value)}`)
   return `${kind} ${what}${shown.length === 0 ? '' : ` (${shown.join(', ')})`}`
@@ -189,7 +189,7 @@ function stopped(outcome: Json | undefined): string {
   return outcome === 'stopped' ? 'stopped PostgreSQL' : `did not stop PostgreSQL: ${plain(outcome)}`
 }
 
-/** Older agents give the words of the log as `action`. */
+/** Older agents write no `text`, and put the log's wording into `action`. */
 export function actionText({ text, action }: Told<{ readonly action: string; readonly text: string }>): string {
   return textOf(text) ?? textOf(action) ?? 'something'
 }
@@ -207,7 +207,7 @@ export function askerWords({ by, from }: Told<{ readonly by: string | null; read
   return `${textOf(by) ?? 'an unknown client'} at ${textOf(from) ?? 'an unknown address'}`
 }
 
-/** As PostgreSQL prints it. */
+/** Formats an LSN as PostgreSQL does. */
 function position(lsn: number | null): string {
   if (lsn === null) return '?'
   const [high, low] = [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32]
@@ -244,7 +244,7 @@ export function verdictWords(detail: Extract<JournalEvent, { readonly kind: 'con
   return Object.hasOwn(words, verdict) ? (words[verdict]?.(bytes, numberOf(detail.timeline)) ?? verdict) : verdict
 }
 
-/** ` from db1 to db2`, as far as known. */
+/** Returns text such as ` from db1 to db2`, without a name that is unknown. */
 export function aimed(leader: Json | undefined, candidate: Json | undefined): string {
   const from = textOf(leader)
   const to = textOf(candidate)

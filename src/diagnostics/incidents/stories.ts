@@ -11,10 +11,10 @@ import { isPromotion } from './reasons.ts'
 import { withStalls } from './stalls.ts'
 import type { Story, StoryKind } from './story.ts'
 
-/** Smaller things of one member so close to each other are one story. */
+/** Minor events of one member within this time form one incident. */
 const TOGETHER_MS = 30_000
 
-/** Finds what is worth telling, oldest first. */
+/** Finds the incidents in the merged journals, oldest first. */
 export function findStories(events: readonly JournalEvent[]): readonly Story[] {
   const changes = leaderChanges(events)
   const isTold = ({ at }: JournalEvent): boolean => changes.some(({ from, until }) => at >= from && at <= until)
@@ -29,8 +29,8 @@ export function findStories(events: readonly JournalEvent[]): readonly Story[] {
 }
 
 /**
- * A server that has not run since its agent was started, or demoted it, has not crashed, however long its recovery or rewind takes.
- * It is news only where the member has the lock, because then the cluster has no primary.
+ * Returns the sightings of a stopped server that are no crash, because it has not run since its agent started or demoted it. Its recovery
+ * or rewind may take any time. The lock holder's stop is never expected, because the cluster then has no primary.
  */
 function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEvent> {
   const down = new Set<string>()
@@ -47,7 +47,7 @@ function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEven
   return expected
 }
 
-/** What the operator wants to know: the last story, but not that an agent ended or was started, as after an outage. */
+/** Returns the last incident that a DBA cares about. It skips an agent's start or shutdown, which often follows an outage. */
 export function lastThatMatters(stories: readonly Story[]): Story | null {
   const telling = stories.filter(({ kind }) => kind !== 'start' && kind !== 'shutdown')
   // A DCS timeout without consequences must not hide the failover before it.
@@ -56,7 +56,7 @@ export function lastThatMatters(stories: readonly Story[]): Story | null {
   return (last && isStoreSilent(last.anchor) ? grave : null) ?? last ?? stories.at(-1) ?? null
 }
 
-/** A member declined to lead. Its reason advises for a cluster without a primary, and is outdated once there is one. */
+/** Whether a member declined to lead. Its reason gives advice for a cluster without a primary, and is outdated once there is one. */
 export function isAboutStandingBack({ kind, anchor }: Story): boolean {
   return kind === 'refusal' && isStep(anchor, 'decided', 'stand back')
 }
@@ -71,7 +71,7 @@ export function overtakenWords(leader: string | null): string {
 }
 
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
-/** What a smaller story can be named after. */
+/** The steps that can name a minor incident, with the kind that each gives it. */
 const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
   saw: {
     'lease guard struck': 'demotion',
@@ -89,7 +89,7 @@ const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; read
     'open new cluster': 'bootstrap',
   },
 }
-/** Of several things that happened together the last one in this list gives the story its name. */
+/** If several events happened together, the kind that comes last in this list names the incident. */
 const WEIGHT: readonly StoryKind[] = [
   'refusal',
   'start',
@@ -101,7 +101,7 @@ const WEIGHT: readonly StoryKind[] = [
   'leaderless',
 ]
 
-/** `null`: nothing worth a story. */
+/** Returns `null` if the event is no incident. */
 function smallKind(event: JournalEvent): StoryKind | null {
   if (isLoss(event)) return 'leaderless'
   if (isStep(event, 'did', 'dismiss request') && event.detail.because === null) return null
@@ -111,7 +111,7 @@ function smallKind(event: JournalEvent): StoryKind | null {
   return Object.hasOwn(kinds, event.what) ? (kinds[event.what] ?? null) : null
 }
 
-/** A restart begins so soon after it was asked for. */
+/** A restart begins within this time after its request. */
 const ASKED_MS = 10_000
 
 interface Group {
@@ -130,7 +130,7 @@ function smallStories(
     const group = groups.findLast(
       (one) =>
         belongsTo(anchor, one) &&
-        // What lies before a change of the leader and what lies behind it are two things.
+        // Events before and after a change of leader are separate incidents.
         !changes.some(({ from }) => from > (one.anchors.at(-1)?.at ?? 0) && from < anchor.at),
     )
     if (group) group.anchors.push(anchor)
@@ -138,7 +138,7 @@ function smallStories(
   }
   return groups.map(({ subject, anchors }): Story => {
     const first = anchors[0] as JournalEvent
-    // A server that a new agent finds stopped went down with the agent before, or was not to run.
+    // If a new agent finds its server stopped, the server went down with the previous agent or was not meant to run.
     const isOfAgent = isStep(first, 'did', 'start agent') || isStep(first, 'did', 'stop PostgreSQL for shutdown')
     const isNoCrash = (one: JournalEvent): boolean =>
       expected.has(one) ||
@@ -147,13 +147,13 @@ function smallStories(
     const anchor = telling.reduce((one, other) => (weight(other) > weight(one) ? other : one))
     const kind = smallKind(anchor) ?? 'restart'
     const last = anchors.at(-1) ?? anchor
-    // A primary that lost the store keeps its key, and is promoted again when the store is back.
+    // A primary that lost the DCS keeps its key, and is promoted again when the DCS is back.
     const again =
       kind === 'demotion'
         ? events.find((one) => one.at > last.at && one.member === subject && isPromotion(one))
         : undefined
     const limit = Math.max(last.at + TOGETHER_MS, again?.at ?? 0)
-    // What others did at the same time is another matter, but for the loss of a leader: that is everybody's.
+    // The events of other members belong to the incident only if the leader was lost, which concerns them all.
     const near = events.filter(
       ({ at, member }) => at >= first.at - 1000 && at <= limit && (kind === 'leaderless' || member === subject),
     )
@@ -173,7 +173,7 @@ function smallStories(
   })
 }
 
-/** The page asks any member to have another one restarted: that one writes down who it was. */
+/** The dashboard can restart a member through any other member, and then that other member's journal names the client. */
 function restartAsker(events: readonly JournalEvent[], { at, member: restarted }: JournalEvent): string | null {
   const lately = { from: at - ASKED_MS, until: at }
   return (
@@ -191,8 +191,8 @@ function isRequest(event: JournalEvent): boolean {
 }
 
 /**
- * Whether something belongs to what came before it: it happened to the same member, or a member stood back while there was no
- * leader. A request that was refused only belongs to others like it.
+ * Whether an event continues a group. It does if it concerns the same member, or if a member declined to lead while there was no leader. A
+ * refused request is grouped only with other refused requests.
  */
 function belongsTo(anchor: JournalEvent, { subject, anchors }: Group): boolean {
   const last = anchors.at(-1)

@@ -16,42 +16,42 @@ export type StoryKind =
   | 'restore'
   /** A server made no progress for a while, and kept its role. */
   | 'stall'
-  /** The leader was lost, and nobody took over. */
+  /** The leader was lost, and no member took over. */
   | 'leaderless'
   /** All members were down, and the leader came back as the leader. */
   | 'outage'
 
-/** Something that happened to the cluster, with everything that belongs to it. */
+/** An incident with all its journal events, as `matriarchctl why` reports it. */
 export interface Story {
   readonly kind: StoryKind
-  /** The first event of it, milliseconds since 1970. */
+  /** The time of the first event, in milliseconds since 1970. */
   readonly from: number
   readonly until: number
-  /** Whose part changed. */
+  /** The member whose role or state changed. */
   readonly subject: string
-  /** Who led before, and who leads after; for a change of the leader. */
+  /** The former and the new leader, or `null` if the incident is no change of leader. */
   readonly leaders: { readonly before: string | null; readonly after: string } | null
-  /** What the story is named after: the lock was taken, the server was found stopped. */
+  /** The event that gives the incident its kind, such as the acquisition of the lock or the discovery of a stopped server. */
   readonly anchor: JournalEvent
-  /** The operator's wish that led to a change of the leader. */
+  /** The switchover or failover request that caused the change of leader. */
   readonly request: Request | null
-  /** Who wanted it; `null`: nobody, or nobody wrote it down, as where a request was written to the store. */
+  /** The client that sent the request. It is `null` without a request, or if no journal names one, as when it was written to the DCS. */
   readonly askedBy: string | null
-  /** The journal of the leader before cannot be read, so what happened to it is a guess. */
+  /** The former leader's journal cannot be read, so what happened to it is a guess. */
   readonly isFormerSilent: boolean
   readonly events: readonly JournalEvent[]
-  /** It began with all members down. */
+  /** Set if the incident began with all members down. */
   readonly outage?: Outage
-  /** Its steps that saved commits which were still waiting for a synchronous standby. */
+  /** The steps that saved diverged commits which were still waiting for a synchronous standby. */
   readonly unacknowledged?: readonly JournalEvent[]
 }
 
 export interface Outage {
-  /** Those whose journals can be read. */
+  /** The members whose journals can be read. */
   readonly members: readonly string[]
-  /** The first of their agents ran again. */
+  /** When the first of their agents started again. */
   readonly startedAt: number
-  /** `null`: no journal shows a primary since. */
+  /** When there was a primary again, or `null` if no journal shows one. */
   readonly backAt: number | null
 }
 
@@ -59,6 +59,6 @@ export interface Request {
   readonly at: number
   readonly action: 'switchover' | 'failover'
   readonly candidate: string | null
-  /** The failover is that of `matriarchctl recover`. */
+  /** `matriarchctl recover` requested this failover. */
   readonly isRecovery?: boolean
 }

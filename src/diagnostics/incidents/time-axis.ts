@@ -20,8 +20,8 @@ const STEPS_S = [
 const TICKS_MAX = 8
 
 /**
- * Round times of day within a span. `isMajor`: every second one, for a narrow screen.
- * @param offsetMs of the reader's time zone from UTC
+ * Returns round times of day within a span. Every second tick is major, so that a narrow screen can show fewer.
+ * @param offsetMs the offset of the reader's time zone from UTC
  */
 export function ticksIn({ from, until }: Span, offsetMs: number): readonly { at: number; isMajor: boolean }[] {
   const fitting = STEPS_S.find((seconds) => (until - from) / (seconds * 1000) <= TICKS_MAX)
@@ -32,7 +32,7 @@ export function ticksIn({ from, until }: Span, offsetMs: number): readonly { at:
   return ticks
 }
 
-/** An incident with its surroundings. The first sign of a lost leader is the end of its lease, `ttl` after the loss. */
+/** Widens an incident's span by a margin. It begins `ttl` earlier, because the first sign of a lost leader is the end of its lease. */
 export function spanAround({ from, until }: Span, ttlMs: number): Span {
   const margin = Math.max(15_000, (until - from) / 4)
   return { from: from - ttlMs - margin, until: until + margin }

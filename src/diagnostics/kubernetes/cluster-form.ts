@@ -1,6 +1,6 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
-/** What the form of `kubectl matriarch ui` asks for, as it was typed. A ticked box is `on`. */
+/** The values of the form of `kubectl matriarch ui`, as typed. A ticked box has the value `on`. */
 export type ClusterForm = Readonly<Record<keyof typeof FORM_FIELDS, string>>
 
 interface FormField {
@@ -21,7 +21,7 @@ const RANGE = `((${BYTE}\\.){3}${BYTE}/(3[0-2]|[12]?\\d)|[0-9a-f]{0,4}(:[0-9a-f]
 const LABEL = '[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?'
 const whole = (source: string): RegExp => new RegExp(`^(${source})$`)
 
-/** Those of the usual image, for when the operator does not tell which its image has. */
+/** The versions in the standard image. They are offered if the operator does not report those of its own image. */
 export const POSTGRESQL_VERSIONS: readonly string[] = ['18', '17', '16', '15', '14']
 
 /** The kinds of backup storage, each with the fields that it needs and the keys of its Secret. */
@@ -128,7 +128,7 @@ export const FORM_FIELDS = {
 
 const KEYS = Object.keys(FORM_FIELDS) as (keyof ClusterForm)[]
 
-/** What is missing has its initial value. */
+/** A missing field gets its initial value. */
 export function readForm(document: Json | undefined): ClusterForm {
   const given = isObject(document) ? document : {}
   const textOf = (key: keyof ClusterForm): string => {
@@ -140,7 +140,7 @@ export function readForm(document: Json | undefined): ClusterForm {
 
 const OF_STORAGES: readonly string[] = Object.values(BACKUP_STORAGES).flatMap(({ fields }) => fields)
 
-/** @param versions in the operator's image; none: not known @returns by field; empty: the form can be sent */
+/** Returns an error for each invalid field. `versions` are those in the operator's image, and empty if they are unknown. */
 export function formProblems(form: ClusterForm, versions: readonly string[]): ReadonlyMap<keyof ClusterForm, string> {
   const asked: readonly string[] = storageOf(form).fields
   const expectation = (key: keyof ClusterForm): string | null => {
@@ -184,12 +184,12 @@ function accessOf({ sources, dnsName }: ClusterForm): JsonObject {
 /** Fast failover needs a replica, and supports up to 16. */
 const isFastFailoverPossible = (members: number): boolean => members >= 2 && members <= 17
 
-/** @param namespace `null`: that of kubectl */
+/** If `namespace` is `null`, the manifest names none and kubectl uses its current one. */
 export function manifestOf(form: ClusterForm, namespace: string | null): JsonObject {
   const { name, version, instances, volume, storageClass, cpu, memory, database, owner } = form
   const dynamicConfig = {
     ...(isFastFailoverPossible(Number(instances)) ? { fast_failover: true } : {}),
-    // Also without synchronous_mode: adding it later would replace the pods.
+    // This is set even without synchronous_mode, because adding it later would replace the pods.
     ...(Number(instances) >= 2 ? { synchronous_cross_site: 'prefer_remote' } : {}),
   }
   const patroni = {

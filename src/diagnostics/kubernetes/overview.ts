@@ -6,15 +6,15 @@ import type { MemberState } from '../status/state.ts'
 /** A cluster of the operator, as `kubectl matriarch ui` lists it. */
 export interface ManagedCluster {
   readonly name: string
-  /** `PostgresClusterStatus` */
+  /** The resource's `PostgresClusterStatus`. */
   readonly status: string
   readonly tone: 'good' | 'bad' | 'unsure'
   readonly reason: string
   /** `PostgreSQL 17, 2 of 3 instances ready, 10Gi` */
   readonly summary: string
-  /** Each has a Service of its name. */
+  /** Each pooler has a Service of the same name. */
   readonly poolers: readonly { readonly name: string }[]
-  /** From a new manifest to a running cluster. */
+  /** The steps from a new manifest to a running cluster. */
   readonly steps: readonly { readonly text: string; readonly isDone: boolean }[]
   readonly members: readonly MemberState[]
 }
@@ -23,15 +23,15 @@ export interface Overview {
   readonly context: string | null
   readonly namespace: string | null
   readonly clusters: readonly ManagedCluster[]
-  /** Why the pods are missing from it. */
+  /** Why the overview lacks the pods. */
   readonly warning: string | null
 }
 
 /** The major versions in the operator's image. */
 export interface ImageVersions {
-  /** The newest first; none: they are not known. */
+  /** The newest comes first. The list is empty if the versions are unknown. */
   readonly versions: readonly string[]
-  /** Why they are not known. */
+  /** Why the versions are unknown. */
   readonly reason: string
 }
 

@@ -13,25 +13,24 @@ export type ActionName =
   | 'cancel-switchover'
   | 'cancel-restart'
 
-/** What somebody may do now, with what will happen. */
+/** An action that the user can take now, with its consequence. */
 export interface Action {
   readonly name: ActionName
-  /** On the button. */
+  /** The text on the dashboard's button. */
   readonly label: string
   readonly consequence: string
-  /** The same in a terminal. */
+  /** The equivalent `matriarchctl` command. */
   readonly command: string
-  /** What has to be typed before something is lost; `null`: nothing is. */
+  /** The text that the user must type to confirm an action that loses data, or `null` if the action loses none. */
   readonly confirmation: string | null
   readonly request: {
     readonly method: 'POST' | 'PATCH' | 'DELETE'
-    /** From the root of any member's REST server. */
+    /** The path is relative to the root of any member's REST API. */
     readonly path: string
     readonly body: JsonObject | null
   }
 }
 
-/** What concerns the whole cluster. */
 export function clusterActions({ scope, settings, planned }: ClusterState): readonly Action[] {
   const pause: Action = settings.paused
     ? {
@@ -62,13 +61,12 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
   return [pause, cancel]
 }
 
-/** What can be done with one member, in this state of the cluster. */
 export function memberActions(state: ClusterState, member: MemberState): readonly Action[] {
   const { scope } = state
   const { name } = member
   const leader = state.members.find(({ isLeader }) => isLeader)
   const actions: Action[] = []
-  // With a quorum a standby that is no voter can win a race, but a switchover to it is refused.
+  // In quorum mode a standby that is no voter can win an election, but a switchover to it is refused.
   const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
   if (member.takeover?.can && leader && isVoter)
     actions.push({

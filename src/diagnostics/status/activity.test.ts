@@ -26,7 +26,7 @@ const session = (pid: number, blockedBy: readonly number[] = [], changes: Partia
 const order = (...sessions: readonly Session[]): readonly string[] =>
   waitingOrder(sessions).map(({ item: { pid }, depth, below }) => `${'>'.repeat(depth)}${pid}:${below}`)
 
-test('those that wait stand behind the one that holds them up, and the worst comes first', () => {
+test('waiting sessions follow their blocker, and the session that blocks the most comes first', () => {
   assert.deepEqual(order(session(1), session(3, [2]), session(4, [3, 2]), session(2)), ['2:2', '>3:1', '>>4:0', '1:0'])
 })
 
@@ -36,19 +36,19 @@ test('busy sessions follow the blockers, and a little CPU reorders nothing', () 
   assert.deepEqual(all, ['5:1', '>6:0', '4:0', '3:0', '1:0', '2:0'])
 })
 
-test('sessions that wait for each other, for themselves or for somebody who is not shown are there once', () => {
+test('sessions that wait for each other, for themselves or for an unlisted session appear once', () => {
   assert.deepEqual(order(session(1, [2]), session(2, [1])), ['1:1', '>2:0'])
   assert.deepEqual(order(session(1, [1]), session(2, [99])), ['1:0', '2:0'])
 })
 
-test('one that does nothing and holds others up can be ended', () => {
+test('only an idle session that blocks others gets a command to terminate it', () => {
   const commands = (...sessions: readonly Session[]) => waitingOrder(sessions).map(endCommand)
   assert.deepEqual(commands(session(1), session(2, [1])), ['SELECT pg_terminate_backend(1)', null])
   assert.deepEqual(commands(session(1)), [null])
   assert.deepEqual(commands(session(1, [], { state: 'active' }), session(2, [1])), [null, null])
 })
 
-test('it is said what a session does', () => {
+test('the text of a session says what it waits for, and for how long', () => {
   assert.equal(sessionWords(session(1, [2, 3])), 'waits for 2 and 3 (Lock: transactionid), for 60 s')
   assert.equal(
     sessionWords(session(1, [], { transactionMs: 600_000 })),
@@ -56,7 +56,7 @@ test('it is said what a session does', () => {
   )
 })
 
-test('the document is read as it was made, and anything else without harm', () => {
+test('an activity document survives a round trip through JSON, and a malformed one is read without an error', () => {
   const activity = {
     host: {
       processors: 4,

@@ -90,7 +90,10 @@ function readSessions(list: Fields): SessionList {
   }
 }
 
-/** A smaller share of a processor does not reorder the rows, which would else jump with every sample. On an overloaded host no backend gets much more. */
+/**
+ * A smaller share of a CPU does not reorder the rows, or they would jump with every sample. The limit is low, because on an overloaded host
+ * no backend gets much more.
+ */
 const BUSY_CPU = 0.02
 
 export function isBusy({ cpu }: BackendUse): boolean {
@@ -105,7 +108,7 @@ export function busiestFirst<T extends BackendUse>(all: readonly T[]): readonly 
 /** The sessions that block the most others come first, each followed by the sessions that wait for it. The busy sessions come next. */
 export function waitingOrder(sessions: readonly Session[]): readonly Placed<Session>[] {
   const pids = new Set(sessions.map(({ pid }) => pid))
-  // Under the first of several: the others are named in its words.
+  // A session with several blockers is listed under the first, and its text names the others.
   const firstBlocker = ({ blockedBy }: Session): number | null => blockedBy.find((pid) => pids.has(pid)) ?? null
   const trees = treesOf(busiestFirst(sessions), ({ pid }) => pid, firstBlocker)
   return trees.toSorted((a, b) => b.length - a.length).flat()
@@ -121,7 +124,7 @@ export function sessionWords({ state, forMs, waitsFor, blockedBy, transactionMs 
   return `${state} ${since}${open}`
 }
 
-/** A session that does nothing and holds others up: the way to go on. `null`: there is no such reason to end it. */
+/** Returns the command that terminates a session, but only if it is idle in a transaction and blocks others. */
 export function endCommand({ item: { pid, state }, below }: Placed<Session>): string | null {
   const isIdle = state.startsWith('idle in transaction')
   return below > 0 && isIdle ? `SELECT pg_terminate_backend(${pid})` : null

@@ -10,14 +10,14 @@ import type { ClusterFacts } from './facts.ts'
 type Advice = Pick<Problem, 'todo' | 'command'>
 type Place = Pick<ClusterFacts, 'scope' | 'isOnKubernetes' | 'view'>
 
-/** The systemd unit of a member's agent. One whose key has expired is taken to run Patroni only if all others do. */
+/** Returns the systemd unit of a member's agent. A member whose key has expired is assumed to run Patroni only if all others do. */
 function unitOf({ view }: Place, member: string): string {
   const key = memberNamed(view, member)
   const keys = key ? [key] : view.members
   return keys.length > 0 && keys.every(({ data }) => agentKind(data) === 'patroni') ? 'patroni' : 'matriarch'
 }
 
-/** For an agent that does not answer. */
+/** Returns the advice for an agent that does not answer. */
 export function agentAdvice(place: Place, member: string): Advice {
   return place.isOnKubernetes
     ? {
@@ -37,7 +37,7 @@ export function logCommand(place: Place, member: string): string {
     : `journalctl -u ${unitOf(place, member)} -n 100`
 }
 
-/** An operator would undo a change of the dynamic configuration. */
+/** On Kubernetes the advice names the manifest, because the operator would undo a change of the dynamic configuration. */
 export function strictModeAdvice({ isOnKubernetes, scope }: Place): Advice {
   const todo =
     'Start or repair a standby. To accept writes that exist only on the primary, and are lost with its disk, set synchronous_mode_strict to false'
@@ -46,7 +46,7 @@ export function strictModeAdvice({ isOnKubernetes, scope }: Place): Advice {
     : { todo: `${todo}.`, command: commandLine`matriarchctl edit-config ${scope} --set synchronous_mode_strict=false` }
 }
 
-/** The texts of these are another program's error. Those of the other codes include what to do. */
+/** The text of these problems is another program's error message. The text of all others includes the remedy. */
 const WITHOUT_ADVICE: readonly string[] = [
   'dynamic_configuration',
   'access_file_refused',
@@ -61,7 +61,7 @@ const WITHOUT_ADVICE: readonly string[] = [
   'dcs_write_fails',
 ] satisfies ProblemCode[]
 
-/** The remedy of these changes the dynamic configuration. */
+/** The remedy for these problems changes the dynamic configuration. */
 const MENDED_IN_SETTINGS: readonly ProblemCode[] = ['dynamic_configuration', 'parameter_refused']
 
 /** An agent's text says what is wrong in its first sentence, and advises in the others. */
@@ -81,7 +81,7 @@ const ADVICE_BY_REASON: Readonly<Partial<Record<ProblemReason, string>>> = {
   preload_library_refused: 'Install the missing library on every host, or take it out of the parameter.',
 }
 
-/** What to do about a problem that a member has reported. @param member `null`: all report it */
+/** Returns the advice for a problem that a member has reported. `member` is `null` if all members report it. */
 export function adviceOn(problem: MemberProblem, place: Place, member: string | null): Advice {
   const { code } = problem
   if (code === 'clients_not_admitted') return strictModeAdvice(place)

@@ -9,7 +9,7 @@ import { withoutAdvice } from './advice.ts'
 import { markedWith, SEVERITIES, worstFirst } from './problem-order.ts'
 import { treesOf } from './trees.ts'
 
-/** A problem as a check returns it: the caller knows the member. */
+/** A problem as a check returns it. The caller adds the member. */
 export type Found = Pick<Problem, 'severity' | 'text' | 'todo'> &
   Partial<Pick<Problem<StatusCode>, 'code' | 'reason' | 'command'>>
 
@@ -34,13 +34,13 @@ export type StatusCode =
   | 'checkpoint_wal'
   | 'unarchived_wal'
 
-/** What can explain a problem, the likeliest first. */
+/** The problems that can explain a problem, the likeliest first. */
 interface Causes {
-  /** On the same member. */
+  /** Causes on the same member. */
   readonly own?: readonly StatusCode[]
-  /** On a member that does not lead, or of the cluster. */
+  /** Causes on a replica or in the cluster as a whole. */
   readonly replica?: readonly StatusCode[]
-  /** On any member, or of the cluster. With the problem's own code here, its first report stands for all. */
+  /** Causes on any member or in the cluster as a whole. If a problem lists its own code here, its first report is the cause of the others. */
   readonly any?: readonly StatusCode[]
 }
 
@@ -112,7 +112,7 @@ const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   },
 }
 
-/** The remedy of any other consequence cannot work before its cause is gone. These end an outage meanwhile. */
+/** These consequences keep their advice, because it ends the outage while the cause lasts. No other remedy works before the cause is gone. */
 const WAYS_OUT: readonly StatusCode[] = ['no_standby', 'clients_not_admitted']
 
 type Listed = Problem<StatusCode>

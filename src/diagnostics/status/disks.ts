@@ -13,7 +13,7 @@ const RETAINED_BY: Readonly<Record<string, StatusCode>> = {
   'the last checkpoint': 'checkpoint_wal',
 }
 
-/** Tables cannot grow. */
+/** Whether the data disk is so full that no table can grow. */
 export function isDataDiskFull({ disks }: MemberReport): boolean {
   return disks.some(({ of, freeBytes }) => of === 'data' && freeBytes < EXHAUSTED_BYTES)
 }
@@ -24,7 +24,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
     const { of, freeBytes, totalBytes, fullInMs, retained } = disk
     const text = spaceText(disk)
     if (retained) {
-      // Its first sentence names the holder again.
+      // The first sentence is dropped, because it repeats what retains the WAL.
       const advice = told('wal_retained')?.replace(/^.*?\. /, '') ?? 'Never delete files in pg_wal'
       return [
         {

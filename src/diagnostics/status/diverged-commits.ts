@@ -5,12 +5,12 @@ import { isStep } from '../incidents/events.ts'
 import type { Story } from '../incidents/story.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
 
-/** After a day it is a note, so that a check of the exit code of `status` does not stay red for the whole retention. */
+/** After a day the warning becomes a note, so that a check of the exit code of `status` does not stay red for the whole retention. */
 const WARNING_MS = 24 * 3_600_000
 
 const REPEAT = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
 const RESTORED = 'matriarchctl restore has undone them.'
-/** The history file does not say which command it was. */
+/** This text names no command, because the history file does not say which one made the PITR. */
 const UNDONE = 'A PITR has undone them.'
 
 function asNote(wal: DivergedWal, excuse: string): Pick<Problem, 'severity' | 'todo'> {
@@ -18,7 +18,7 @@ function asNote(wal: DivergedWal, excuse: string): Pick<Problem, 'severity' | 't
   return { severity: 'note', todo: `${excuse} ${savedWalText(wal)}${clear}` }
 }
 
-/** Commits that a member had and its leader has not. */
+/** Reports the commits that a member had and that its leader lacks. */
 export function divergedCommits(
   { report }: HeardMember,
   { at }: Pick<ClusterFacts, 'at'>,
@@ -38,12 +38,12 @@ export function isAboutDivergedCommits({ reason }: Problem): boolean {
   return reason === 'diverged_commits'
 }
 
-/** A restore that failed has given the data back. */
+/** A failed restore does not count, because it has put the original data back. */
 function isRestore({ anchor }: Story): boolean {
   return isStep(anchor, 'saw', 'REST request') && anchor.detail.for === 'restore'
 }
 
-/** The journals show that commits were never acknowledged, or that `restore` undid them. Then they are nothing to mend. */
+/** Turns the warning into a note if the journals show that the commits were never acknowledged, or that `restore` undid them. */
 export function withUnacknowledged(problems: readonly Problem[], stories: readonly Story[]): readonly Problem[] {
   const excused = stories.flatMap((story) =>
     divergedWalIn(story).flatMap((wal) => {

@@ -7,20 +7,20 @@ import type { Insight, Prospect, RaftGroup, StrayPrimary } from '../../ports/ins
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import type { MemberReport } from './report.ts'
 
-/** A member as it answered, or did not. */
+/** A member with its answer, or with the reason why it gave none. */
 export interface SeenMember {
   readonly name: string
   readonly apiUrl: string | null
   /** `null`: it did not answer. */
   readonly report: MemberReport | null
   readonly silentBecause: string | null
-  /** Since the last sign of its agent; `null`: not known. */
+  /** The time since the last sign of its agent, or `null` if that is unknown. */
   readonly silentForMs: number | null
-  /** The silence counts from the first question, because nothing tells when it began. */
+  /** `silentForMs` counts from the first request, because nothing shows when the silence began. */
   readonly maySilenceBeLonger?: boolean
-  /** From its member key, which has expired. */
+  /** The problems in its last member key, which has expired. */
   readonly lastProblems?: readonly MemberProblem[]
-  /** Where it takes part in the built-in Raft, if its member key says so. */
+  /** Its address in the built-in Raft, if its member key has one. */
   readonly raftAddress?: string | undefined
 }
 
@@ -30,16 +30,16 @@ export interface ClusterFacts {
   readonly at: number
   readonly teller: string
   readonly scope: string
-  /** As the store showed the cluster last. */
+  /** The last view that the teller read from the DCS. */
   readonly view: ClusterView
   readonly settings: ClusterSettings
   /** How old that view is. */
   readonly storeHeardMsAgo: number
-  /** By name. */
+  /** The members, sorted by name. */
   readonly members: readonly SeenMember[]
   readonly candidates: readonly Prospect[]
   readonly standbysOf: Insight['standbysOf']
-  /** What the PostgreSQL of the lock's owner says, where its agent says nothing; `null`: it was not asked. */
+  /** The role of the lock holder's PostgreSQL, which is asked if its agent does not answer. It is `null` if the server was not asked. */
   readonly silentOwner: ServerRole | null
   readonly strayPrimaries?: readonly StrayPrimary[]
   readonly raftGroup?: RaftGroup | null
@@ -53,7 +53,7 @@ export function heardMembers({ members }: ClusterFacts): readonly HeardMember[] 
   return members.filter((member): member is HeardMember => member.report !== null)
 }
 
-/** It has the lock by its own word; members with another agent do not say, and are believed to have what the store says. */
+/** Whether the member reports that it holds the lock. Patroni does not report that, so for its members the leader key decides. */
 export function leads(facts: ClusterFacts, { name, report }: HeardMember): boolean {
   if (report.holdsLock !== null) return report.holdsLock
   return lockOwner(facts.view) === name && (report.role === 'primary' || report.role === 'standby_leader')
@@ -68,7 +68,7 @@ export function isPrimary({ report }: HeardMember): boolean {
   return report.state === 'running' && report.inRecovery === false
 }
 
-/** Primaries whose agents have not answered as members, in words. */
+/** Names the primaries whose agents have not answered as members. */
 export function unheardPrimaries(facts: ClusterFacts): readonly string[] {
   const heard = new Set(heardMembers(facts).map(({ name }) => name))
   const strays = (facts.strayPrimaries ?? []).filter(({ name, isNamesake }) => isNamesake || !heard.has(name))
@@ -76,8 +76,8 @@ export function unheardPrimaries(facts: ClusterFacts): readonly string[] {
 }
 
 /**
- * Whether the view of a member is as new as views are while the store answers. Where it does not say, the teller's view counts.
- * @param name the teller where absent
+ * Whether a member's view is as fresh as it is while the DCS answers. If the member does not report its age, the teller's view counts.
+ * @param name the member, by default the teller
  */
 export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
   const report = facts.members.find((member) => member.name === name)?.report
@@ -85,7 +85,9 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
 }
 
-/** What keeps a member from taking the lock even if it wins the election. Failing writes at one member, as in a full DCS, count for all. */
+/**
+ * Returns what keeps a member from taking the lock even if it wins the election. Failing writes on one member, as in a full DCS, count for all.
+ */
 export function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
   const reporters = (code: ProblemCode): readonly string[] =>
     members.filter(({ report }) => report?.problems.some((one) => one.code === code)).map(({ name }) => name)
@@ -93,7 +95,7 @@ export function dcsObstacle(members: readonly SeenMember[], member: string): str
   return reporters('dcs_outdated').includes(member) ? 'has found the DCS outdated' : null
 }
 
-/** What a takeover by this member would mean for change data capture, after its name; `null`: nothing. */
+/** Says which logical slots a takeover by this member would break, as a phrase to follow its name. Returns `null` if none. */
 export function slotWords({ view, settings }: ClusterFacts, name: string): string | null {
   const member = memberNamed(view, name)
   if (!member || !mayBePromoted(member) || name === lockOwner(view) || settings.standbyCluster) return null

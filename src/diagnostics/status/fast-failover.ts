@@ -10,14 +10,14 @@ import { spanText } from '../../cluster/text/quantities.ts'
 import type { Found } from './causes.ts'
 import { type ClusterFacts, leaderOf } from './facts.ts'
 
-/** A shorter observation may not have met a single checkpoint. */
+/** No timeout is called safe before this time, because a shorter observation may not include a single checkpoint. */
 const JUDGED_AFTER_SECONDS = 600
-/** From the end of the timeout to the first commit: the median of bench/results/host-losses.md without load. */
+/** The time from the end of the timeout to the first commit. It is the median without load in bench/results/host-losses.md. */
 const TAKEOVER_MS = 500
 
 /**
- * As the leader says now, or else as its key showed it, up to `loop_wait` ago.
- * @returns `null`: the setting is off, or there is no leader
+ * Returns the state that the leader reports now, or else the one in its member key, which is up to `loop_wait` old.
+ * Returns `null` if the setting is off or there is no leader.
  */
 function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
   const told = leaderOf(facts)?.report.fastFailover

@@ -1,11 +1,11 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 
-/** Longer texts are not from one of us. */
+/** No agent writes a longer text, so a longer one is cut. */
 const TEXT_MAX = 1_000
 const LIST_MAX = 1_000
 
-/** Reads one document from outside: what is missing, or is something else, is as if it were not said. */
+/** Reads an untrusted JSON document. A field of the wrong type counts as missing. */
 export class Fields {
   readonly #document: JsonObject
 
@@ -17,7 +17,7 @@ export class Fields {
     return this.#document
   }
 
-  /** In one line, and without characters that steer a terminal. */
+  /** Returns the text on one line and without terminal control characters. */
   text(key: string): string | null {
     const value = this.#document[key]
     return typeof value === 'string' && value !== '' ? inOneLine(value, TEXT_MAX) : null
@@ -32,7 +32,7 @@ export class Fields {
     return this.#document[key] === true
   }
 
-  /** `null`: it is not said. */
+  /** Returns `null` if the field is missing or no boolean. */
   truth(key: string): boolean | null {
     const value = this.#document[key]
     return typeof value === 'boolean' ? value : null

@@ -17,7 +17,7 @@ interface Scene {
   readonly servers?: readonly string[]
   readonly voters?: readonly string[]
   readonly configured?: readonly string[]
-  /** Their keys still live. */
+  /** These members do not answer, but their keys have not expired. */
   readonly silent?: readonly string[]
   readonly config?: JsonObject
   readonly candidate?: Partial<Prospect>
@@ -109,7 +109,7 @@ test('a cluster that has had three voters is warned, and one that is meant to be
   assert.ok(isWarned({ servers: ['n1'], voters: ['n1', 'v', 'w'], config: { expect_redundancy: false } }))
 })
 
-test('a standby that runs Patroni is unknown, and never unfit', () => {
+test('the takeover of a standby that runs Patroni is unknown, and never ruled out', () => {
   const unknown = 'runs Patroni or a release before 5.1'
   const fit = seen({ ...WITH_WITNESS, candidate: { unknown } })
   assert.deepEqual(fit.members.map(takeoverCell), ['', `unknown: ${unknown}`])
@@ -120,7 +120,7 @@ test('a standby that runs Patroni is unknown, and never unfit', () => {
   ])
 })
 
-test('a standby whose agent does not answer is unknown while its key lives', () => {
+test('the takeover of a standby whose agent does not answer is unknown until its key expires', () => {
   const state = seen({ ...WITH_WITNESS, silent: ['n2'] })
   assert.deepEqual(state.members.map(takeoverCell), ['', 'unknown: its agent does not answer'])
   assert.equal(state.ifLeaderIsLost, 'If n1 were lost now: unknown, because n2 does not answer.')
@@ -132,7 +132,7 @@ test('a host that member add awaits is unfinished work until it is in the Raft g
   ])
 })
 
-test('a removed member raises nothing while its key expires', () => {
+test('a removed member raises no problem while its key expires', () => {
   const state = seen({ ...WITH_WITNESS, servers: ['n1', 'n2', 'n3'], silent: ['n3'] })
   assert.deepEqual([state.problems, state.members.length, state.forecasts[0]?.writes], [[], 2, 'continue'])
 })

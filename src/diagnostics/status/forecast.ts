@@ -12,13 +12,13 @@ import { majority } from '../../raft/core/membership.ts'
 export interface Layout {
   readonly settings: ClusterSettings
   readonly leader: string
-  /** The members that are up, with the leader. */
+  /** The members that are up, including the leader. */
   readonly servers: readonly string[]
-  /** `null`: the DCS runs on other hosts. */
+  /** The voters of the built-in Raft, or `null` if the DCS runs on other hosts. */
   readonly voters: { readonly present: readonly string[]; readonly total: number } | null
-  /** Those that may win the election, depending on which of them gets the last WAL. */
+  /** The members that may win the election, depending on which of them gets the last WAL. */
   readonly successors: readonly string[]
-  /** Those that could confirm the commits of `primary` without `lost`. */
+  /** Returns the members that could confirm the commits of `primary` without `lost`. */
   standbysOf(primary: string, lost: string): readonly string[]
 }
 
@@ -30,11 +30,11 @@ export const OBSTACLES = {
 export type Obstacle = keyof typeof OBSTACLES
 
 export interface Outcome {
-  /** One of these has the lock afterwards. */
+  /** One of these members has the lock after the loss. */
   readonly leaders: readonly string[]
-  /** Those of them that would take writes. */
+  /** The possible leaders that would take writes. */
   readonly writers: readonly string[]
-  /** `null`: writes go on under each of the leaders. */
+  /** `null` if writes go on under each of the possible leaders. */
   readonly obstacle: Obstacle | null
 }
 
@@ -51,7 +51,7 @@ export interface Forecast {
   readonly lostBytes: number | null
 }
 
-/** A pause is left out: it is reported by itself, and this tells what holds after it. */
+/** A pause is ignored here. It is reported separately, and this outcome holds once the cluster is resumed. */
 export function outcomeOf(layout: Layout, lost: string): Outcome {
   const { settings, leader, servers, voters } = layout
   const hasQuorum = !voters || voters.present.filter((one) => one !== lost).length >= majority(voters.total)
@@ -80,7 +80,7 @@ const REMEDIES: Readonly<Record<Obstacle, string>> = {
     'Add or start a server that can be a synchronous standby, or accept commits with one copy: matriarchctl edit-config --set synchronous_mode_strict=false',
 }
 
-/** The hosts that writes depend on, once for each reason. */
+/** Lists the hosts whose loss stops all writes, with one entry for each reason. */
 export function singlePointsOfFailure(
   layout: Layout,
 ): readonly { readonly obstacle: Obstacle; readonly text: string; readonly todo: string }[] {

@@ -10,7 +10,7 @@ function problem(member: string | null, text: string, more: Partial<Problem> = {
 const shown = (...problems: Problem[]): unknown =>
   itemsOf(problems).map(({ members, headline, details }) => [members.join(), headline, ...details])
 
-test('the headline is the first statement, and the error stands beneath it', () => {
+test('the headline is the first statement, and the error is shown beneath it', () => {
   assert.deepEqual(shown(problem('n1', 'PostgreSQL does not start: FATAL: no space. Retrying')), [
     ['n1', 'PostgreSQL does not start', 'FATAL: no space. Retrying'],
   ])
@@ -32,7 +32,7 @@ test('the same problem on several members is one item, with each command once', 
   assert.deepEqual(itemsOf(all)[0]?.commands, ['restart n1', 'restart all'])
 })
 
-test('what differs between the members is told for each', () => {
+test('details that differ between the members are shown for each member', () => {
   assert.deepEqual(shown(problem('n1', 'no copy: refused'), problem('n2', 'no copy: timeout')), [
     ['n1,n2', 'no copy', 'n1: refused', 'n2: timeout'],
   ])
@@ -48,7 +48,7 @@ test('other advice, another severity and a second problem of one member stay ite
     assert.equal(new Set(itemsOf([first, { ...first, ...other }]).map(({ key }) => key)).size, 2)
 })
 
-test('the consequences on all members stand beneath the one item', () => {
+test('the consequences on all members are listed beneath the one item', () => {
   const on = (member: string): Problem =>
     problem(member, 'disk full', { consequences: [problem(member, 'it is down')] })
   const [item] = itemsOf([on('n1'), on('n2')])

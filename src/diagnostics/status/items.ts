@@ -5,7 +5,7 @@ export interface Item {
   /** Stays the same while the durations and sizes in the text change. */
   readonly key: string
   readonly severity: Severity
-  /** Empty: it concerns the cluster. */
+  /** The list is empty if the item concerns the whole cluster. */
   readonly members: readonly string[]
   readonly headline: string
   /** What the headline leaves out, such as another program's error. Each names its member unless all say the same. */

@@ -1,4 +1,4 @@
-/** Applies forecast.ts to a running cluster, and says what it cannot know. */
+/** Applies forecast.ts to a running cluster, and reports an outcome as unknown if the facts do not settle it. */
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText } from '../../cluster/text/quantities.ts'
 import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
@@ -14,7 +14,7 @@ import { isAsIntended } from './verdict-codes.ts'
 
 const PAUSED = 'the cluster is paused'
 
-/** @returns `null`: no member leads */
+/** Returns `null` if no member leads. */
 export function layoutOf(facts: ClusterFacts): Layout | null {
   const leader = leaderOf(facts)
   if (leader === null) return null
@@ -35,7 +35,7 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
   }
 }
 
-/** Those that win the election with the present WAL positions. Among them the fastest takes the lock. */
+/** Returns the members that would win the election with the present WAL positions. The fastest of them takes the lock. */
 function winners(facts: ClusterFacts): readonly string[] {
   return successors(facts).filter((name) => !facts.candidates.some(({ member, yields }) => member === name && yields))
 }
@@ -72,7 +72,7 @@ function forecastOf(facts: ClusterFacts, layout: Layout, leader: HeardMember, ho
     : { host, leaders, writes: 'stop', because: OBSTACLES[obstacle], lostBytes }
 }
 
-/** Why the rules may not tell what this loss does; `null`: they do. */
+/** Returns why the rules may not predict the outcome of this loss, or `null` if they do. */
 function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lost: string): string | null {
   const { members, settings } = facts
   const votes = votesOf(facts)
@@ -99,12 +99,12 @@ function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lo
   )
 }
 
-/** Why the election's verdict on a member that answers may not hold, after its name. */
+/** Returns why the election's verdict on a member that answers may not hold, as a phrase to follow its name. */
 export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | null {
   const { candidates, members } = facts
   const candidate = candidates.find(({ member }) => member === name)
   const report = members.find((one) => one.name === name)?.report
-  // Both are usual for a cycle: after a start of its server, and after a change of leader.
+  // Both doubts are normal for one cycle, the first after a start of the server and the second after a change of leader.
   const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
   if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'
@@ -113,7 +113,7 @@ export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | n
   return candidate?.unknown ?? null
 }
 
-/** The leader's forecast in words. `null`: no member leads, or no replica could take over, which are problems of their own. */
+/** Describes the loss of the leader. Returns `null` if no member leads or no replica could take over, because those are separate problems. */
 export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
   if (!leader || !layout || mayRealDataBeOutside(facts)) return null

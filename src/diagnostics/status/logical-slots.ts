@@ -5,7 +5,7 @@ import { commandLine } from './command-line.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import { type ClusterFacts, type HeardMember, slotWords } from './facts.ts'
 
-/** A standby that would lose a slot, or that can still close a gap. */
+/** Reports a standby whose takeover would lose a logical slot, or that has a copy which can still close a slot gap. */
 export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
   if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view, scope } = facts
@@ -28,7 +28,7 @@ export function logicalSlotProblems({ name, report }: HeardMember, facts: Cluste
   return [...(words === null ? [] : [lacking]), ...lastCopies]
 }
 
-/** The old primary may have sent these commits to a consumer in its last moments, which no record shows. */
+/** The old primary may have sent its diverged commits to a consumer in its last moments, and no record would show that. */
 export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): Found | null {
   const slots = requiredSlots(facts.view.status.logicalSlots)
   const [diverged] = divergedCommits(member, facts)
@@ -40,7 +40,7 @@ export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): F
   }
 }
 
-/** The leader's problem names it, with the way out. */
+/** The leader reports a slot gap with its remedy, so callers need not report that slot again. */
 export function hasGap({ view }: ClusterFacts, slot: string): boolean {
   return ofSlot(view.status.logicalSlots, slot)?.gap !== undefined
 }

@@ -45,7 +45,7 @@ const strictWith = (shown: JsonObject): Scene => ({
 })
 
 interface Scene {
-  /** `null`: silent. */
+  /** A member with `null` does not answer. */
   readonly members?: Readonly<Record<string, JsonObject | null>>
   readonly keys?: JsonObject
   readonly config?: JsonObject
@@ -109,7 +109,7 @@ test('fast failover: status gives the reason why it is not armed, and never advi
   assert.match(problems.find(({ text }) => text.includes('suspended'))?.todo ?? '', /Do not resume it by hand/)
 })
 
-test('no takeover is promised without the store, and no winner among equals', () => {
+test('no takeover is promised without the DCS, and no single winner is named among equal candidates', () => {
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
     stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
@@ -118,7 +118,7 @@ test('no takeover is promised without the store, and no winner among equals', ()
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
 
-test('no commit is lost only where the settings in force say so', () => {
+test('status says that no commit is lost only if the settings in force ensure it', () => {
   const safe = { fsync: true, synchronous_standby_names: 'n2', local_commit_sources: [] }
   const state = (ofLeader: JsonObject, ofStandby: JsonObject | null = {}) => {
     const n1 = leader({}, { commit_settings: { ...safe, ...ofLeader } })
@@ -147,7 +147,7 @@ test('in quorum mode a voter of Patroni or an older release is named', () => {
   assert.match(ifLeaderIsLost ?? '', /commits may be lost .* a release before 5\.1 votes on n3\./)
 })
 
-test('a leader that has demoted itself is a replica, whatever the store showed last', () => {
+test('a leader that has demoted itself is a replica, whatever the DCS showed last', () => {
   const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
   assert.equal(members[0]?.role, 'replica')
 })
@@ -159,7 +159,7 @@ const stalled = (cause: string, failover: Json = null, confirmed = true): JsonOb
   progress: { stalls: [{ cause, for_ms: 12_000, confirmed, detail: 'the evidence' }], failover },
 })
 
-/** The name of each rule, a scene in which it decides, and what it says. */
+/** For each rule: a scene in which it decides, and the verdict that it gives. */
 const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'two members are primaries': [
     { members: { n3: leader({}, { holds_lock: false }) } },
@@ -283,7 +283,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
 }
 
-describe('can clients write', () => {
+describe('the verdict on whether clients can write', () => {
   test('each rule has a case', () => {
     assert.deepEqual(
       VERDICT_RULES.map(({ name }) => name),
@@ -323,7 +323,7 @@ describe('can clients write', () => {
     assert.match(textAfter(600), /smallest safe timeout 0\.7 s\.$/)
   })
 
-  test("the leader's own word on fast failover counts, and not the key and the setting that the teller read before", () => {
+  test("the state of fast failover comes from the leader's answer, not from the key and the setting that were read earlier", () => {
     const armed = { armed: true, voters: ['n2', 'n3'], short_timeout: true }
     const delay = (own: JsonObject, key: JsonObject = armed): string | undefined => {
       const config = { synchronous_mode: true, fast_failover: true, fast_failover_timeout: 0.5 }
@@ -361,7 +361,7 @@ describe('can clients write', () => {
     assert.deepEqual([codeOf({ fsync: true, synchronous_standby_names: '' }), codeOf({})], ['writable', 'not-known'])
   })
 
-  test('what nobody can know is said to be so, with what is missing', () => {
+  test('an unknown verdict names the members and the DCS that do not answer', () => {
     const cutOff = factsOf({ members: { n1: null, n3: null }, facts: { storeHeardMsAgo: 40_000 } })
     assert.deepEqual(stateOf(cutOff).verdict, {
       code: 'not-known',
@@ -370,7 +370,7 @@ describe('can clients write', () => {
     })
   })
 
-  test('a teller that was cut off while nobody had the lock does not say that there is no primary', () => {
+  test('a member that was cut off while the lock was free does not say that there is no primary', () => {
     const facts = factsOf({
       members: { n1: null, n2: replica({ replication_state: '' }), n3: null },
       keys: NOBODY,
@@ -394,21 +394,21 @@ describe('can clients write', () => {
     )
   })
 
-  test('an agent of another kind does not say that it leads: the store does', () => {
+  test('the leader key decides who leads if the agent does not report it', () => {
     const { dashboard: _, ...other } = leader()
     assert.equal(stateOf(factsOf({ members: { n1: other } })).verdict.code, 'writable')
   })
 })
 
-/** Member and text of each problem. */
+/** Returns the severity, member and text of each root cause. */
 function told(scene: Scene): string[] {
   return rootCauses(stateOf(factsOf(scene)).problems).map(
     ({ severity, member, text }) => `${severity} ${member ?? '-'}: ${text}`,
   )
 }
 
-describe('what is to be done', () => {
-  test('nothing, where all is well', () => assert.deepEqual(told({}), []))
+describe('the list of problems', () => {
+  test('a healthy cluster has no problem', () => assert.deepEqual(told({}), []))
 
   const cases: readonly (readonly [what: string, scene: Scene, said: readonly string[]])[] = [
     ['a silent member', { members: { n3: null } }, ['error n3: has not answered for 5 s (timed out)']],
@@ -503,7 +503,7 @@ describe('what is to be done', () => {
 })
 
 describe('the diagnosis of a sick cluster', () => {
-  test('there is something to do beside every verdict but a good one', () => {
+  test('every bad verdict comes with an error or a warning', () => {
     for (const [name, [scene, said]] of Object.entries(CASES))
       if (!/^(writable|follows):/.test(said)) assert.match(told(scene).join(), /^(error|warning)/, name)
   })
@@ -525,7 +525,7 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
-  test('waiting commits count from the fault, not from the first look', () => {
+  test('the wait of commits is counted from the fault, not from the first poll', () => {
     const n1 = leader(stalled('commits_wait'), { stuck_ms: 600, stuck_on: 'standby' })
     assert.match(stateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
   })
@@ -544,7 +544,7 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
-  test('silent standbys alone do not make the port unreachable', () => {
+  test('silent standbys alone do not prove that the port is unreachable', () => {
     const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
     assert.deepEqual(
       [verdict.code, problems[0]?.text],
@@ -622,8 +622,8 @@ describe('the diagnosis of a sick cluster', () => {
   })
 })
 
-describe('the document', () => {
-  test('is read as it was made', () => {
+describe('the state document', () => {
+  test('survives a round trip through JSON', () => {
     const state = stateOf(
       factsOf({
         members: { n3: null },
@@ -634,7 +634,7 @@ describe('the document', () => {
     assert.deepEqual(readState(JSON.parse(JSON.stringify(state)) as Json), JSON.parse(JSON.stringify(state)))
   })
 
-  test('with anything else in it is read without harm, and steers no terminal', () => {
+  test('is read without an error if it is malformed, and loses its terminal control characters', () => {
     for (const value of [null, 5, [], {}, { at: 'x' }]) assert.equal(readState(value), null)
     const odd: Json = {
       at: 1,
@@ -675,7 +675,7 @@ test('a name stays one word in the commands that a person copies', () => {
   assert.ok(commands.includes("slot('a''); --')"))
 })
 
-test('a silent store is named before loop_wait is over, for the teller and for another member', () => {
+test('a silent DCS is reported before loop_wait is over, for the answering member and for another', () => {
   const silent = replica({}, { store_heard_ms_ago: 3_000, store_silent: true })
   const told = (scene: Scene) => stateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
   assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the DCS for 3 s']])
@@ -825,7 +825,7 @@ describe('one fault is listed once', () => {
     assert.deepEqual(readState(JSON.parse(nested))?.problems, state.problems)
   })
 
-  test('commits that wait for a lost standby keep their way out, which fits the platform', () => {
+  test('commits that wait for a lost standby keep their own remedy, which fits the platform', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
     const commands = (isOnKubernetes: boolean): unknown => {
@@ -896,7 +896,7 @@ test('no start is promised in a pause, and no reason is an empty sentence', () =
 })
 
 describe('the built-in Raft', () => {
-  /** The keys of silent members have expired. @param voters by name, with whether each is connected */
+  /** Builds a state in which the keys of silent members have expired. `voters` says for each name whether it is connected. */
   function withGroup(scene: Scene, voters: Readonly<Record<string, boolean>>): ReturnType<typeof stateOf> {
     const facts = factsOf(scene)
     const group = Object.entries(voters).map(([name, isConnected]) => ({

@@ -3,10 +3,10 @@ import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-pr
 import { outsidersIn } from '../../cluster/reports/problem-reason.ts'
 import { type ClusterFacts, heardMembers, type SeenMember } from './facts.ts'
 
-/** Every member reports these alike, and they concern the cluster. */
+/** Every member reports these problems alike, and they concern the whole cluster. */
 export const SHARED_PROBLEMS: readonly ProblemCode[] = ['raft_outsider', 'bootstrap_waits', 'site_replaced']
 
-/** These have one cause, in the DCS or in the dynamic configuration, if all members report the same. */
+/** If all members report one of these problems with the same text, it has one cause in the DCS or in the dynamic configuration. */
 const OFTEN_SHARED: readonly ProblemCode[] = [
   'dynamic_configuration',
   'parameter_refused',
@@ -14,7 +14,7 @@ const OFTEN_SHARED: readonly ProblemCode[] = [
   'dcs_write_fails',
 ]
 
-/** What is listed once for the cluster, and not for each member. */
+/** Returns the problems that are listed once for the cluster, and not for each member. */
 export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   const [first, ...others] = heardMembers(facts).map(({ report }) => report.problems)
   const isOfAll = ({ code, text }: MemberProblem): boolean =>
@@ -22,7 +22,7 @@ export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   return [...SHARED_PROBLEMS.flatMap((code) => sharedProblem(facts, code) ?? []), ...(first?.filter(isOfAll) ?? [])]
 }
 
-/** An outsider is the reason why no cluster is created. Until their next cycle the agents still call it absent. */
+/** A member outside the Raft group blocks the bootstrap. The agents call it absent until their next cycle, so that problem is left out. */
 export function listedCommonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   const hasOutsider = sharedProblem(facts, 'raft_outsider') !== null
   return commonProblems(facts).filter(({ code }) => !(hasOutsider && code === 'bootstrap_waits'))
@@ -33,7 +33,7 @@ export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberPro
   return all.find((one) => one.code === code && !hasJoined(facts, one)) ?? null
 }
 
-/** A follower remembers an outsider for a while. One that answers as a member has joined since. */
+/** A Raft follower remembers an outsider for a while. If the outsider now answers as a member, it has joined since. */
 function hasJoined(facts: ClusterFacts, { code, text }: MemberProblem): boolean {
   const joined = heardMembers(facts).map(({ raftAddress }) => raftAddress)
   return code === 'raft_outsider' && outsidersIn(text).every((address) => joined.includes(address))
@@ -45,7 +45,7 @@ export function foreignDataText({ view }: ClusterFacts, { name, report, lastProb
   return problems.find(({ code }) => code === 'foreign_data')?.text ?? null
 }
 
-/** Then the running cluster may be an empty one, and no statement about its commits reassures anybody. */
+/** If a host outside the cluster may hold the real data, the running cluster may be empty, and a forecast about its commits would mislead. */
 export function mayRealDataBeOutside(facts: ClusterFacts): boolean {
   return (
     sharedProblem(facts, 'raft_outsider') !== null ||

@@ -10,7 +10,7 @@ const cluster = (scope: string, code: ClusterSummary['code'], problems: readonly
   problems,
 })
 
-test('of several clusters the one that needs somebody most comes first', () => {
+test('the cluster that needs attention most comes first', () => {
   const sorted = worstFirst([
     cluster('well', 'writable'),
     cluster('also-well', 'writable'),
@@ -26,12 +26,12 @@ test('of several clusters the one that needs somebody most comes first', () => {
   )
 })
 
-test('a cluster of which nobody answers is not known, with the reason', () => {
+test('the state of a cluster in which no member answers is unknown, with the reason', () => {
   const { code, sentence } = summaryOf('orders', null, ['etcd3: timed out'])
   assert.deepEqual([code, sentence], ['not-known', 'No member could be asked: etcd3: timed out'])
 })
 
-test('the list is read as it was made, and anything else without harm', () => {
+test('the overview survives a round trip through JSON, and a malformed one is read without an error', () => {
   const clusters = [cluster('a', 'writable', ['p'])]
   assert.deepEqual(readOverview(JSON.parse(JSON.stringify({ clusters })) as Json), clusters)
   assert.deepEqual([readOverview({}), readOverview({ clusters: [5, { scope: 5 }] })], [null, []])

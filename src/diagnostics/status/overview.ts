@@ -4,16 +4,16 @@ import { Fields } from './fields.ts'
 import type { ClusterState } from './state.ts'
 import { VERDICTS, type VerdictCode, verdictCode } from './verdict-codes.ts'
 
-/** One cluster among others. */
+/** One cluster in the overview of several. */
 export interface ClusterSummary {
   readonly scope: string
   readonly code: VerdictCode
   readonly sentence: string
-  /** What is to be done there, worst first; notes are left out. */
+  /** The cluster's errors and warnings, worst first. Notes are left out. */
   readonly problems: readonly string[]
 }
 
-/** @param failed why nobody could be asked */
+/** `failed` has the reasons why no member could be asked. */
 export function summaryOf(scope: string, state: ClusterState | null, failed: readonly string[]): ClusterSummary {
   if (!state)
     return { scope, code: 'not-known', sentence: `No member could be asked: ${failed.join('; ')}`, problems: [] }
@@ -28,7 +28,7 @@ export function noFailoverText({ lockOwner }: ClusterState): string {
   return `If ${lockOwner} is lost now, no failover restores writes.`
 }
 
-/** Who has to be looked at first comes first; the others by name. */
+/** Sorts the clusters by urgency, and then by name. */
 export function worstFirst(clusters: readonly ClusterSummary[]): readonly ClusterSummary[] {
   return clusters.toSorted((a, b) => urgency(b) - urgency(a) || (a.scope < b.scope ? -1 : 1))
 }

@@ -1,4 +1,4 @@
-/* The order of the list of problems. The dashboard's page carries this file, so it imports no code. */
+/* Orders the list of problems. This file is bundled into the dashboard's page, so it imports only types. */
 import type { Problem, Severity } from '../../cluster/reports/problem.ts'
 
 export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note']

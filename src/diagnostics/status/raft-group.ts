@@ -26,7 +26,7 @@ export function votesOf(facts: ClusterFacts): Votes | null {
   return { present: addresses(true), absent: addresses(false), needed: majority(voters.length) }
 }
 
-/** Why the built-in DCS does not answer; `null`: the DCS is another one, or the number of voters is not the reason. */
+/** Reports a lost Raft majority. Returns `null` with another DCS, or if the number of voters is not why the DCS is silent. */
 export function lostMajority(facts: ClusterFacts): Found | null {
   const votes = votesOf(facts)
   if (!votes || votes.present.length >= votes.needed || hearsStore(facts)) return null
@@ -38,7 +38,7 @@ export function lostMajority(facts: ClusterFacts): Found | null {
   }
 }
 
-/** Absent voters that are not listed as silent members: a witness, or a member that was stopped or has long been gone. */
+/** Reports the absent voters that are not listed as silent members, such as a witness or a member that was stopped or is long gone. */
 export function absentVoters(facts: ClusterFacts): Found | null {
   const silent = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
   const absent = votesOf(facts)?.absent.filter((address) => !silent.includes(address)) ?? []
@@ -51,7 +51,10 @@ export function absentVoters(facts: ClusterFacts): Found | null {
   }
 }
 
-/** How to take a silent member out of the group; `null`: it is in none, may still be running, or no change is possible now. */
+/**
+ * Returns the command that removes a silent member from the Raft group. Returns `null` if the member is in no group or may still be
+ * running, or if the group cannot be changed now.
+ */
 export function removalAdvice(facts: ClusterFacts, { name, raftAddress }: SeenMember): string | null {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
   if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return null
@@ -78,7 +81,7 @@ export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
     .map(({ address, isConnected }) => ({ address, isConnected }))
 }
 
-/** `member add` has changed the configuration for these hosts, and their agents have not come. */
+/** Reports the hosts for which `member add` has changed the configuration, and whose agents have not joined. */
 export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly Found[] {
   const joined = raftGroup?.members.map(({ address }) => splitHostPort(address, null).host) ?? settings.joiningHosts
   return settings.joiningHosts
@@ -90,7 +93,7 @@ export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly F
     }))
 }
 
-/** The key of a member outlives its removal by up to `ttl`. Its silence is then no fault. */
+/** Leaves out members that were removed from the Raft group. Their keys last for up to `ttl`, and their silence is no fault. */
 export function withoutRemoved(facts: ClusterFacts): ClusterFacts {
   const { raftGroup, view } = facts
   const isRemoved = (member: SeenMember): boolean =>
@@ -104,7 +107,7 @@ export function withoutRemoved(facts: ClusterFacts): ClusterFacts {
   return { ...facts, members, candidates }
 }
 
-/** Then `member remove` works, which also takes the host out of `pg_hba`. */
+/** Whether `pg_hba` lists the cluster's hosts. Only then does `member remove` work, which also takes the host out of `pg_hba`. */
 function listsHosts({ view, raftGroup }: ClusterFacts): boolean {
   return !!raftGroup && hostsIn(rulesIn(view.config?.document ?? {})).includes(splitHostPort(raftGroup.self, null).host)
 }

@@ -41,7 +41,7 @@ interface Wait {
   readonly waitedMs: number
 }
 
-/** Not "no primary": the voters that it cannot reach may have one. */
+/** The verdict is "not known" and not "no primary", because the voters that this agent cannot reach may have a primary. */
 export function waitingState({ name, scope, group, at, waitedMs }: Wait): ClusterState {
   const sentence = `The agent of ${name} runs, and waits for its Raft group. It starts no PostgreSQL until then, and cannot tell whether another host has a primary.`
   return {

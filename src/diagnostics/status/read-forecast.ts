@@ -15,7 +15,7 @@ export function readForecast(fields: Fields): Forecast | null {
   }
 }
 
-/** Agents up to release 5.2 send no `reservation`. These are their words, and stay when ours change. */
+/** Agents up to release 5.2 send no `reservation`. This pattern matches their wording, and must not follow changes of today's. */
 const RELEASED_RESERVATION = /^could take over, but (.+)/
 
 export function readTakeover(fields: Fields): Takeover | null {
@@ -23,7 +23,7 @@ export function readTakeover(fields: Fields): Takeover | null {
   if (words === null) return null
   const reservation = fields.text('reservation') ?? RELEASED_RESERVATION.exec(words)?.[1]
   return {
-    // An agent of release 5.2 says false beside onlyBySwitchover.
+    // An agent of release 5.2 sends `can: false` together with `onlyBySwitchover`.
     can: fields.flag('can') || fields.flag('onlyBySwitchover'),
     words,
     ...(fields.flag('onlyBySwitchover') ? { onlyBySwitchover: true } : {}),

@@ -54,7 +54,7 @@ function readCause(fields: Fields): Problem | null {
   return cause && consequences.length > 0 ? { ...cause, consequences } : cause
 }
 
-/** Agents up to release 5.2 send no `reason`. These are their words, and stay when ours change. */
+/** Agents up to release 5.2 send no `reason`. The phrases here are their wording, and must not follow changes of today's. */
 function readReason(fields: Fields): StatusReason | null {
   const sent = fields.text('reason')
   if (sent !== null) return sent === 'no_redundancy' || sent === 'diverged_commits' ? sent : null

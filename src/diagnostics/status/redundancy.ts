@@ -1,4 +1,4 @@
-/** The problems that the forecast raises: a cluster that should outlast the loss of one host is not green unless it would. */
+/** Raises the problems that follow from the forecast. A cluster that is meant to survive the loss of one host is healthy only if it would. */
 
 import type { Problem } from '../../cluster/reports/problem.ts'
 import type { Found } from './causes.ts'
@@ -32,7 +32,7 @@ export function missingRedundancy(facts: ClusterFacts, ofMembers: readonly Probl
   return [...fatalLosses(facts, ofMembers), ...linkProblems(facts)]
 }
 
-/** Left out where its cause is listed: a broken replica, an absent voter, or the lack of a successor. */
+/** Reports single points of failure, unless their cause is already listed: a broken replica, an absent voter, or the lack of a successor. */
 function fatalLosses(facts: ClusterFacts, ofMembers: readonly Problem[]): readonly Found[] {
   const layout = layoutOf(facts)
   if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
@@ -53,7 +53,7 @@ function fatalLosses(facts: ClusterFacts, ofMembers: readonly Problem[]): readon
   }))
 }
 
-/** With another DCS nothing records the former members, and only a single one is plainly not meant to fail over. */
+/** Only the built-in Raft records former members. With another DCS, any cluster of more than one member is assumed to want a failover. */
 function mayHaveBeenLarger({ raftGroup, members }: ClusterFacts, { voters }: Layout): boolean {
   return voters ? (raftGroup?.configured?.length ?? 0) >= 3 : members.length > 1
 }

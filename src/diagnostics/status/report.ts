@@ -13,50 +13,50 @@ import type { Warmth } from '../../ports/warming.ts'
 import { Fields } from './fields.ts'
 
 /**
- * What a member says of itself: its status document (`GET /patroni`), and with an agent of ours more, under `dashboard`
- * (`GET /dashboard/member`). Positions and sizes are bytes.
+ * A member's own status, from `GET /patroni`. A Matriarch agent adds the part `dashboard` in `GET /dashboard/member`. Positions and sizes
+ * are in bytes.
  */
 export interface MemberReport {
   readonly version: string | null
-  /** An agent that has this page. */
+  /** The agent serves the dashboard. */
   readonly hasPage: boolean
   readonly role: string
   readonly state: string
-  /** `null`: PostgreSQL did not say. */
+  /** `null` if PostgreSQL did not answer the agent. */
   readonly inRecovery: boolean | null
-  /** Its lease runs, by its own clock; `null`: this kind of agent does not say. */
+  /** Whether its lease is valid by its own clock. It is `null` if the agent does not report that. */
   readonly holdsLock: boolean | null
   readonly leaseLeftMs: number | null
   readonly storeHeardMsAgo: number | null
-  /** It reads the store every second, because a person watches, and gets no answer. */
+  /** The agent's DCS probe, which runs every second while a person watches, gets no answer. */
   readonly isStoreSilent: boolean
-  /** For how long commits have not come to an end, and what they wait for. */
+  /** For how long no commit has completed, and what the commits wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
   readonly progress: ProgressVerdict
   readonly silences?: SilenceReport | null
-  /** The leader's own word; `state` is `null` where the setting is off. `null`: it does not say, as releases up to 5.2. */
+  /** The leader's own report, whose `state` is `null` if the setting is off. Releases up to 5.2 send no report. */
   readonly fastFailover?: { readonly state: FastFailoverState | null; readonly configuredMs: number | null } | null
   /** A standby that can confirm commits is connected to it. */
   readonly hasSyncStandby: boolean
   /** `sync_state` of pg_stat_replication, by application name. */
   readonly standbys: readonly { readonly name: string; readonly syncState: string }[]
-  /** `null`: it does not say, as Patroni, an older release, or an asynchronous cluster. */
+  /** `null` for Patroni, for an older release and in an asynchronous cluster, which do not report these settings. */
   readonly commitSettings: CommitSettings | null
   readonly work: readonly RunningWork[]
   /** Its postmaster was stopped by a signal. */
   readonly isSuspended: boolean
-  /** Clients belong to the other cluster of an upgrade. */
+  /** The cluster is closed, because the other cluster of an upgrade serves the clients. */
   readonly isClosed: boolean
   readonly timeline: number | null
-  /** End of the WAL of a primary; what a standby has received. */
+  /** The end of a primary's WAL, or of the WAL that a standby has received. */
   readonly lsn: number | null
   readonly replayedLsn: number | null
   readonly replayPaused: boolean
   /** Replay waits for `recovery_min_apply_delay`. */
   readonly replayDelayed: boolean
-  /** For how long it has had neither a stream nor new WAL. Only members of a standby cluster say. */
+  /** For how long it has had neither a stream nor new WAL. Only members of a standby cluster report this. */
   readonly withoutWalMs?: number | null
-  /** Its `recovery_min_apply_delay`. Only members in a synchronous mode say. */
+  /** Its `recovery_min_apply_delay`. Only members in a synchronous mode report this. */
   readonly applyDelayMs?: number | null
   readonly unreached?: readonly UnreachedPort[]
   /** It has not checked its libraries and collation versions since its agent started. */
@@ -64,9 +64,9 @@ export interface MemberReport {
   /** Its agent was told to end, and still answers while the poolers pause their clients. */
   readonly isAgentStopping: boolean
   readonly isStreaming: boolean
-  /** From which address it gets WAL. */
+  /** The address from which it gets WAL. */
   readonly upstream: string | null
-  /** What it is busy with. */
+  /** The agent's current long action, such as a copy. */
   readonly action: string | null
   readonly failsafeActive: boolean
   readonly watchdogFailed: boolean
@@ -77,13 +77,13 @@ export interface MemberReport {
   readonly slots: readonly SlotReport[]
   readonly disks: readonly DiskReport[]
   readonly divergedWal: readonly DivergedWal[]
-  /** Of a leader that has checked the backup repository. */
+  /** Only a leader that has checked the backup repository reports this. */
   readonly recoveryWindow: RecoveryWindow | null
-  /** Of a leader that has read the backup repository. `lastMsAgo` is `null` without a usable backup. */
+  /** Only a leader that has read the backup repository reports this. `lastMsAgo` is `null` without a usable backup. */
   readonly backups: { readonly lastMsAgo: number | null } | null
-  /** Those that are connected to it; `null`: it does not say. */
+  /** The routers that are connected to it, or `null` if it does not report them. */
   readonly routers: readonly string[] | null
-  /** `null`: it is not warmed. */
+  /** `null` if the member does not warm its cache. */
   readonly warmth: Warmth | null
   /** Its clock, in milliseconds since 1970. */
   readonly wallMs: number | null
@@ -92,9 +92,9 @@ export interface MemberReport {
 export interface SlotReport {
   readonly name: string
   readonly isActive: boolean
-  /** WAL that the server keeps for it. */
+  /** The WAL that the server retains for the slot. */
   readonly heldBytes: number | null
-  /** `reserved`, `extended`, `unreserved`, `lost`; `null`: not said before PostgreSQL 13. */
+  /** `reserved`, `extended`, `unreserved` or `lost`. It is `null` before PostgreSQL 13. */
   readonly walStatus: string | null
 }
 
@@ -102,9 +102,9 @@ export interface DiskReport {
   readonly of: string
   readonly freeBytes: number
   readonly totalBytes: number
-  /** If it goes on as it has; `null`: not soon. */
+  /** The time until the disk is full at the current rate, or `null` if that is not soon. */
   readonly fullInMs: number | null
-  /** The WAL that is filling it, and what retains that. */
+  /** The WAL that is filling the disk, and what retains that WAL. */
   readonly retained?: { readonly by: string; readonly bytes: number }
 }
 
@@ -166,7 +166,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     problems: parseProblems(all.json('problems')),
     pendingRestart: Object.entries(all.object('pending_restart_reason')).map(([name]) => {
       const change = all.in('pending_restart_reason').object(name)
-      // Of a server that was adopted: no single setting waits for the restart.
+      // An adopted server waits for a restart to read another configuration file, not to change one setting.
       if (name === 'config_file') return `config_file: until then it reads ${textForm(change['old_value'])}`
       return `${name}: ${textForm(change['old_value'])} -> ${textForm(change['new_value'])}`
     }),
@@ -195,7 +195,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
   }
 }
 
-/** The cycle counts from the fault. `stuck_ms` counts from the first question, but may know of it before the next cycle. */
+/** Prefers the cycle's stall, which counts from the fault. `stuck_ms` counts only from the first poll, but may show the wait a cycle earlier. */
 function stuckOf(own: Fields, { stalls }: ProgressVerdict): MemberReport['stuck'] {
   const stall = stalls.find(({ cause }) => cause === 'commits_wait')
   if (stall) return { forMs: stall.forMs, on: 'standby' }

@@ -1,4 +1,4 @@
-/** What would hold commits up after the election, although every standby streams now. */
+/** Finds what would delay commits after an election, although every standby streams now. */
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts'
 import type { Found } from './causes.ts'
@@ -6,7 +6,7 @@ import { type ClusterFacts, type HeardMember, heardMembers, leaderOf, successors
 
 /** A shorter delay is over before any failover begins. */
 const SHORT_DELAY_MS = 1000
-/** Less is usually replayed within a second. */
+/** A smaller backlog is usually replayed within a second. */
 const BACKLOG_BYTES = 16 * 1024 * 1024
 const PORTS = { rest: 'REST API', postgres: 'PostgreSQL port' } as const
 
@@ -15,7 +15,7 @@ export function followsLate({ report }: HeardMember): boolean {
   return report.replayPaused || (report.applyDelayMs ?? (report.replayDelayed ? Infinity : 0)) > SHORT_DELAY_MS
 }
 
-/** The time to expect and the remedy, for each standby that a successor would have but for its replay. Empty: there is none. */
+/** Gives the expected wait and the remedy for each standby that a successor could use if its replay were not delayed or paused. */
 export function lateStandbysText(facts: ClusterFacts, leader: string): string {
   const wanted = successors(facts).flatMap((name) => facts.standbysOf(name, leader))
   const late = heardMembers(facts).filter((one) => wanted.includes(one.name) && followsLate(one))
@@ -27,7 +27,7 @@ export function lateStandbysText(facts: ClusterFacts, leader: string): string {
   return sentences.join(' ')
 }
 
-/** Follows the time of a failover. The speed of replay depends on the WAL, so this gives the amount and no time. */
+/** Returns a phrase to follow the time of a failover. The speed of replay depends on the WAL, so it gives the backlog and no time. */
 export function backlogText(facts: ClusterFacts, leader: string, winners: readonly string[]): string {
   const heard = heardMembers(facts)
   const backlogOf = ({ report }: HeardMember): number => (report.lsn ?? 0) - (report.replayedLsn ?? report.lsn ?? 0)

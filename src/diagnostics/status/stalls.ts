@@ -29,7 +29,7 @@ export function hasStall({ progress }: MemberReport, ...causes: readonly StallCa
 
 /** `disk stalled for 12 s` */
 export function stallWords({ cause, forMs, confirmed }: Stall): string {
-  // Without the second witness, the fault may as well be at the standbys.
+  // Until a second check confirms the stall, the fault may equally be on the standbys.
   const words = cause === 'unreachable' && !confirmed ? 'no reply from any standby' : causeWords(cause)
   return forMs < 1000 ? words : `${words} for ${spanText(forMs)}`
 }

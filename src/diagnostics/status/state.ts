@@ -16,14 +16,14 @@ import { type Takeover, takeoverOf } from './takeover.ts'
 import { verdictOf } from './verdict.ts'
 import { type Verdict } from './verdict-codes.ts'
 
-/** A member as the page and the tool show it. Positions and sizes are bytes. */
+/** A member as the dashboard and `matriarchctl` show it. Positions and sizes are in bytes. */
 export interface MemberState {
   readonly name: string
   readonly apiUrl: string | null
   /** `host:port` of its PostgreSQL. */
   readonly address: string | null
   readonly version: string | null
-  /** An agent that has this page. */
+  /** The agent serves the dashboard. */
   readonly hasPage: boolean
   readonly isLeader: boolean
   readonly role: string
@@ -33,11 +33,11 @@ export interface MemberState {
   readonly answers: boolean
   readonly timeline: number | null
   readonly lsn: number | null
-  /** Behind the leader; `null`: it leads, or nobody knows. */
+  /** The lag behind the leader. It is `null` for the leader, or if it is unknown. */
   readonly receivedBehind: number | null
   readonly replayedBehind: number | null
   readonly isStreaming: boolean
-  /** From whom it gets WAL: a member, or an address. */
+  /** The member or the address from which it gets WAL. */
   readonly upstream: string | null
   /** `sync`, `quorum`, `potential` or `async`, as its upstream reports it; `null`: it reports none. */
   readonly syncState: string | null
@@ -45,7 +45,7 @@ export interface MemberState {
   readonly stalls: readonly string[]
   readonly work: readonly RunningWork[]
   readonly leaseLeftMs: number | null
-  /** `null`: it leads. */
+  /** `null` for the leader. */
   readonly takeover: Takeover | null
   /** The share of the primary's hot blocks that it has read; `null`: it is not warmed, or that is unknown. */
   readonly warmRatio: number | null
@@ -55,7 +55,7 @@ export interface MemberState {
   readonly scheduledRestart: string | null
 }
 
-/** Everything on the first screen: `GET /dashboard/state`. */
+/** The answer to `GET /dashboard/state`, with everything that the dashboard's first screen shows. */
 export interface ClusterState {
   readonly at: number
   readonly teller: string
@@ -79,17 +79,16 @@ export interface ClusterState {
     readonly failsafe: boolean
     readonly maximumLag: number
   }
-  /** Who has every commit. */
+  /** The `sync` key, which says which members have every acknowledged commit. */
   readonly sync: { readonly leader: string; readonly voters: readonly string[]; readonly quorum: number } | null
   readonly planned: { readonly at: string; readonly from: string | null; readonly to: string | null } | null
-  /** A line for each interval and gap; empty without backups, or without a leader that has checked them. */
+  /** A line for each interval and gap of the recovery window. It is empty without backups, or until a leader has checked them. */
   readonly recoveryWindow: readonly string[]
-  /** These two are the leader's; `null`: there is none, or it does not say. */
+  /** `backups` and `routers` come from the leader. They are `null` if there is no leader or it does not report them. */
   readonly backups: MemberReport['backups']
   readonly routers: MemberReport['routers']
 }
 
-/** All that is concluded from what is known. */
 export function stateOf(facts: ClusterFacts): ClusterState {
   const { at, teller, scope, view, settings, storeHeardMsAgo } = facts
   const request = pending(view.failover)
@@ -169,7 +168,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   }
 }
 
-/** Its own word counts more than what the store showed last. */
+/** A member's own report takes precedence over the last view of the DCS. */
 function roleWord(facts: ClusterFacts, { name, report }: SeenMember, isLeader: boolean): string {
   if (isLeader) return facts.settings.standbyCluster ? 'standby leader' : 'leader'
   const role = rowRole(name, facts.view, facts.settings)

@@ -1,4 +1,4 @@
-/** The words for the forecast that `status` and the dashboard share. */
+/** The texts of the forecast, which `status` and the dashboard share. */
 import { namesText } from '../../cluster/text/quantities.ts'
 import type { Witness } from './raft-group.ts'
 import type { ClusterState, MemberState } from './state.ts'
@@ -18,7 +18,7 @@ export function witnessWords({ address, isConnected }: Witness): [name: string, 
   return isConnected ? [address, 'witness', 'voting'] : [address, 'Raft voter', 'not connected']
 }
 
-/** The forecasts for all hosts but the leader's, one sentence for each outcome. Empty while writes do not succeed anyway. */
+/** Describes the loss of each host but the leader's, with one sentence for each outcome. The list is empty unless the cluster is writable. */
 export function otherLosses({ forecasts, lockOwner, verdict }: ClusterState): readonly string[] {
   if (verdict.code !== 'writable') return []
   const hosts = new Map<string, readonly string[]>()

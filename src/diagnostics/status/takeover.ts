@@ -15,13 +15,13 @@ export interface Takeover {
   readonly words: string
   /** It could lead, but only while the present leader's host stays up. */
   readonly onlyBySwitchover?: true
-  /** What speaks against a member that can: why only a switchover works, or which logical slots it lacks. */
+  /** A caveat on a member that can take over: why only a switchover works, or which logical slots it lacks. */
   readonly reservation?: string
   /** Why `can` is only an estimate. */
   readonly unknown?: string
 }
 
-/** Precedes an obstacle. An older matriarchctl finds the reservation in these words, so they stay. */
+/** The text of an obstacle follows this prefix. It must not change, because an older matriarchctl parses the reservation from it. */
 const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
 
 export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
@@ -40,7 +40,7 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   return { can, words, ...(reservation && { reservation }), ...(unknown === null ? {} : { unknown }) }
 }
 
-/** While its key lives, a silent member may be running, and reach the others. */
+/** Until its key expires, a silent member may be running and may reach the other members. */
 function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string | null {
   const { members, view } = facts
   const isSilent = members.some(({ name, report }) => name === member && report === null)
@@ -51,7 +51,10 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
   return doubtAboutVerdict(facts, member)
 }
 
-/** The election's preview assumes the DCS. A winner needs it for the lock, and in quorum mode its voters need it to follow the winner. */
+/**
+ * The preview of the election assumes that the DCS is reachable. The winner needs it for the lock, and in quorum mode its voters need it to
+ * follow the winner.
+ */
 function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   if (!hearsStore(facts)) return null
   if (!hearsStore(facts, member)) return 'it does not reach the DCS'
@@ -63,7 +66,7 @@ function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
 }
 
-/** The election does not ask about these, so such a member can win it and then fail to take writes. */
+/** The election ignores these faults, so such a member can win it and then fail to take writes. */
 function localFault({ members }: ClusterFacts, member: string): string | null {
   const report = members.find(({ name }) => name === member)?.report
   if (report?.isSuspended) return 'its postmaster is suspended'
@@ -77,7 +80,10 @@ function defectsOf(facts: ClusterFacts, member: string): { readonly words: strin
   return words === null ? null : { words, isSure: !leader?.isCheckupPending }
 }
 
-/** Why a member could take over or not. The election calls it unreachable also where only its PostgreSQL is. */
+/**
+ * Says why a member could or could not take over. The election's verdict `unreachable` also covers a member whose agent answers but whose
+ * PostgreSQL does not.
+ */
 export function candidateWords(facts: ClusterFacts, { member, verdict, detail, because }: Prospect): string {
   const { members } = facts
   if (because !== undefined) return `stands back: ${because}`

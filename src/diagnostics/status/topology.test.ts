@@ -25,7 +25,7 @@ function drawn(lockOwner: string | null, ...members: JsonObject[]): string {
   return text(topologyOf(state))
 }
 
-test('each member stands below its upstream, and one that does not stream comes last below the leader', () => {
+test('each member is drawn below its upstream, and one that does not stream comes last below the leader', () => {
   const members = [
     { name: 'a' },
     streams('b', 'd', 'potential'),
@@ -41,7 +41,7 @@ test('a lost leader keeps its place while it has the lock, and without a leader 
   assert.equal(drawn(null, { name: 'a' }, { name: 'b' }), 'a, b')
 })
 
-test('the source of a standby cluster is the root, and a circle shows each member once', () => {
+test('the source of a standby cluster is the root, and a replication cycle shows each member once', () => {
   const leader = { ...streams('a', 'db.example:5432', null), isLeader: true }
   assert.equal(drawn('a', leader, streams('b', 'a', 'async')), 'db.example:5432(streaming a(async b))')
   assert.equal(drawn(null, streams('a', 'b', null), streams('b', 'a', null)), 'a(streaming b)')

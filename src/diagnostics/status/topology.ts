@@ -1,7 +1,7 @@
 import type { ClusterState, MemberState } from './state.ts'
 import { treesOf } from './trees.ts'
 
-/** How a member is connected to the one above it. `streaming`: its upstream does not say in which mode. */
+/** How a member is connected to its upstream. `streaming` means that the upstream does not report the mode. */
 export type LinkKind = 'sync' | 'quorum' | 'async' | 'streaming' | 'none'
 
 const ORDER: readonly LinkKind[] = ['sync', 'quorum', 'async', 'streaming', 'none']
@@ -9,14 +9,16 @@ const ORDER: readonly LinkKind[] = ['sync', 'quorum', 'async', 'streaming', 'non
 /** A box of the replication diagram. */
 export interface TopologyNode {
   readonly name: string
-  /** `null`: an address outside the cluster, such as the source of a standby cluster. */
+  /** `null` for an address outside the cluster, such as the source of a standby cluster. */
   readonly member: MemberState | null
-  /** `null`: a root. */
+  /** `null` for a root. */
   readonly link: LinkKind | null
   readonly downstream: readonly TopologyNode[]
 }
 
-/** Each replica below its upstream member, the leader's tree first. A member that does not stream stands below the leader, with the link `none`. */
+/**
+ * Puts each replica below its upstream, with the leader's tree first. A member that does not stream goes below the leader, with the link `none`.
+ */
 export function topologyOf({
   members,
   lockOwner,
@@ -39,7 +41,7 @@ export function topologyOf({
   )
   const hasLeader = (tree: (typeof trees)[number]): number => Number(tree.some(({ item }) => item.name === leader))
   const roots: TopologyNode[] = []
-  // The list that takes the next box of each depth.
+  // `levels[depth]` is the list that receives the next box of that depth.
   const levels = [roots]
   for (const { item, depth } of trees.toSorted((a, b) => hasLeader(b) - hasLeader(a)).flat()) {
     const downstream: TopologyNode[] = []
@@ -52,6 +54,6 @@ export function topologyOf({
 function linkOf({ isStreaming, syncState }: MemberState): LinkKind {
   if (!isStreaming) return 'none'
   if (syncState === null) return 'streaming'
-  // `potential` confirms no commit yet.
+  // A `potential` standby counts as asynchronous, because it confirms no commit yet.
   return syncState === 'sync' || syncState === 'quorum' ? syncState : 'async'
 }

@@ -1,16 +1,16 @@
-/** Something in a tree, with its place there. */
+/** An item with its place in a tree. */
 export interface Placed<T> {
   readonly item: T
-  /** 0: the root. */
+  /** A root has depth 0. */
   readonly depth: number
-  /** How many stand below it, at any depth. */
+  /** The number of its descendants. */
   readonly below: number
 }
 
 /**
- * Puts each item below the one that it names, in the order in which they are given. Each is there once, whatever they say: one
- * that names nobody who is there is a root, and of a circle the first is.
- * @returns a list for each tree, the root first, each followed by those below it
+ * Puts each item below its parent, and keeps their order. Each item appears exactly once, whatever the input is. An item whose parent is
+ * missing becomes a root, and so does the first item of a cycle.
+ * @returns a list for each tree, in depth-first order
  */
 export function treesOf<T, K>(
   items: readonly T[],

@@ -1,6 +1,6 @@
-/* Apart from the rules in verdict.ts, so that the dashboard's page does not carry those and the settings that they import. */
+/* These codes are kept apart from verdict.ts, so that the dashboard's bundle does not include the rules and the settings that they import. */
 
-/** Can clients write? */
+/** The answers to the question whether clients can write. */
 export const VERDICTS = {
   writable: { word: 'WRITABLE', canWrite: true },
   'writable-without-store': { word: 'WRITABLE, NO STORE', canWrite: true },
@@ -18,7 +18,7 @@ export function isAsIntended({ code }: Verdict): boolean {
   return code === 'writable' || code === 'follows'
 }
 
-/** A word of a newer agent says nothing here. */
+/** A code that only a newer agent knows counts as `not-known`. */
 export function verdictCode(text: string | null): VerdictCode {
   return text !== null && Object.hasOwn(VERDICTS, text) ? (text as VerdictCode) : 'not-known'
 }

@@ -19,13 +19,13 @@ import { sharedProblem } from './outsiders.ts'
 import { failoverWords, hasStall, stallWords } from './stalls.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
 
-/** One row of the table: `null` where it has nothing to say. */
+/** One rule of the table. `judge` returns `null` if the rule does not apply. */
 interface VerdictRule {
   readonly name: string
   judge(facts: ClusterFacts): Verdict | null
 }
 
-/** A row about the member that has the lock by its own word. */
+/** Builds a rule about the member that reports that it holds the lock. */
 function ofLeader(name: string, judge: (leader: HeardMember, facts: ClusterFacts) => Verdict | null): VerdictRule {
   return {
     name,
@@ -36,7 +36,7 @@ function ofLeader(name: string, judge: (leader: HeardMember, facts: ClusterFacts
   }
 }
 
-/** The first row that has something to say counts. "Writable" needs proof; what nobody can know is said to be so. */
+/** The first rule that applies decides. "Writable" needs proof, and a state that the facts do not settle is reported as unknown. */
 export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'two members are primaries',
@@ -64,7 +64,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ofLeader('the leader makes no progress', ({ name, report: { progress } }, facts) => {
     const stall = writeStall(progress)
     if (!stall || stall.cause === 'commits_wait') return null
-    // Without the DCS its lease decides, not the stall timeout.
+    // If the leader does not reach the DCS, the end of its lease decides the failover, not the stall timeout.
     const next = hearsStore(facts, name) ? failoverWords(progress.failover) : ''
     return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${next}`)
   }),
@@ -273,7 +273,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         return say('writable', `${name} leads, and its agent does not answer: its PostgreSQL does. ${next}`)
       if (facts.silentOwner === null)
         return say('not-known', `${name} has the lock, and its agent does not answer. ${next}`)
-      // Its host may be lost, or only the way to it: clients elsewhere may still write.
+      // The host may be lost, or only the route to it. In the second case, clients elsewhere may still write.
       if (facts.silentOwner === 'unknown')
         return say(
           'not-known',
@@ -302,21 +302,21 @@ function say(code: VerdictCode, sentence: string): Verdict {
   return { code, sentence }
 }
 
-/** Never a footnote: a forgotten pause is the outage of tomorrow. */
+/** Every verdict mentions a pause, because a forgotten pause turns the next failure into an outage. */
 function paused({ settings }: ClusterFacts, { code, sentence }: Verdict): Verdict {
   return { code, sentence: settings.paused ? `${sentence} Automatic failover is OFF.` : sentence }
 }
 
 /**
- * Nobody has the lock. A teller that is cut off may have seen so just before somebody took it: it must have looked now, or hear
- * more than half of the members.
+ * Whether the lock is known to be free. A teller that is cut off may have seen it free just before a member took it. So its view must be
+ * fresh, or more than half of the members must answer it.
  */
 function isFree(facts: ClusterFacts): boolean {
   if (lockOwner(facts.view) !== null || !hearsStore(facts)) return false
   return facts.storeHeardMsAgo < 2_000 || heardMembers(facts).length > facts.members.length / 2
 }
 
-/** Some standby gets WAL, though no primary is heard: there may be one. */
+/** Whether a standby receives WAL. Then a primary may exist, although none answers. */
 function isFed(facts: ClusterFacts): boolean {
   return heardMembers(facts).some(({ report }) => report.inRecovery === true && report.isStreaming)
 }

@@ -5,14 +5,14 @@ import type { MemberLag, WalSample } from '../../ports/insight.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { Fields } from './fields.ts'
 
-/** One per HA cycle: over an hour at the default `loop_wait`. */
+/** Each HA cycle adds one sample, so these cover over an hour at the default `loop_wait`. */
 const RECENT_MAX = 400
 /** Older samples are merged to this length, and kept for a day. */
 const MERGED_MS = 180_000
 const MERGED_MAX = 480
-/** Cycles follow each other at once during a failover. */
+/** Samples are at least this far apart, because cycles follow each other at once during a failover. */
 const APART_MS = 1000
-/** Per sample, those with the most lag. */
+/** A sample keeps only this many members, those with the most lag. */
 const MEMBERS_MAX = 12
 
 interface Context {
@@ -35,7 +35,7 @@ export class WalHistory {
     if (last && ms < APART_MS) return
     const lsn = seen.inRecovery ? Math.max(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
     this.#last = { at: seen.at, lsn }
-    // After an outage or a rewind, the difference is no rate.
+    // After an outage or a rewind, the difference between two positions is no WAL rate.
     if (!last || ms > 3 * context.loopWaitMs + 5000 || lsn < last.lsn) return
     const at = Math.round(context.wallMs)
     this.#recent.push({ at, ms, walBytes: lsn - last.lsn, isPrimary: !seen.inRecovery, lag: lagIn(seen, lsn, context) })
@@ -64,14 +64,14 @@ function lagIn(seen: Observation, lsn: number, { name: own, members }: Context):
     seen.walSenders.flatMap((one) => (one.replayLsn ? [[one.applicationName, one.replayLsn]] : [])),
   )
   const others = members.flatMap(({ name, data }) => {
-    // The key of a streaming member is a cycle old, which would count as lag. Its own upstream measures it.
+    // The position in a streaming member's key is a cycle old, which would count as lag. That member's own upstream measures it.
     const byKey =
       seen.inRecovery || data.replicationState === 'streaming' ? null : (data.replayLsn ?? data.xlogLocation)
     const replayed = senders.get(name) ?? byKey
     return name === own || replayed === null ? [] : [{ member: name, bytes: Math.max(0, lsn - replayed) }]
   })
   if (seen.walReceiver?.status !== 'streaming') return worst(others)
-  // The history of the upstream is lost with its host, so a replica also keeps what it knows itself.
+  // The upstream's samples are lost with its host, so a replica also records its own lag.
   const end = Math.max(lsn, seen.walReceiver.latestEndLsn ?? 0)
   return worst([...others, { member: own, bytes: end - seen.replayedLsn }])
 }
@@ -83,7 +83,7 @@ function worst(lag: readonly MemberLag[]): readonly MemberLag[] {
   return [...highest.values()].sort((a, b) => b.bytes - a.bytes).slice(0, MEMBERS_MAX)
 }
 
-/** Reads the answer of `GET /dashboard/history`. An older agent gives its status instead: that has no samples. */
+/** Reads the answer to `GET /dashboard/history`. An older agent answers with its status instead, which has no samples. */
 export function readSamples(document: Json | undefined): readonly WalSample[] {
   return new Fields(document).list('samples', (sample) => {
     const [at, ms, walBytes] = [sample.number('at'), sample.number('ms'), sample.number('walBytes')]

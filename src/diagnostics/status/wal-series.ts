@@ -10,7 +10,7 @@ export interface Point {
   readonly value: number
 }
 
-/** Bytes per second. Where the history of the primary is missing, what a replica received stands in. */
+/** Returns the WAL rate in bytes per second. Where the primary's samples are missing, the rate at which a replica received WAL fills in. */
 export function walRate(histories: Histories): readonly Point[] {
   const ratesOf = (isPrimary: boolean): (readonly Point[])[] =>
     [...histories.values()].map((samples) =>

@@ -3,7 +3,7 @@ import { memberNamed } from '../../cluster/keys/view.ts'
 import type { Found } from './causes.ts'
 import type { ClusterFacts, HeardMember } from './facts.ts'
 
-/** A note, because a cold standby takes over as safely as a warm one. */
+/** This is only a note, because a cold standby takes over as safely as a warm one. */
 export function notWarmed({ name, report }: HeardMember, { settings, view }: ClusterFacts): Found | null {
   const member = memberNamed(view, name)
   if (!settings.warmsStandbys || !member || !mayBePromoted(member) || !report.isStreaming) return null
