@@ -5,8 +5,9 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 import { hasGap, NO_TRUST, trustAfterAnswers, trustAfterFailedRead, trustAfterRead } from './leadership/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/free-lock.ts'
-import { endNeedlessPromise, withPromisedLeader } from './lock/failsafe.ts'
+import { endNeedlessPromise, hasPromised } from './lock/failsafe.ts'
 import { forgetLease } from './lock/lease.ts'
+import { withPromisedLeader } from './lock/promised-leader.ts'
 import type { Memory } from './memory.ts'
 import type { LastRead } from './state/last-read.ts'
 import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
@@ -62,7 +63,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   const read = outcome.value
   const before = memory.store
   endNeedlessPromise(ha, read)
-  const view = withPromisedLeader(ha, read)
+  const view = hasPromised(ha) ? withPromisedLeader(memory, read) : read
   const owner = lockOwner(view)
   change(memory, {
     view: read,

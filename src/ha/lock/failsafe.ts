@@ -4,7 +4,7 @@
  * has stopped. It never uses a number again, so a late request, an old member key and a restored DCS end no promise that is still needed.
  */
 import { roleClass } from '../../cluster/instance.ts'
-import { type ClusterView, failsafeMembers, isLocked, memberNamed } from '../../cluster/keys/view.ts'
+import { type ClusterView, failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
@@ -31,20 +31,6 @@ const CONSENT_MS = 2000
 export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
   const { failsafe, settings } = ha.memory
   return elapsedMs(failsafe.at, ha.clock.now()) < settings.ttlMs
-}
-
-/**
- * A replica that promised a primary without a store not to race treats that primary as leader while the promise holds.
- */
-export function withPromisedLeader(ha: Pick<Ha, 'memory' | 'clock'>, view: ClusterView): ClusterView {
-  const { failsafe } = ha.memory
-  if (isLocked(view) || !failsafe.leader || !hasPromised(ha)) return view
-  const { slots } = failsafe
-  return {
-    ...view,
-    leader: { name: failsafe.leader.name, version: null, session: null },
-    status: { ...view.status, slots: slots ?? view.status.slots },
-  }
 }
 
 /** Says in the store who has to consent when it is lost: every member known now, and this one. */
@@ -139,10 +125,12 @@ export function receiveFailsafe(
     return { status: 400, body: 'name, conn_url and api_url are expected, each a string', lsn: null }
   const { leader, promisedFor } = memory.failsafe
   const isOnlyPromise = !isFailsafeActive(ha) || (leader?.name === name && promisedFor === outage)
+  const isRepeated = isFailsafeActive(ha) && leader?.name === name && leader.apiUrl === apiUrl
+  const at = clock.now()
   change(memory, {
-    at: clock.now(),
+    at,
     promisedFor: isOnlyPromise && typeof outage === 'number' ? outage : null,
-    leader: { name, connUrl, apiUrl },
+    leader: { name, connUrl, apiUrl, since: isRepeated ? leader.since : at },
     slots: parsedSlots(isObject(slots) ? slots : {}),
   })
   return { status: 200, body: 'Accepted', lsn: memory.position.lsn }

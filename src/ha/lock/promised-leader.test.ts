@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type JsonObject, printJson } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
+import { Scene } from '../testing/scene.ts'
+import { receiveFailsafe } from './failsafe.ts'
+
+const urls = (host: string) => ({ conn_url: `postgres://${host}:5432/postgres`, api_url: `http://${host}:8008/patroni` })
+const B = urls('b').conn_url
+
+/** The replica a, in a cluster whose primary b has recorded all members. */
+function replica(): Scene {
+  const s = new Scene().config({ failsafe_mode: true }).leader('b')
+  s.keys.set('failsafe', printJson({ a: urls('a').api_url, b: urls('b').api_url, c: urls('c').api_url }))
+  return s
+}
+
+function consent(s: Scene, request: JsonObject = {}): void {
+  assert.equal(receiveFailsafe(s.ha, { name: 'b', ...urls('b'), ...request }).status, 200)
+}
+
+/** The lock and the member key of b expire. */
+function cutOff(s: Scene): Scene {
+  s.leader(null).keys.delete('members/b')
+  return s
+}
+
+/** Runs a cycle in which the server needs a new upstream. @returns the address that it is told to stream from */
+async function upstreamAfterCycle(s: Scene): Promise<string | null> {
+  const { lifecycle } = s.ha
+  const follow = lifecycle.follow.bind(lifecycle)
+  const addresses: (string | null)[] = []
+  lifecycle.follow = (order, signal) => {
+    addresses.push(order.upstream?.kind === 'member' ? order.upstream.member.data.connUrl : null)
+    return follow(order, signal)
+  }
+  s.server.difference = 'reload'
+  await s.cycle()
+  for (let i = 0; i < 200; i++) await Promise.resolve()
+  lifecycle.follow = follow
+  assert.equal(addresses.length, 1, s.log.join('\n'))
+  return addresses[0] ?? null
+}
+
+const KEY_IS_GONE: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'its lock and its member key have expired': cutOff,
+  'its member key is gone before its lock': (s) => s.keys.delete('members/b'),
+  'its member key has no address': (s) => s.leader(null).keys.set('members/b', '{}'),
+  'a new pod of its name has published another address': (s) => s.leader(null).member('b', urls('namesake')),
+  'the DCS has lost all keys': (s) => s.keys.clear(),
+  'the replica has stopped': (s) => cutOff(s).stopped('shut down in recovery'),
+  'the tag replicatefrom names that primary': (s) => Object.assign(cutOff(s), { tags: { replicatefrom: 'b' } }),
+  'the member that replicatefrom names is gone too': (s) => {
+    Object.assign(cutOff(s), { tags: { replicatefrom: 'c' } }).keys.delete('members/c')
+  },
+}
+
+for (const [when, arrange] of Object.entries(KEY_IS_GONE)) {
+  test(`a replica streams from the primary to which it consents when ${when}`, async () => {
+    const s = replica()
+    await s.cycle()
+    consent(s)
+    arrange(s)
+    assert.equal(await upstreamAfterCycle(s), B)
+  })
+}
+
+test('a cascading replica stays with its source while it consents', async () => {
+  const s = replica()
+  s.tags = { replicatefrom: 'c' }
+  await s.cycle()
+  consent(s)
+  assert.equal(await upstreamAfterCycle(cutOff(s)), urls('c').conn_url)
+})
+
+test('a restarted agent follows the address in the request if the DCS has none, as after a primary of Patroni', async () => {
+  const s = cutOff(replica())
+  s.tags = { nofailover: true }
+  assert.equal(await upstreamAfterCycle(s), null)
+  consent(s)
+  assert.equal(await upstreamAfterCycle(s), B)
+})
+
+test('the address that the DCS had for the primary counts before the one in a request', async () => {
+  const s = replica()
+  await s.cycle()
+  consent(s, { conn_url: urls('elsewhere').conn_url })
+  assert.equal(await upstreamAfterCycle(cutOff(s)), B)
+})
+
+test('a replica leaves the primary when its promise has ended', async () => {
+  const s = replica()
+  s.tags = { nofailover: true }
+  await s.cycle()
+  consent(s)
+  s.nowMs += 30_000
+  assert.equal(await upstreamAfterCycle(cutOff(s)), null)
+})
+
+test('a replica follows the owner of the lock, whatever it has promised', async () => {
+  const s = replica()
+  await s.cycle()
+  consent(s)
+  assert.equal(await upstreamAfterCycle(cutOff(s).leader('c')), urls('c').conn_url)
+})
+
+for (const name of ['b', 'stranger']) {
+  test(`a replica never follows a sender named ${name} whose address is not in the failsafe record`, async () => {
+    const s = replica()
+    await s.cycle()
+    cutOff(s)
+    for (let i = 0; i < 5; i++, s.nowMs += 10_000) {
+      consent(s, { name, ...urls('foreign') })
+      assert.equal(await upstreamAfterCycle(s), null)
+    }
+  })
+}
+
+const lastLeader = (name: string) => ({ name, ...urls(name), version: '5.3.0', lease_ms: 30_000 })
+
+const SIGNS_OF_SUCCESSOR: Readonly<Record<string, (s: Scene) => unknown>> = {
+  'this agent has seen its successor with the lock': (s) => s.leader('c').cycle(),
+  'the sync key names its successor': (s) => s.keys.set('sync', printJson({ leader: 'c', sync_standby: 'a' })),
+  'the status key names its successor': (s) => s.keys.set('status', printJson({ last_leader: lastLeader('c') })),
+}
+
+for (const [sign, arrange] of Object.entries(SIGNS_OF_SUCCESSOR)) {
+  test(`a replica neither follows nor rewinds to a former primary that asks for consent when ${sign}`, async () => {
+    const s = await onTimelineOfSuccessor(arrange)
+    assert.equal(await upstreamAfterCycle(s), null)
+    assert.ok(!s.did('rewind') && !s.did('clone'))
+  })
+}
+
+/** The replica has commits of c, which is lost. The paused primary b resumes without the DCS, and its old key is still there. */
+async function onTimelineOfSuccessor(arrange: (s: Scene) => unknown): Promise<Scene> {
+  const s = replica()
+  await s.cycle()
+  Object.assign(s.server, { timeline: 2, lsn: 2000 })
+  await arrange(s)
+  s.leader(null).member('b', { role: 'primary', timeline: 1 })
+  Object.assign(s.server, { streams: false })
+  s.server.rewindSource = { kind: 'primary', timeline: timeline(1), lsn: lsn(1500), history: [] }
+  consent(s)
+  await s.cycle()
+  await s.cycle()
+  assert.ok(!s.did('rewind'))
+  return s
+}
+
+test('a replica is not rewound to a primary without the lock whose timeline the history key has ended', async () => {
+  await onTimelineOfSuccessor((s) => s.keys.set('history', '[[1,1000,"no recovery target specified"]]'))
+})
+
+test('a primary that has asked for ttl leads by consent, so a replica follows it despite older keys, and is not rewound', async () => {
+  const s = await onTimelineOfSuccessor((scene) => scene.leader('c').cycle())
+  const upstreams: (string | null)[] = []
+  for (let i = 0; i < 3; i++) {
+    s.nowMs += 10_000
+    consent(s)
+    upstreams.push(await upstreamAfterCycle(s))
+  }
+  assert.deepEqual(upstreams, [null, null, B])
+  s.server.difference = 'none'
+  await s.cycle()
+  assert.ok(!s.did('rewind') && !s.did('clone'))
+})

@@ -1,0 +1,56 @@
+/*
+ * A replica that has promised not to lead treats the primary that asked as the leader. It streams from that primary even if the DCS has
+ * lost its member key, because the primary goes on acknowledging commits.
+ *
+ * Invariant: a request alone proves nothing. A deposed primary asks too, and so may the primary of another cluster after an address was
+ * reused. So a replica follows only a sender that the DCS vouches for, and only that sender's own member key can justify a rewind.
+ */
+import { clusterTimeline } from '../../cluster/keys/history.ts'
+import { type Member, memberDataFrom } from '../../cluster/keys/member.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
+import { type ClusterView, failsafeMembers, isLocked, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import { withLastLeader } from '../leadership/last-leader.ts'
+import type { Memory } from '../memory.ts'
+import type { Sender } from '../state/consent.ts'
+
+type Known = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
+
+/** The view of a member whose promise holds. */
+export function withPromisedLeader(known: Known, read: ClusterView): ClusterView {
+  const { leader: sender, slots } = known.failsafe
+  // The key of a member that still has the lock is current.
+  if (!sender || (isLocked(read) && (lockOwner(read) !== sender.name || memberNamed(read, sender.name)))) return read
+  const primary = memberOf(sender, known, read)
+  const others = read.members.filter(({ name }) => name !== sender.name)
+  const members = primary ? [...others, primary].sort((a, b) => (a.name < b.name ? -1 : 1)) : others
+  if (isLocked(read)) return { ...read, members }
+  const leader = { name: sender.name, version: null, session: null }
+  return { ...read, members, leader, status: { ...read.status, slots: slots ?? read.status.slots } }
+}
+
+/** @returns a member without an address, or `null`, if no replica may follow the sender */
+function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: ClusterView): Member | null {
+  const { name, apiUrl } = sender
+  const last = isLocked(read) ? read : (withLastLeader(store.lockedView, read) ?? read)
+  const hasSuccessor = (lockOwner(last) ?? name) !== name || (read.sync.leader !== null && !isSyncLeader(read.sync, name))
+  const isRecorded = (failsafeMembers(read) ?? failsafeMembers(last))?.[name] === apiUrl
+  const listed = memberNamed(read, name)
+  const isNamesake = isRecorded && listed?.data.apiUrl !== apiUrl
+  const isOutdated = (listed?.data.timeline ?? Number.POSITIVE_INFINITY) < clusterTimeline(read.history)
+  if (listed?.data.connUrl && !hasSuccessor && !isNamesake && !isOutdated) return listed
+
+  // A primary stops when its lease ends unless all members consent, and a successor would refuse.
+  const leadsByConsent = elapsedMs(sender.since, failsafe.at) >= settings.ttlMs
+  if (!isRecorded || (hasSuccessor && !leadsByConsent))
+    return listed && { ...listed, data: { ...listed.data, connUrl: null } }
+
+  // The replica sends its password to this address, so one from the DCS goes before the one in the request.
+  const published = [listed, memberNamed(store.lockedView ?? read, name), memberNamed(last, name)]
+    .map((member) => member?.data)
+    .find((data) => data?.apiUrl === apiUrl && data.connUrl !== null)
+  // Without a role and a state, this member is no reason to compare histories or to rebuild a replica.
+  const data = { conn_url: published?.connUrl ?? sender.connUrl, api_url: apiUrl, version: published?.agentVersion ?? null }
+  return { name, version: version('0'), session: null, data: memberDataFrom(data) }
+}
