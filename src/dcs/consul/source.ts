@@ -2,7 +2,7 @@ import { KEYS } from '../../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
-import { aborted } from '../../ports/clock.ts'
+import { aborted, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
@@ -48,7 +48,22 @@ export class PrefixSource implements Source {
   }
 
   async list(budget: Budget): Promise<Listing | string> {
-    return this.#read(await this.#deps.gateway.call(this.#request('', {}), budget, 'persist'))
+    if (!this.#last) return this.#listConsistently(budget)
+    const answer = await this.#deps.gateway.call(this.#request('', {}), budget, 'persist')
+    return this.#wentBack(answer) ? this.#listConsistently(budget) : this.#read(answer)
+  }
+
+  /**
+   * A restarted server answers before it has applied its log, at first with an empty tree. Only a consistent read waits for that, so
+   * only it can tell such a server from a restored one.
+   */
+  async #listConsistently(budget: Budget): Promise<Listing | string> {
+    return this.#read(await this.#deps.gateway.call(this.#request('', {}, 'consistent'), budget, 'persist'))
+  }
+
+  #wentBack(answer: Answer): boolean {
+    const index = answer.kind === 'answer' ? answer.headers['x-consul-index'] : undefined
+    return index !== undefined && this.#last !== null && isNewer(this.#last.revision, index)
   }
 
   async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
@@ -63,7 +78,10 @@ export class PrefixSource implements Source {
         if (signal.aborted) break
         if (failure !== null) return trouble(failure)
       }
-      const listing = this.#read(await this.#wait('', index, loopWaitMs, signal))
+      const answer = await this.#wait('', index, loopWaitMs, signal)
+      const listing = this.#wentBack(answer)
+        ? await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#listConsistently(budget))
+        : this.#read(answer)
       if (signal.aborted) break
       if (typeof listing === 'string') return trouble(listing)
       if (listing.revision !== index) sink.listed(listing)
@@ -129,8 +147,7 @@ export class PrefixSource implements Source {
     return listing
   }
 
-  #request(name: string, query: Readonly<Record<string, string>>) {
-    const consistency = this.#deps.consistency()
+  #request(name: string, query: Readonly<Record<string, string>>, consistency = this.#deps.consistency()) {
     return {
       method: 'GET',
       path: pathOf(`${this.#deps.prefix}${name}`),

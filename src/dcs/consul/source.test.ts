@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { budget, systemClock } from '../../../test/support/real.ts'
+import type { Answer, Gateway } from '../../http/gateway.ts'
+import type { Listing } from '../tree/cache.ts'
+import { PrefixSource } from './source.ts'
+
+/** The keys of a Consul server as of each index of its log. */
+const LOG: Readonly<Record<number, readonly string[]>> = { 1: [], 5: ['config'], 9: ['config', 'leader'] }
+
+/** A server that answers a read from as much of its log as it has `applied`. A consistent read waits until it has applied `all`. */
+function restartedConsul(consistency: 'default' | 'stale') {
+  const server = { applied: 9, all: 9, consistentReads: 0 }
+  const answer = async ({ query }: { readonly query?: Readonly<Record<string, string>> }): Promise<Answer> => {
+    const isConsistent = query?.['consistent'] !== undefined
+    if (isConsistent) server.consistentReads++
+    const index = isConsistent ? server.all : server.applied
+    const entries = (LOG[index] ?? []).map((key) => ({ Key: `service/b/${key}`, Value: '', ModifyIndex: index }))
+    return {
+      kind: 'answer',
+      status: entries.length > 0 ? 200 : 404,
+      headers: { 'x-consul-index': String(index) },
+      body: JSON.stringify(entries),
+      sentAt: systemClock.now(),
+      doubtful: false,
+    }
+  }
+  const source = new PrefixSource({
+    gateway: { call: answer, wait: answer } as unknown as Gateway,
+    prefix: '/service/b/',
+    clock: systemClock,
+    timing: () => ({ ttlMs: 300_000, loopWaitMs: 100_000, retryTimeoutMs: 30_000 }),
+    consistency: () => consistency,
+  })
+  return { server, source, list: async () => keysOf(await source.list(budget(30_000))) }
+}
+
+const keysOf = (listing: Listing | string) =>
+  typeof listing === 'string' ? listing : listing.keys.map(({ key }) => key)
+
+for (const consistency of ['default', 'stale'] as const) {
+  test(`with ${consistency} consistency, a list never shows a log that Consul has only partly applied`, async () => {
+    const { server, list } = restartedConsul(consistency)
+    for (const applied of [1, 1, 5]) {
+      server.applied = applied
+      assert.deepEqual(await list(), LOG[9])
+    }
+  })
+}
+
+test('a list needs no consistent read while the index does not go back', async () => {
+  const { server, list } = restartedConsul('default')
+  for (let i = 0; i < 3; i++) await list()
+  assert.equal(server.consistentReads, 1)
+})
+
+test('a restored Consul is believed', async () => {
+  const { server, list } = restartedConsul('default')
+  await list()
+  Object.assign(server, { applied: 5, all: 5 })
+  assert.deepEqual(await list(), LOG[5])
+})
+
+test('a blocking query that ends on a partly applied log does not report it', async () => {
+  const { server, source, list } = restartedConsul('default')
+  await list()
+  server.applied = 1
+  const end = new AbortController()
+  const told: unknown[] = []
+  const listed = (listing: Listing): void => {
+    told.push(keysOf(listing))
+    end.abort()
+  }
+  await source.follow('5', { began: () => {}, changed: () => {}, listed }, end.signal)
+  assert.deepEqual(told, [LOG[9]])
+})
