@@ -9,12 +9,13 @@ import { endNeedlessPromise, hasPromised } from './lock/failsafe.ts'
 import { forgetLease } from './lock/lease.ts'
 import { withPromisedLeader } from './lock/promised-leader.ts'
 import type { Memory } from './memory.ts'
+import { doubtFrom, hasLostKeys, NO_READ_DOUBT } from './retention/doubtful-read.ts'
 import type { LastRead } from './state/last-read.ts'
 import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
 
 export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
   const nothing = { view: null, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
-  return { ...nothing, dynamicConfig, timing, trust: NO_TRUST }
+  return { ...nothing, dynamicConfig, timing, trust: NO_TRUST, doubt: NO_READ_DOUBT }
 }
 
 type Known = Pick<Memory, 'store'>
@@ -34,6 +35,11 @@ export function forgetView(memory: Known): void {
 /** The timelines and the leader that this agent has seen were those of another database. */
 export function forgetDatabase(memory: Known): void {
   change(memory, { lockedView: null, trust: NO_TRUST })
+}
+
+/** The DCS has lost what it knew about this cluster, or a part of it. */
+export function doubtRead({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): void {
+  change(memory, { doubt: doubtFrom(memory.store, clock.now(), memory.settings.ttlMs) })
 }
 
 /** The timelines of a standby cluster are those of its source, and say nothing about the DCS. */
@@ -62,6 +68,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   }
   const read = outcome.value
   const before = memory.store
+  if (before.lockedView && hasLostKeys(read, before.lockedView, name)) doubtRead(ha)
   endNeedlessPromise(ha, read)
   const view = hasPromised(ha) ? withPromisedLeader(memory, read) : read
   const owner = lockOwner(view)

@@ -41,8 +41,17 @@ export interface ReplicationSlots {
     cluster: { readonly view: ClusterView; readonly settings: ClusterSettings },
     seen: Observation | null,
   ): SlotRecords
-  /** Creates, advances and drops slots so that the server has those of spec postgres.md 7.3. @returns logical slots to copy */
-  sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]>
+  /**
+   * Creates, advances and drops slots so that the server has those of spec postgres.md 7.3.
+   * @param keepsAll the view may be partial or outdated, so no slot is dropped
+   * @returns the logical slots to copy
+   */
+  sync(
+    view: ClusterView,
+    settings: ClusterSettings,
+    signal: AbortSignal,
+    keepsAll?: boolean,
+  ): Promise<readonly string[]>
   /** Copies them from the leader: stops the server, writes, starts it. */
   copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean>
   /** After a resume or restart the slots have to be read anew. */

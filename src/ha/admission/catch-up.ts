@@ -6,6 +6,7 @@ import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { ownPosition, type PositionSources } from '../leadership/own-position.ts'
 import { observation } from '../local-server.ts'
+import { syncSlots } from '../retention/slots.ts'
 import type { CatchUp } from '../state/sync-readiness.ts'
 import { memberNames } from '../sync/names.ts'
 import { noteAwaited, noteCatchUp, noteCrashedLeader } from '../sync/readiness.ts'
@@ -109,7 +110,7 @@ async function pollStandbys(c: Scope, heard: readonly PeerStatus[]): Promise<Cat
     return false
   })
   // With `member_slots_ttl: 0` only a leader has the members' slots.
-  await c.slots.sync(c.view, c.settings, signal)
+  await syncSlots(c)
   for (let ms = POLL_MS; !isOver() && clock.now() < until && !signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, signal)
     c.sql.forgetObservation()

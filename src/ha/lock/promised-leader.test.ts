@@ -6,7 +6,10 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 import { receiveFailsafe } from './failsafe.ts'
 
-const urls = (host: string) => ({ conn_url: `postgres://${host}:5432/postgres`, api_url: `http://${host}:8008/patroni` })
+const urls = (host: string) => ({
+  conn_url: `postgres://${host}:5432/postgres`,
+  api_url: `http://${host}:8008/patroni`,
+})
 const B = urls('b').conn_url
 
 /** The replica a, in a cluster whose primary b has recorded all members. */

@@ -34,7 +34,8 @@ export function withPromisedLeader(known: Known, read: ClusterView): ClusterView
 function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: ClusterView): Member | null {
   const { name, apiUrl } = sender
   const last = isLocked(read) ? read : (withLastLeader(store.lockedView, read) ?? read)
-  const hasSuccessor = (lockOwner(last) ?? name) !== name || (read.sync.leader !== null && !isSyncLeader(read.sync, name))
+  const hasSuccessor =
+    (lockOwner(last) ?? name) !== name || (read.sync.leader !== null && !isSyncLeader(read.sync, name))
   const isRecorded = (failsafeMembers(read) ?? failsafeMembers(last))?.[name] === apiUrl
   const listed = memberNamed(read, name)
   const isNamesake = isRecorded && listed?.data.apiUrl !== apiUrl
@@ -51,6 +52,10 @@ function memberOf(sender: Sender, { failsafe, store, settings }: Known, read: Cl
     .map((member) => member?.data)
     .find((data) => data?.apiUrl === apiUrl && data.connUrl !== null)
   // Without a role and a state, this member is no reason to compare histories or to rebuild a replica.
-  const data = { conn_url: published?.connUrl ?? sender.connUrl, api_url: apiUrl, version: published?.agentVersion ?? null }
+  const data = {
+    conn_url: published?.connUrl ?? sender.connUrl,
+    api_url: apiUrl,
+    version: published?.agentVersion ?? null,
+  }
   return { name, version: version('0'), session: null, data: memberDataFrom(data) }
 }

@@ -4,6 +4,7 @@ import { isNostream } from '../../cluster/keys/tags.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Cycle } from '../world.ts'
+import { retainedBeforeDoubt } from './doubtful-read.ts'
 
 /**
  * The slot of an absent member keeps its WAL for `member_slots_ttl`, so that the member can return without a new copy.
@@ -20,12 +21,11 @@ export function retainedSlots(
   const present = [...own, ...view.members.filter(streams).map(({ name }) => name)].map((name) => slotName(name))
   const inUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
   const asOfNow = (names: readonly string[]): [string, Instant][] => names.map((name) => [name, now])
-  const clocks = [...new Map([...asOfNow(view.status.retainSlots), ...memory.slotsSeen, ...asOfNow(inUse)])]
+  const listed = [...view.status.retainSlots, ...retainedBeforeDoubt(memory.store)]
+  const clocks = [...new Map([...asOfNow(listed), ...memory.slotsSeen, ...asOfNow(inUse)])]
   const retained = clocks.filter(([, at]) => elapsedMs(at, now) < ttlMs).map(([name]) => name)
   // An expired clock stays while the DCS lists its slot, or a failed write would start it again.
-  memory.slotsSeen = new Map(
-    clocks.filter(([name]) => retained.includes(name) || view.status.retainSlots.includes(name)),
-  )
+  memory.slotsSeen = new Map(clocks.filter(([name]) => retained.includes(name) || listed.includes(name)))
   for (const [name] of clocks)
     if (!memory.slotsSeen.has(name) && !present.includes(name))
       c.log.info(`Slot '${name}' is no longer kept: its member has been absent for member_slots_ttl, ${ttlMs / 1000} s`)

@@ -6,6 +6,14 @@ import { isPrimary, type ServerScope } from '../local-server.ts'
 import { isFailsafeActive } from '../lock/failsafe.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Cycle, Ha } from '../world.ts'
+import { keepsEverySlot } from './doubtful-read.ts'
+
+/** @returns the logical slots that this server lacks */
+export function syncSlots(
+  c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'signal' | 'slots'>,
+): Promise<readonly string[]> {
+  return c.slots.sync(c.view, c.settings, c.signal, keepsEverySlot(c.memory.store, c.view))
+}
 
 /** @param missing the logical slots that this server lacks */
 export async function copyMissingSlots(
@@ -28,11 +36,11 @@ export async function copyMissingSlots(
 export async function syncSlotsWithoutStore(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'actions' | 'postgres' | 'slots'>,
 ): Promise<void> {
-  const { actions, memory, settings, postgres, slots } = c
+  const { actions, memory, settings, postgres } = c
   const known = memory.store.lockedView
   if (!settings.failsafeMode || !known) return
   if (actions.running !== null || isStarting(postgres.state) || !postgres.isAlive()) return
-  await slots.sync(asTold(c, known), settings, c.signal)
+  await syncSlots({ ...c, view: asTold(c, known) })
 }
 
 /** The cluster as it was last read, with the leader and the positions that questions for consent, or their answers, told. */

@@ -19,6 +19,7 @@ import { comesUpAsPrimary, learnWalOnDisk } from '../recovery/start.ts'
 import { endWaitToFollow } from '../recovery/starting-standby.ts'
 import { settleDoubt } from '../recovery/wal-doubt.ts'
 import { hurryForFailover } from '../requests/failover-request.ts'
+import { doubtRead } from '../view-loading.ts'
 import { type Cycle, holdsLock, logLockOwner, saw } from '../world.ts'
 import { leaveToDba } from './lifetimes.ts'
 import { conditionOfProcess, type Facts, leads } from './situation.ts'
@@ -86,9 +87,12 @@ async function examineProcess(c: Cycle): Promise<Found | null> {
 async function examineFiles(c: Cycle): Promise<Found> {
   const { postgres } = c
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
+  const isEmptied = c.view.initialize === null
   const obstacle = await admitData(c)
   if (obstacle) return { server: 'unusable', obstacle }
   if (await isLeftToRecover(c)) return { server: 'restoring' }
+  // A new agent has no earlier read to compare with, but its data show that the cluster had keys.
+  if (isEmptied) doubtRead(c)
   await learnWalOnDisk(c)
   await settleDoubt(c)
   if (postgres.isAlive()) return { server: 'running' }

@@ -11,7 +11,7 @@ import { restartForLostMemory } from '../progress/lost-memory.ts'
 import { freeReplayForCommits } from '../promotion/blocked-replay.ts'
 import { rebuildIfWalIsGone } from '../rebuild/rebuild.ts'
 import { scheduledRestart } from '../requests/scheduled-restart.ts'
-import { copyMissingSlots } from '../retention/slots.ts'
+import { copyMissingSlots, syncSlots } from '../retention/slots.ts'
 import { reloadView, type StoreReader } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { type Facts, leads } from './situation.ts'
@@ -66,7 +66,7 @@ const CHORES: readonly Chore[] = [
   { needs: isOutsideElection, does: async (c) => restartForLostMemory(c) ?? scheduledRestart(c) },
   { needs: isFollowing, does: resumeReplay },
   { needs: () => true, does: rebuildIfWalIsGone },
-  { needs: isOpen, does: async (c) => copyMissingSlots(c, await c.slots.sync(c.view, c.settings, c.signal)) },
+  { needs: isOpen, does: async (c) => copyMissingSlots(c, await syncSlots(c)) },
 ]
 
 export async function upkeep(c: Cycle, facts: Facts): Promise<CycleResult | null> {

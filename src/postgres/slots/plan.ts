@@ -40,6 +40,8 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly records: SlotRecords
   /** Copies whose WAL is gone. */
   readonly broken?: readonly string[]
+  /** The view may be partial or outdated, so no slot is dropped. */
+  readonly keepsAll?: boolean
   readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
 
@@ -47,7 +49,7 @@ export interface PlanInput extends FailoverSlotFacts {
 export function planSlots(input: PlanInput): SlotStep[] {
   const { wanted, observation } = input
   const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))
-  const gone = existing.flatMap((slot) => unwanted(slot, input))
+  const gone = input.keepsAll ? [] : existing.flatMap((slot) => unwanted(slot, input))
   const dropped = new Set(gone.filter((step) => step.kind === 'drop').map((step) => step.name))
   const left = new Map(observation.slots.filter((slot) => !dropped.has(slot.name)).map((slot) => [slot.name, slot]))
   const steps = [...wanted.values()].flatMap((slot) => {
@@ -175,12 +177,16 @@ export function isIgnored(
 type Physical = Extract<WantedSlot, { kind: 'physical' }>
 type Logical = Extract<WantedSlot, { kind: 'logical' }>
 
-function physical(want: Physical, slot: SlotFact | undefined, { situation, observation }: PlanInput): SlotStep[] {
+function physical(
+  want: Physical,
+  slot: SlotFact | undefined,
+  { situation, observation, keepsAll }: PlanInput,
+): SlotStep[] {
   const { name } = want
   if (!slot) return [{ kind: 'create-physical', name }]
   if (slot.active || slot.type !== 'physical') return []
   const mayHoldRows = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
-  if (want.expectedActive === false && slot.xmin !== null && mayHoldRows)
+  if (want.expectedActive === false && slot.xmin !== null && mayHoldRows && !keepsAll)
     return madeAnew(name, `because it should be unused, and its xmin ${slot.xmin} holds back VACUUM`)
   if (want.expectedActive === true || slot.xmin !== null) return []
   if (slot.restartLsn === null)

@@ -73,6 +73,9 @@ test('7.4 the leader keeps a slot for each member and drops what nobody wants, a
   await first.ask(`SELECT pg_create_physical_replication_slot('stray', true)`)
   const of = view([seen(first, 'primary'), seen(second, 'replica'), absent('node-3')])
   assert.equal(await names(first), 'node_2,stray')
+  first.sql.forgetObservation()
+  await first.slots.sync(of, settings(), never, true)
+  assert.equal(await names(first), 'node_2,node_3,stray', 'a view in doubt drops nothing')
   await sync(first, of)
   assert.equal(await names(first), 'node_2,node_3')
   assert.ok(

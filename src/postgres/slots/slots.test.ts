@@ -28,6 +28,7 @@ interface Given {
   readonly recorded?: readonly string[]
   readonly retained?: readonly string[]
   readonly dynamic?: JsonObject
+  readonly keepsAll?: boolean
   readonly version?: number
 }
 
@@ -273,6 +274,7 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
     records,
     recorded: new Set(given.recorded),
     unmanaged: { configured: new Set(given.recorded), expired: [] },
+    keepsAll: given.keepsAll ?? false,
   }).map((step) => {
     const name = step.kind === 'create-logical' ? step.slot.name : step.name
     return 'lsn' in step ? `${step.kind} ${name} ${step.lsn}` : `${step.kind} ${name}`
@@ -291,6 +293,15 @@ test('7.4 missing slots are made, unknown ones dropped, those in use are left', 
     'leave-active b',
     'create-physical node_2',
   ])
+})
+
+test('on a view that may be partial or outdated no slot is dropped or recreated, and missing ones are still created', () => {
+  const members = { 'node-1': {}, 'node-2': {}, 'node-3': tagged({ replicatefrom: 'node-2' }) }
+  const slots = [fact('absent'), logical('removed'), fact('node_3', { xmin: '7' })]
+  const given = { members, recorded: ['removed'] }
+  const drops = plan(slots, given).filter((step) => step.startsWith('drop'))
+  assert.deepEqual(drops, ['drop absent', 'drop removed', 'drop node_3'])
+  assert.deepEqual(plan(slots, { ...given, keepsAll: true }), ['create-physical node_2'])
 })
 
 test('7.4 in pause, when ignored, and by the server itself: slots that are not ours to drop', () => {

@@ -136,7 +136,12 @@ export class ServerSlots implements ReplicationSlots {
   }
 
   /** Costs no query where the last observation shows what is wanted. */
-  async sync(view: ClusterView, settings: ClusterSettings, signal: AbortSignal): Promise<readonly string[]> {
+  async sync(
+    view: ClusterView,
+    settings: ClusterSettings,
+    signal: AbortSignal,
+    keepsAll = false,
+  ): Promise<readonly string[]> {
     const { configuration, sql } = this.#parts
     const outcome = await sql.observe(signal)
     if (outcome.kind !== 'observed') return []
@@ -153,7 +158,16 @@ export class ServerSlots implements ReplicationSlots {
     for (const slot of Object.keys(records)) this.#recorded.add(slot)
     const broken = this.#copies.advance.takeBroken()
     const unmanaged = this.#unmanaged
-    const input: PlanInput = { situation, wanted, observation, records, recorded: this.#recorded, broken, unmanaged }
+    const input: PlanInput = {
+      situation,
+      wanted,
+      observation,
+      records,
+      recorded: this.#recorded,
+      broken,
+      unmanaged,
+      keepsAll,
+    }
     const forced = {
       ...(needsFeedback(situation) ? { hot_standby_feedback: 'on' } : {}),
       ...(holdsSynchronization(input) ? { sync_replication_slots: 'off' } : {}),
@@ -161,7 +175,9 @@ export class ServerSlots implements ReplicationSlots {
     await configuration.forceForSlots(forced, signal)
     const steps = planSlots(input)
     const kept = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
-    if (!awaitsPromotion(situation)) unmanaged.note(kept, situation, observation)
+    // A plan that drops nothing does not say which of a primary's slots are unmanaged.
+    if (!awaitsPromotion(situation) && (observation.inRecovery || !keepsAll))
+      unmanaged.note(kept, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))

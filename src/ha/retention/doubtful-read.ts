@@ -1,0 +1,47 @@
+/*
+ * A dropped slot cannot be brought back, and a DCS that is restored, emptied or still applying its log does not say so.
+ *
+ * Invariant: a member drops no slot until `ttl` after a read that has lost something. By then the other members have written their keys
+ * again, and the leader has published the slots that it retains. The doubt then ends, or the WAL of a lost member would fill the disk.
+ */
+import type { Version } from '../../cluster/keys/stored.ts'
+import { type ClusterView, isLocked, memberNamed } from '../../cluster/keys/view.ts'
+import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
+import { isOlder } from '../leadership/dcs-trust.ts'
+import type { LastRead, ReadDoubt } from '../state/last-read.ts'
+
+export const NO_READ_DOUBT: ReadDoubt = { until: LONG_AGO, retainSlots: [] }
+
+/** Whether `read` lacks a key of the earlier view that a healthy DCS keeps, or has an older version of it. */
+export function hasLostKeys(read: ClusterView, earlier: ClusterView, self: string): boolean {
+  return (
+    wentBack(read.status.version, earlier.status.version) ||
+    wentBack(read.config?.version ?? null, earlier.config?.version ?? null) ||
+    (memberNamed(earlier, self) !== null && memberNamed(read, self) === null)
+  )
+}
+
+/** On Kubernetes the version of `config` is a hash, which has no order. */
+function wentBack(now: Version | null, earlier: Version | null): boolean {
+  if (earlier === null || now === null) return earlier !== null
+  return /^\d+$/.test(now + earlier) && isOlder(now, earlier)
+}
+
+export function doubtFrom(before: LastRead, now: Instant, ttlMs: number): ReadDoubt {
+  const retainSlots = new Set([...retainedBeforeDoubt(before), ...(before.lockedView?.status.retainSlots ?? [])])
+  return { until: later(now, ttlMs), retainSlots: [...retainSlots] }
+}
+
+/** Only a later read ends a doubt, because the slots are also looked after while the DCS does not answer. */
+function isDoubted({ doubt, trust }: LastRead): boolean {
+  return trust.readAt < doubt.until
+}
+
+export function retainedBeforeDoubt(store: LastRead): readonly string[] {
+  return isDoubted(store) ? store.doubt.retainSlots : []
+}
+
+/** Only a leader keeps the keys correct, so a view without one is not trusted either. */
+export function keepsEverySlot(store: LastRead, view: ClusterView): boolean {
+  return isDoubted(store) || !isLocked(view)
+}
