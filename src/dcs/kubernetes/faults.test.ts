@@ -275,6 +275,24 @@ test('7.3 a pod that is being deleted is no member any more, unless it leads', a
   assert.deepEqual(await members(), ['a'])
 })
 
+test('the failsafe record and the address of the last leader outlast its lock and its terminating pod', async () => {
+  const a = await open('a')
+  a.configure({ ...TIMING, ttlMs: 1000 })
+  const leader = { name: 'a', connUrl: 'postgres://10.0.0.1:5432/postgres', apiUrl: 'http://10.0.0.1:8008/patroni' }
+  const last = { ...leader, agentVersion: '5.3.0', paused: false, leaseMs: 1000 }
+  value(await a.touchMember({ state: 'running', role: 'primary' }, budget(30_000)))
+  value(await a.acquire(budget(30_000)))
+  value(await a.writeStatus({ lastLsn: lsn(1), slots: null, retainSlots: [], leader: last }, budget(30_000)))
+  value(await a.writeFailsafe({ a: leader.apiUrl }, budget(30_000)))
+  server.patch(`${DEFAULT}/pods/a`, { metadata: { deletionTimestamp: '2026-11-21T01:15:11Z' } })
+  const b = await open('b')
+  const limit = budget(30_000)
+  while (value(await b.load(limit)).leader && !limit.signal.aborted) await systemClock.sleep(20, limit.signal)
+  const view = value(await b.load(budget(30_000)))
+  assert.deepEqual([view.leader, view.members], [null, []])
+  assert.deepEqual([view.failsafe?.document, view.status.leader], [{ a: leader.apiUrl }, last])
+})
+
 test('a cycle of a leader is one write, also where it has news', async () => {
   const a = await open('a')
   assert.ok(a.renewalTakesStatus)
