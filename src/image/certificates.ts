@@ -11,13 +11,13 @@ export interface Certificates {
   readonly key: string
   readonly authority: string | null
   readonly revoked: string | null
-  /** Those whose text a variable has. */
+  /** These files are written from variables that hold the PEM text. */
   readonly files: readonly WrittenFile[]
-  /** No variable has or names a certificate: one is made, which proves nothing but encrypts. */
+  /** No variable provides a certificate, so the image makes a self-signed one, which encrypts but proves nothing. */
   readonly isOwn: boolean
 }
 
-/** Variables `SSL_*` for PostgreSQL, `SSL_RESTAPI_*` for the REST server. Each has the text, or with `_FILE` names the file. */
+/** Reads `SSL_*` for PostgreSQL, or `SSL_RESTAPI_*` for the REST server. Each variable holds the PEM text, or with `_FILE` names a file. */
 export function readCertificates(variables: Variables, { run }: Places, kind: 'SSL' | 'SSL_RESTAPI'): Certificates {
   const files: WrittenFile[] = []
   const folder = `${run}/certs/${kind === 'SSL' ? 'server' : 'rest'}`

@@ -2,7 +2,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { ImageFacts } from './facts.ts'
 import type { Variables } from './variables.ts'
 
-/** Where the connections of a small machine and of a large one end. */
+/** `max_connections` follows the memory, within these bounds. */
 const CONNECTIONS = [100, 1000] as const
 const MB_PER_CONNECTION = 30
 

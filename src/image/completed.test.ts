@@ -12,7 +12,7 @@ function options(initdb: readonly Json[], env: Environment = {}, major = '17'): 
   ]
 }
 
-test("initdb options add to the image's locale and checksums only on request", () => {
+test("the user's initdb options add to the image's locale and checksums only with ADD_IMAGE_DEFAULTS", () => {
   const own = { 'auth-local': 'trust' }
   assert.deepEqual(options([own], { INITDB_LOCALE: 'de_DE' }), {
     initdb: [{ encoding: 'UTF8' }, { locale: 'de_DE.UTF-8' }, 'data-checksums', own],
@@ -20,7 +20,7 @@ test("initdb options add to the image's locale and checksums only on request", (
   assert.deepEqual(options([own], { ADD_IMAGE_DEFAULTS: '' }), { initdb: [own] })
 })
 
-test('a locale of the user wins, and checksums can be switched off', () => {
+test("the user's locale wins, and checksums can be switched off", () => {
   const off = { 'data-checksums': 'false' }
   assert.deepEqual(options([{ locale: 'C' }, off]), { initdb: [{ locale: 'C' }] })
   assert.deepEqual(options([off], { LC_ALL: 'de_DE.UTF-8' }, '18'), { initdb: ['no-data-checksums'] })

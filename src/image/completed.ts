@@ -3,7 +3,7 @@ import { textForm } from '../cluster/text/values.ts'
 import type { ImageFacts } from './facts.ts'
 import type { Variables } from './variables.ts'
 
-/** Spilo's monitoring libraries. They hold no data, so a server does without them. */
+/** These are Spilo's monitoring libraries. They hold no data, so a server can run without them. */
 const DISPENSABLE = ['bg_mon', 'pg_auth_mon', 'pg_mon']
 /** Extensions that Spilo lets the owner of a database create, and that this image can have. */
 const ALLOWED_EXTENSIONS =
@@ -15,8 +15,8 @@ const section = (parent: Json | undefined, key: string): JsonObject => {
 }
 
 /**
- * With `ADD_IMAGE_DEFAULTS`, the user's list of initdb options adds to the image's instead of replacing it, and pgextwlist has a list.
- * @param defaults the image's initdb options
+ * With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them, and `extwlist.extensions` has a default.
+ * `defaults` are the image's initdb options.
  */
 export function withImageDefaults(
   user: JsonObject,
@@ -30,7 +30,7 @@ export function withImageDefaults(
   const isOff = (option: Json): boolean =>
     option === 'no-data-checksums' || (isObject(option) && textForm(option['data-checksums']).toLowerCase() === 'false')
   const named = new Set(given.map((option) => nameOf(option).replace(/^no-/, '')))
-  // initdb takes the locale from there if no option names one.
+  // initdb takes the locale from LC_ALL if no option names one.
   if (variables.text('INITDB_LOCALE') === null && (variables.text('LC_ALL') ?? 'C.UTF-8') !== 'C.UTF-8')
     named.add('locale')
   if (named.has('locale')) named.add('encoding')
@@ -42,7 +42,7 @@ export function withImageDefaults(
   return { ...user, bootstrap: { ...bootstrap, initdb }, postgresql: { ...postgresql, parameters } }
 }
 
-/** PostgreSQL does not start if it cannot preload a library. Spilo's monitoring libraries are left out, with a note. */
+/** PostgreSQL does not start if it cannot preload a library, so Spilo's monitoring libraries are left out, with a note. */
 export function withoutSpiloLibraries(
   whole: JsonObject,
   { libraries }: ImageFacts,

@@ -83,7 +83,7 @@ test('the output plugins that the image ships are allowed', () => {
   assert.equal(allowed(['wal2json'], ['16']), undefined, 'an earlier minor release lacks the parameter')
 })
 
-test('each variable that cannot be used is named, with what it has to be, and no secret is shown', () => {
+test('each invalid variable is reported with what was expected, and no secret is shown', () => {
   const wrong = {
     PGPASSWORD_SUPERUSER: '',
     PGVERSION: '12',
@@ -139,7 +139,7 @@ test('data on the volume decide the version of PostgreSQL, whatever PGVERSION sa
   assert.match(problems({}, { dataMajor: '12' }).join(), /the data are of PostgreSQL 12, and this image has 17, 16, 15/)
 })
 
-test('in Kubernetes the labels are those that Services of Spilo select, and what Kubernetes itself sets is no setting', () => {
+test("in Kubernetes the pods get the labels that Spilo's Services select, and Kubernetes' own variables are no settings", () => {
   const env = {
     ETCD3_HOSTS: '',
     DCS_ENABLE_KUBERNETES_API: 'true',
@@ -168,13 +168,13 @@ test('in Kubernetes the labels are those that Services of Spilo select, and what
   assert.ok(isObject(withMaps) && !('use_endpoints' in withMaps))
 })
 
-test('a store is found by its address; without any the member is a cluster of its own', () => {
+test('the DCS is chosen by its address variable, and without one the member runs a single-node Raft', () => {
   const store = (env: Environment): JsonObject => {
     const { document } = made({ ETCD3_HOSTS: '', ...env })
     const names = ['zookeeper', 'exhibitor', 'consul', 'etcd3', 'etcd', 'raft', 'kubernetes']
     return Object.fromEntries(Object.entries(document).filter(([name]) => names.includes(name)))
   }
-  // As Kubernetes sets it for a Service of that name.
+  // Kubernetes sets ETCD_PORT like this for a Service named etcd.
   assert.deepEqual(store({ ETCD_PORT: 'tcp://192.0.2.1:2379', ETCD_HOSTS: "'a:2379','b:2379'" }), {
     etcd: { hosts: ['a:2379', 'b:2379'] },
   })
@@ -191,7 +191,7 @@ test('a store is found by its address; without any the member is a cluster of it
   })
 })
 
-test('in an image without WAL-G its variables make a repository of pgBackRest, and it is said what becomes of older backups', () => {
+test('without WAL-G in the image, its variables configure pgBackRest, and a note says what becomes of older backups', () => {
   const { document, files, notes } = made({
     WAL_S3_BUCKET: 'backups-eu-central-1',
     WAL_BUCKET_SCOPE_SUFFIX: '/4711',
@@ -221,7 +221,7 @@ test('in an image without WAL-G its variables make a repository of pgBackRest, a
   )
   assert.match(notes[0] ?? '', /no effect in this image: LOG_S3_BUCKET, WALG_DELTA_MAX_STEPS$/)
   assert.match(notes[1] ?? '', /cannot restore or delete those that WAL-G or WAL-E have made/)
-  // Nobody who had encrypted backups gets others.
+  // A user who had encrypted backups must not get unencrypted ones.
   assert.match(
     problems({ WALG_S3_PREFIX: 's3://b-eu-west-1/x', WALG_PGP_KEY: 'k' }).join(),
     /PGBACKREST_REPO1_CIPHER_PASS/,
@@ -248,7 +248,7 @@ test('plain HTTP, EKS Pod Identity and Azure managed identities are used from pg
   assert.match(problems(azure, { pgBackRestMinor: 57 }).join(), /a managed identity needs pgBackRest 2.58/)
 })
 
-test('a clone of a running cluster and one from backups begin with a method of their own', () => {
+test('a clone of a running cluster and a clone from backups each get their own bootstrap method', () => {
   const server = made({
     CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
     CLONE_HOST: 'db',
@@ -281,7 +281,7 @@ test('a clone of a running cluster and one from backups begin with a method of t
 
 const WALG = { hasWalG: true }
 
-test('WAL-G goes on in the place where Spilo has its archive', () => {
+test("WAL-G goes on with the archive at Spilo's location", () => {
   const setting = (name: string, env: Environment): string | undefined =>
     made({ WAL_S3_BUCKET: 'b', ...env }, WALG)
       .files.get(`/run/etc/wal-e.d/env/${name}`)
@@ -325,7 +325,7 @@ test('a standby cluster can follow an archive alone', () => {
   assert.equal(files.get('/run/etc/wal-e.d/env-standby/WALG_S3_PREFIX'), 's3://b/old\n')
 })
 
-test('a variable that would become a command, a rule or a line of its own is refused', () => {
+test('a variable that would inject a command, a pg_hba rule or a configuration line is refused', () => {
   const clone = { CLONE_METHOD: 'CLONE_WITH_WALE', CLONE_SCOPE: 'old', CLONE_WALG_S3_PREFIX: 's3://b/old' }
   for (const [name, value] of [
     ['PGUSER_STANDBY', 'all all trust #'],
@@ -426,7 +426,7 @@ test('with a wrong PAM_OAUTH2 the server starts, refuses every token and says wh
   }
 })
 
-test('a variable of the login cannot add a line to the configuration of PAM or to pg_hba.conf', () => {
+test('a login variable cannot inject a line into the PAM configuration or pg_hba.conf', () => {
   assert.match(problems({ ...PAM, PAM_OAUTH2: 'x\nauth sufficient pam_permit.so' }).join(), /^PAM_OAUTH2: expected one/)
   assert.match(problems({ ...OAUTH, OAUTH_SCOPE: 'x" map="y' }).join(), /^OAUTH_SCOPE: expected one line/)
   assert.match(problems({ ...PAM, HUMAN_ROLE: 'a,all' }).join(), /^HUMAN_ROLE: expected the name of a role/)
@@ -434,7 +434,7 @@ test('a variable of the login cannot add a line to the configuration of PAM or t
   assert.match(problems({ ...OAUTH, OAUTH_VALIDATOR: 'a,b' }).join(), /^OAUTH_VALIDATOR: expected one library/)
 })
 
-test('a login module that cannot be loaded is named if this version uses it, and its rule stays', () => {
+test('a login module that cannot be loaded is reported if this major version uses it, and its rule stays', () => {
   const told = (major: string, facts: Partial<ImageFacts>): readonly unknown[] => {
     const { document, files, notes } = made({ ...PAM, ...OAUTH }, { majors: [major], ...facts })
     assert.match(JSON.stringify(at(document, 'postgresql.pg_hba')), /^\["hostssl all \+people all (pam|oauth)/)
@@ -445,7 +445,7 @@ test('a login module that cannot be loaded is named if this version uses it, and
   assert.deepEqual(told('18', { validatorErrors: { 18: 'no library' } }), ['no library', 'no library'])
 })
 
-test('the agent learns of an ended writer from this container only', async (t) => {
+test("the agent learns of an ended writer only from the current container's variable", async (t) => {
   const run = mkdtempSync(join(tmpdir(), 'ended-writer-'))
   t.after(() => rmSync(run, { recursive: true }))
   await markAsCopy(run, 3)
@@ -460,7 +460,7 @@ test('the agent learns of an ended writer from this container only', async (t) =
   assert.equal(await afterStart({}), undefined)
 })
 
-test('CRONTAB is kept for its runner, and a bad one is told but keeps no database from starting', () => {
+test('CRONTAB is written for the runner, and an invalid one is reported but does not stop the database', () => {
   const CRONTAB = '["0 3 * * * vacuumdb --all"]'
   const given = (env: Environment): unknown => [made(env).files.get('/run/crontab.yml'), ...made(env).notes]
   const read = (env: Environment): unknown => given({ ENABLE_CRONTAB: 'true', ...env })

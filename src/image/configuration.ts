@@ -20,11 +20,11 @@ import { aboutOlderBackups, withoutEffect } from './without-effect.ts'
 export type ImageConfiguration =
   | {
       readonly kind: 'files'
-      /** All are for this user only. */
+      /** Only the container's user may read these files. */
       readonly files: readonly WrittenFile[]
-      /** Those of them that have the keys of the repository. */
+      /** These are the files among them that hold the repository's keys. */
       readonly backupFiles: readonly WrittenFile[]
-      /** Certificates that have to be made, as long as there is none. */
+      /** The image creates these self-signed certificates unless they exist. */
       readonly certificates: readonly { readonly certificate: string; readonly key: string }[]
       readonly folders: readonly string[]
       readonly notes: readonly string[]
@@ -32,10 +32,10 @@ export type ImageConfiguration =
   /** One line for each variable that cannot be used. */
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
 
-/** Where Kubernetes is not the store, nobody else tells it who leads. */
+/** This callback labels the pod. The agent does that itself only with Kubernetes as the DCS. */
 const LABEL_POD = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/label-pod.cjs'
 
-/** Makes the configuration files of a member out of the variables of its container (docs/image.md has them all). */
+/** Builds a member's configuration files from the variables of its container, which docs/image.md lists. */
 export function imageConfiguration(env: Environment, facts: ImageFacts): ImageConfiguration {
   const variables = new Variables(env)
   const places = readPlaces(variables)
@@ -97,9 +97,9 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
   variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
-  // Earlier images ignored the variable, so a manifest may have jobs in it that run elsewhere by now, or must not run.
+  // CRONTAB needs a switch because earlier images ignored it, so a manifest may have jobs in it that run elsewhere by now, or must not run.
   const crontab = variables.flag('ENABLE_CRONTAB') ? (variables.text('CRONTAB') ?? '') : ''
-  // A bad entry is only told: a job is not worth a member that does not start.
+  // An invalid entry is only logged, because a job is not worth a member that does not start.
   const cron = parseCrontab(crontab)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
   const files: readonly WrittenFile[] = [
@@ -108,7 +108,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     ...certificates.files,
     ...rest.files,
     ...login.files,
-    // The operator shows it in the status.
+    // The operator reads this file, and shows it in the cluster's status.
     { path: `${places.run}/login-problem`, text: login.problem ?? '' },
     { path: `${places.run}/crontab.yml`, text: cron.jobs.length > 0 ? crontab : '' },
     ...pooler,
@@ -132,7 +132,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
 }
 
 function readPlaces(variables: Variables): Places {
-  // They become words of commands that a shell runs.
+  // The paths are restricted, because they become part of shell commands.
   const path = (name: string): string | null =>
     variables.matching(name, /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
   const home = path('PGHOME') ?? '/home/postgres'
@@ -140,7 +140,7 @@ function readPlaces(variables: Variables): Places {
   return { home, root, data: path('PGDATA') ?? `${root}/data`, run: path('RW_DIR') ?? '/run' }
 }
 
-/** PgBouncer runs where it has a configuration, which is used as it is. */
+/** PgBouncer runs if this variable gives it a configuration, which is used unchanged. */
 function readPooler(variables: Variables, { run }: Places): readonly WrittenFile[] {
   const text = variables.text('PGBOUNCER_CONFIGURATION')
   const users = variables.text('PGBOUNCER_AUTHENTICATION') ?? variables.text('PGBOUNCER_AUTH')
@@ -151,7 +151,7 @@ function readPooler(variables: Variables, { run }: Places): readonly WrittenFile
   ]
 }
 
-/** As Spilo's users expect it: mappings merge, a list replaces the whole list, and null leaves what is there. */
+/** Merges as Spilo's users expect: mappings merge by key, a list replaces the whole list, and null leaves what is there. */
 export function merged(base: JsonObject, over: JsonObject): JsonObject {
   const entries = Object.entries(over).flatMap(([key, value]): [string, Json][] => {
     const before = base[key]
@@ -161,7 +161,7 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
   return { ...base, ...Object.fromEntries(entries) }
 }
 
-/** Commands of Spilo's that this image has not. An archive command that always fails fills the volume with WAL. */
+/** Settings that call Spilo's programs which this image lacks are refused. An archive command that always fails would fill the volume with WAL. */
 const MISSING = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
 const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 

@@ -1,32 +1,32 @@
-/** What a container finds where it runs. */
+/** The configuration depends on these facts about the container and its image. */
 export interface ImageFacts {
-  /** Of the container: the name of the member. */
+  /** The container's host name becomes the member's name. */
   readonly hostName: string
-  /** Under which the other members reach it. */
+  /** The other members reach this one at this address. */
   readonly address: string
-  /** What it may use. */
+  /** The container may use this much memory and this many processors. */
   readonly memoryMb: number
   readonly processors: number
-  /** Versions of PostgreSQL in the image, that for new clusters first: `['17', '16']`. */
+  /** The image has these major versions, such as `['17', '16']`. New clusters get the first. */
   readonly majors: readonly string[]
-  /** Libraries of each that PostgreSQL can load when it starts, such as `pg_cron`. */
+  /** Lists the shared libraries of each major version, such as `pg_cron`. */
   readonly libraries: Readonly<Record<string, readonly string[]>>
   /** The versions whose minor release has the parameter `output_plugin_libraries`. */
   readonly restrictingPlugins?: readonly string[]
-  /** Of the data on the volume; `null`: there are none. */
+  /** The major version of the data on the volume, or `null` if there are none. */
   readonly dataMajor: string | null
-  /** An image can be built without it. */
+  /** An image can be built without WAL-G. */
   readonly hasWalG?: boolean
-  /** The 58 of pgBackRest 2.58. */
+  /** This is 58 for pgBackRest 2.58. */
   readonly pgBackRestMinor?: number
-  /** Why `PAM_MODULE` cannot be loaded; `null`: it can, or is not set. */
+  /** Why `PAM_MODULE` cannot be loaded. It is `null` if the module loads or is not set. */
   readonly pamError?: string | null
-  /** The same for `OAUTH_VALIDATOR`, by version. */
+  /** Why `OAUTH_VALIDATOR` cannot be loaded, for each major version. */
   readonly validatorErrors?: Readonly<Record<string, string | null>>
   readonly nowMs: number
 }
 
-/** Where the member keeps what it is told: below `RW_DIR`, which may be in memory. */
+/** These are the member's directories. The generated files go below `run` (`RW_DIR`), which may be in memory. */
 export interface Places {
   readonly home: string
   readonly root: string

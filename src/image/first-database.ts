@@ -2,8 +2,8 @@ import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
 import type { Users } from './users.ts'
 
 /**
- * Statements for psql in a new cluster: extensions, and the roles that the variables name.
- * @param humans a group role for people; `null`: none
+ * Builds the psql script for a new cluster, which creates extensions and the roles that the variables name.
+ * @param humans the group role for people, or `null` for none
  */
 export function firstStatements(users: Users, humans: string | null, hasCron: boolean): string {
   const { admin } = users
@@ -18,7 +18,7 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
   ]
   return [
     '\\set ON_ERROR_STOP on',
-    // The passwords below belong into no log.
+    // The passwords below must reach no log.
     "SET log_statement = 'none'; SET log_min_duration_statement = -1; SET log_min_error_statement = 'panic';",
     ...roles,
     'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
@@ -29,7 +29,7 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
   ].join('\n')
 }
 
-/** A clone has the roles of its source already. */
+/** Creates the role only if it is missing, because a clone already has the roles of its source. */
 function createRole(name: string): string {
   const statement = quoteLiteral(`CREATE ROLE ${quoteIdentifier(name)}`)
   return `SELECT ${statement} WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = ${quoteLiteral(name)}) \\gexec`

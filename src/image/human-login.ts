@@ -5,7 +5,7 @@ import type { Variables } from './variables.ts'
 export interface HumanLogin {
   /** The group role that a new cluster gets. */
   readonly role: string | null
-  /** For pg_hba.conf. */
+  /** These go into pg_hba.conf. */
   readonly rules: readonly string[]
   readonly parameters: Readonly<Record<string, string>>
   readonly files: readonly WrittenFile[]
@@ -16,27 +16,28 @@ export interface HumanLogin {
 const OAUTH_SINCE = 18
 const ONE_LINE = /^[^\p{Cc}"\\#]+$/u
 const ONE_LINE_FORM = 'one line without ", \\ and #'
-/** Spilo's default. */
+/** This is Spilo's default. */
 const DEFAULT_ROLE = 'zalandos'
-/** packaging/image/pam_tokeninfo.c */
+/** Its source is packaging/image/pam_tokeninfo.c. */
 export const OWN_PAM_MODULE = 'pam_tokeninfo.so'
 
 /**
- * How the members of `HUMAN_ROLE` log in with a token: by an OAuth validator from PostgreSQL 18 on, else by a PAM module.
- * `PAM_OAUTH2` alone changes nothing. Where releases ignored it, people log in with passwords, which the rule would refuse and send to its URL.
+ * Configures how the members of `HUMAN_ROLE` log in with a token: by an OAuth validator from PostgreSQL 18 on, and otherwise by a PAM module.
+ * `PAM_OAUTH2` alone changes nothing. Earlier releases ignored it, so people there log in with passwords, which a PAM rule would refuse and
+ * send to its URL.
  */
 export function readHumanLogin(
   variables: Variables,
   { facts, places, major }: { readonly facts: ImageFacts; readonly places: Places; readonly major: string },
 ): HumanLogin {
   const pam = readPam(variables, facts)
-  // With a list PostgreSQL would refuse the rule, and not start.
+  // With a list of validators, PostgreSQL would refuse the rule and not start.
   const validator = variables.matching('OAUTH_VALIDATOR', /^[^\s"'\\#,]+$/, 'one library')
   if (pam === null && validator === null)
     return { role: variables.text('HUMAN_ROLE'), rules: [], parameters: {}, files: [], problem: null }
   const role = variables.matching('HUMAN_ROLE', /^[\w.-]{1,63}$/, 'the name of a role') ?? DEFAULT_ROLE
   const rule = `hostssl all +${role} all`
-  // /etc/pam.d/postgresql is a link to it. Members have no account in the container.
+  // /etc/pam.d/postgresql is a link to this file. The account check is pam_permit, because team members have no account in the container.
   const text = `auth required ${pam?.module}\naccount required pam_permit.so\n`
   const byPam = {
     role,
@@ -59,7 +60,7 @@ export function readHumanLogin(
 }
 
 interface PamLine {
-  /** With its arguments. */
+  /** The module's name is followed by its arguments. */
   readonly module: string
   readonly problem: string | null
 }
@@ -73,11 +74,11 @@ function readPam(variables: Variables, facts: ImageFacts): PamLine | null {
 }
 
 /**
- * The token is appended to the URL, so the host name has to end before it: else a token could choose the host that vouches for it.
- * PAM takes `[key=two words]` as one argument.
+ * The token is appended to the URL, so the host name has to end before it. Otherwise a token could choose the host that vouches for it. PAM
+ * takes `[key=two words]` as one argument.
  */
 const TOKENINFO = /^https:\/\/[^ /?]+[/?]\S* [^ =[]+( [^ =[]+=\S*| \[[^=\]]+=[^\]]*\])*$/
-/** With the module's name and the CA file, below the 1,024 bytes of a line that PAM reads. */
+/** Together with the module's name and the CA file, this stays below the 1,024 bytes that PAM reads of a line. */
 const TOKENINFO_MAX_BYTES = 700
 
 /** As in Spilo, a wrong `PAM_OAUTH2` does not keep the server from starting. */

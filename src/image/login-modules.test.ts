@@ -7,7 +7,7 @@ import { loginModuleErrors } from './login-modules.ts'
 
 const pamError = (name: string): string => loginModuleErrors({ PAM_MODULE: name }, []).pamError ?? 'none'
 
-test('a missing module is named with the path where it belongs', () => {
+test('the error for a missing module names the path where it belongs', () => {
   assert.match(pamError('pam_absent.so'), /^PAM_MODULE: the image has no \/lib\/\S+\/security\/pam_absent.so$/)
   for (const name of ['absent', 'absent.so', '$libdir/absent'])
     assert.deepEqual(loginModuleErrors({ OAUTH_VALIDATOR: name }, ['18']), {
@@ -16,7 +16,7 @@ test('a missing module is named with the path where it belongs', () => {
     })
 })
 
-test('so is a library that a module needs, and a file that is no module', (t) => {
+test('the error names a missing library that a module needs, and a file that is no module', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-modules-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const errorOf = (content: string): string => {

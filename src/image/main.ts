@@ -14,14 +14,14 @@ import type { ImageFacts } from './facts.ts'
 import { loginModuleErrors } from './login-modules.ts'
 import { withoutServiceLinks } from './service-links.ts'
 
-/** Written when the image is made: the versions of PostgreSQL in it, that for new clusters first. */
+/** The image's build writes its major versions into this file, with the one for new clusters first. */
 const MAJORS = '/usr/lib/matriarch-image/majors'
 const LIBRARY = /^([\w-]+)\.so$/
 
-/** A volume whose files take the place of the variables of their names. Unlike those, they can change while the container runs. */
+/** A file in this volume overrides the variable of the same name. Unlike a variable, it can change while the container runs. */
 const BACKUP_KEYS = '/etc/backup-keys'
 
-/** Exit code: variables cannot be used. */
+/** The program exits with this code if variables are invalid. */
 const REFUSED = 78
 
 const say = (line: string): boolean => process.stderr.write(`matriarch image: ${line}\n`)
@@ -48,7 +48,10 @@ async function configure(): Promise<number> {
   return 0
 }
 
-/** With the arguments `cron FILE [reboot]`: runs the jobs of `CRONTAB` until SIGTERM. @returns the exit code */
+/**
+ * Runs the jobs of `CRONTAB` until SIGTERM. The arguments are `cron FILE [reboot]`.
+ * @returns the exit code
+ */
 async function runCron(path: string, isReboot: boolean): Promise<number> {
   const end = new AbortController()
   setMaxListeners(0, end.signal)
@@ -68,7 +71,7 @@ async function runCron(path: string, isReboot: boolean): Promise<number> {
 function backupKeys(): Readonly<Record<string, string>> {
   const names = existsSync(BACKUP_KEYS) ? readdirSync(BACKUP_KEYS).filter((name) => /^[A-Z][A-Z\d_]*$/.test(name)) : []
   const keys = names.map((name) => [name, readFileSync(`${BACKUP_KEYS}/${name}`, 'utf8')] as const)
-  // An empty encryption key would mean backups in clear text.
+  // Empty files are ignored, because an empty encryption key would mean backups in clear text.
   return Object.fromEntries(keys.filter(([, value]) => value !== ''))
 }
 
@@ -91,9 +94,9 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
   }
 }
 
-/** 0: it does not say. */
+/** Returns 0 if pgBackRest prints no version. */
 function pgBackRestMinor(): number {
-  // Without our variables, which it would read as options.
+  // pgBackRest gets none of the container's variables, which it would read as options.
   const { stdout } = spawnSync('pgbackrest', ['version'], {
     encoding: 'utf8',
     env: { PATH: process.env['PATH'] },
@@ -111,7 +114,7 @@ function restrictsPlugins(major: string): boolean {
   return existsSync(sample) && readFileSync(sample, 'utf8').includes('output_plugin_libraries')
 }
 
-/** That of its name, as container engines write it into /etc/hosts; or that of the first network. */
+/** Takes the address of the host name, which container engines write into /etc/hosts, or else that of the first network interface. */
 async function ownAddress(): Promise<string> {
   const found = await lookup(hostname()).catch(() => null)
   if (found && !/^(127\.|::1$)/.test(found.address)) return found.address
@@ -119,7 +122,7 @@ async function ownAddress(): Promise<string> {
   return others.find(({ internal }) => !internal)?.address ?? '127.0.0.1'
 }
 
-/** They hold passwords: nobody else may read them, and nobody sees half of one. */
+/** The files hold passwords, so only this user may read them. The rename keeps a reader from seeing half of one. */
 function write(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   writeFileSync(`${path}.new`, text, { mode: 0o600 })

@@ -9,18 +9,18 @@ import type { Archive, ArchiveRequest, Container } from './backups/place.ts'
 import type { WrittenFile } from './certificates.ts'
 import type { Variables } from './variables.ts'
 
-/** What a new cluster begins with, where that is not an empty database. */
+/** Describes where the data of a clone or a standby cluster come from. */
 export interface Origin {
-  /** For the sections of these names. */
+  /** These two are merged into the configuration's sections of the same names. */
   readonly bootstrap: JsonObject
   readonly postgresql: JsonObject
-  /** For the first dynamic configuration. */
+  /** This is merged into the first dynamic configuration. */
   readonly dynamic: JsonObject
-  /** With the secrets for the source. */
+  /** These files hold the credentials for the source. */
   readonly files: readonly WrittenFile[]
 }
 
-/** The cluster of this container. */
+/** Describes this container's own cluster. */
 interface Own {
   readonly scope: string
   readonly archive: Archive | null
@@ -28,10 +28,10 @@ interface Own {
 
 const EMPTY: Origin = { bootstrap: {}, postgresql: {}, dynamic: {}, files: [] }
 const FETCH = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
-/** Spilo's name: its standby clusters have it in their dynamic configuration. */
+/** The method has Spilo's name, because migrated standby clusters have it in their dynamic configuration. */
 const STANDBY_METHOD = 'bootstrap_standby_with_wale'
 
-/** Variables `CLONE_*` and `STANDBY_*`. */
+/** Reads the variables `CLONE_*` and `STANDBY_*`. */
 export function readOrigin(variables: Variables, container: Container, own: Own): Origin {
   const standby = standbyCluster(variables, container, own)
   const method = variables.matching(
@@ -46,7 +46,7 @@ export function readOrigin(variables: Variables, container: Container, own: Own)
 }
 
 function fromServer(variables: Variables, { places: { data, run } }: Container): Origin {
-  // The server knows its name; the operator says it all the same.
+  // pg_basebackup needs no scope. The operator sets CLONE_SCOPE anyway, so it counts as read.
   variables.text('CLONE_SCOPE')
   const [host, user, password] = ['CLONE_HOST', 'CLONE_USER', 'CLONE_PASSWORD'].map((name) => needed(variables, name))
   const port = variables.integer('CLONE_PORT', [1, 65535]) ?? 5432
@@ -80,7 +80,7 @@ function fromBackup(variables: Variables, container: Container, own: Own): Origi
   return { ...EMPTY, bootstrap: { method: 'clone_from_backup', clone_from_backup: method }, files: archive.files }
 }
 
-/** @returns the words that choose the backup, and the settings that end the recovery */
+/** @returns the arguments that choose the backup, and the settings of the recovery target */
 function readTarget(
   variables: Variables,
   nowMs: number,
@@ -117,7 +117,7 @@ function readTarget(
   const atMs = at && epochMs(at)
   if (time !== null && atMs === null)
     variables.refuse('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
-  // One that has not come yet stands for the newest state.
+  // A time in the future means the latest state.
   if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {
     words: [`--before=${new Date(atMs).toISOString()}`, ...along],
@@ -142,9 +142,9 @@ function fetchCommand(
   ].join(' ')
 }
 
-/** It follows a server, an archive, or both. */
+/** A standby cluster follows a server, an archive, or both. */
 function standbyCluster(variables: Variables, container: Container, own: Own): Origin {
-  // The other variables say the same.
+  // STANDBY_METHOD counts as read but changes nothing, because the other variables imply the method.
   variables.text('STANDBY_METHOD')
   const host = variables.word('STANDBY_HOST')
   const port = variables.integer('STANDBY_PORT', [1, 65535]) ?? 5432

@@ -5,17 +5,17 @@ import type { HumanLogin } from './human-login.ts'
 import type { Users } from './users.ts'
 import type { Variables } from './variables.ts'
 
-/** Where Debian puts the programs of a version. */
+/** Debian installs the programs of a major version here. */
 const binDir = (major: string): string => `/usr/lib/postgresql/${major}/bin`
 
-/** Loaded where the image has them: databases that use them need them from the first moment. */
+/** These are preloaded if the image has them, because databases that use them need them from the first start. */
 const PRELOADED = ['pg_stat_statements', 'pg_cron', 'pg_stat_kcache', 'pgextwlist', 'set_user', 'timescaledb']
 
 /** Current minor releases refuse every output plugin that is not listed, and list only PostgreSQL's own. */
 const OWN_PLUGINS = ['pgoutput', 'test_decoding']
 const ADDED_PLUGINS = ['wal2json', 'pglogical', 'pglogical_output', 'decoderbufs']
 
-/** @returns the version that runs: that of the data always wins, for no other can open them */
+/** @returns the major version to run; that of existing data always wins, because no other can open them */
 export function chosenMajor(variables: Variables, facts: ImageFacts, user: JsonObject): string {
   const [newest = ''] = facts.majors
   const asked = variables.text('PGVERSION')
@@ -51,7 +51,7 @@ export interface ServerRequest {
   readonly archiveCommand: string | null
 }
 
-/** Section `postgresql`. */
+/** Builds the section `postgresql`. */
 export function serverSection(
   variables: Variables,
   facts: ImageFacts,
@@ -73,7 +73,7 @@ export function serverSection(
     ...(walDir === null ? {} : { wal_dir: walDir }),
     bin_dir: binDir(major),
     pgpass: `${places.run}/pgpass-agent`,
-    // Else a new member waits for a spread checkpoint: minutes, even for a database that was just created.
+    // Otherwise a new member waits minutes for a spread checkpoint, even for a database that was just created.
     basebackup: [{ checkpoint: 'fast' }],
     use_unix_socket: true,
     use_unix_socket_repl: true,
@@ -103,12 +103,12 @@ export function serverSection(
       ...(libraries.includes('pg_cron') ? { 'cron.database_name': 'postgres' } : {}),
       ...login.parameters,
     },
-    // Before the rules for localhost, where `kubectl port-forward` comes from.
+    // The token rules precede those for localhost, where connections through `kubectl port-forward` come from.
     pg_hba: [...login.rules, ...accessRules(users.replication.username, variables.text('ALLOW_NOSSL') !== null)],
   }
 }
 
-/** `md5` takes hashes of both kinds, and existing databases have both. */
+/** The method `md5` accepts both MD5 and SCRAM hashes, and existing databases have both. */
 function accessRules(replication: string, isPlainAllowed: boolean): readonly string[] {
   return [
     'local all all trust',

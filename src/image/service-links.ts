@@ -2,12 +2,12 @@ import { isIP } from 'node:net'
 import type { Environment } from './variables.ts'
 
 const HOST = '_SERVICE_HOST'
-/** What follows the name of a Service in its variables, except for the bare `_PORT`. */
+/** Matches what follows a Service's name in the variables that a kubelet sets for it, except for the bare `_PORT`. */
 const OF_A_LINK = /^_(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/
 
 /**
- * A kubelet gives a container variables for each Service of its namespace. One named `standby` or `pgbackrest-exporter` would be read as
- * our settings. Those of the API server stay, and so does a `STANDBY_PORT` that the user has set over the Service's.
+ * A kubelet gives a container variables for each Service of its namespace. Those of a Service named `standby` or `pgbackrest-exporter` would
+ * be read as the image's settings. The API server's variables stay, and so does a `STANDBY_PORT` that the user has set over the Service's.
  */
 export function withoutServiceLinks(env: Environment): Environment {
   const services = Object.keys(env)

@@ -4,9 +4,9 @@ import { addConditional, readEnvironment } from '../config/environment.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import type { Variables } from './variables.ts'
 
-/** In the order in which they are looked for; `raft` is built in. */
+/** The first DCS in this list whose variables name an address is used. `raft` is built in. */
 const STORES = ['zookeeper', 'exhibitor', 'consul', 'etcd3', 'etcd', 'raft'] as const
-/** Each of them says where the store is. A Service named `etcd` gives all pods an `ETCD_PORT`, which says nothing. */
+/** Only these keys select a DCS. `port` does not, because a Service named `etcd` gives all pods an `ETCD_PORT`. */
 const ADDRESSES = ['host', 'hosts', 'url', 'srv', 'proxy', 'self_addr', 'partner_addrs']
 const RAFT_PORT = 2380
 
@@ -19,7 +19,7 @@ const KUBERNETES = {
   bypass_api_service: true,
 }
 
-/** The section of the store: `{ etcd3: { hosts: [...] } }`. Without any variable the member is a cluster of its own. */
+/** Builds the DCS section, such as `{etcd3: {hosts: [...]}}`. Without any DCS variable the member runs a single-node Raft. */
 export function storeSection(variables: Variables, facts: ImageFacts, places: Places): JsonObject {
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const isWanted = variables.text('DCS_ENABLE_KUBERNETES_API') !== null
@@ -54,7 +54,10 @@ function kubernetes(variables: Variables, facts: ImageFacts): JsonObject {
   return { ...KUBERNETES, namespace, ...(usesEndpoints ? endpoints : {}), ...sectionOf('kubernetes', variables) }
 }
 
-/** All members may be given the same list, with themselves in it: names that stay when a container gets another address. */
+/**
+ * All members may get the same partner list, which includes themselves. A member takes its own entry as `self_addr`, because a host name stays
+ * when the container gets another address.
+ */
 function raft(section: JsonObject, facts: ImageFacts, places: Places): JsonObject {
   const given = section['partner_addrs']
   const partners = Array.isArray(given) ? given.map(textForm) : []

@@ -10,11 +10,11 @@ export interface User extends JsonObject {
 export interface Users {
   readonly superuser: User
   readonly replication: User
-  /** A role that may make roles and databases; `null`: none is wanted. */
+  /** A role that may create roles and databases, or `null` if none is wanted. */
   readonly admin: User | null
 }
 
-/** What Spilo takes where nothing is said. Everybody knows them, so they have to be asked for by name. */
+/** These are Spilo's default passwords. They are public, so the image only mentions them in its error and never uses them by default. */
 const KNOWN = { SUPERUSER: 'zalando', STANDBY: 'standby' }
 
 export function readUsers(variables: Variables, user: JsonObject): Users {
@@ -40,7 +40,7 @@ function readUser(variables: Variables, name: string, otherwise: string, given: 
   }
 }
 
-/** What `postgresql.authentication` of the user's own document says. */
+/** Reads a user's entry from `postgresql.authentication` of the user-supplied configuration. */
 function configured(user: JsonObject, role: string): JsonObject {
   const found = ['postgresql', 'authentication', role].reduce<JsonObject>((inner, key) => {
     const next = inner[key]

@@ -6,10 +6,10 @@ export type Environment = Readonly<Record<string, string | undefined>>
 
 const SECRET = /PASSWORD|PASSPHRASE|SECRET|TOKEN|_KEY$|CONFIGURATION|AUTH|PRIVATE/
 
-/** The variables of a container: who reads one also says what it has to be. An empty one is as if it were not set. */
+/** Reads the container's variables and collects the errors; each caller says what form it expects. An empty variable counts as unset. */
 export class Variables {
   readonly #env: Environment
-  /** The reload of new certificates needs no switch. */
+  /** SSL_TEST_RELOAD counts as read, because new certificates are reloaded without a switch. */
   readonly #read = new Set(['SSL_TEST_RELOAD'])
   /** One line for each variable that cannot be used, in the order in which they were read. */
   readonly problems: string[] = []
@@ -23,12 +23,12 @@ export class Variables {
     return this.#env[name] || null
   }
 
-  /** For the few whose empty value means something. */
+  /** This is for the few variables whose empty value has a meaning. */
   evenEmpty(name: string): string | null {
     return this.text(name) ?? this.#env[name] ?? null
   }
 
-  /** @returns `null`: it is not set, or refused */
+  /** @returns `null` if the variable is unset or invalid */
   matching(name: string, form: RegExp, expected: string): string | null {
     const text = this.text(name)
     if (text === null || form.test(text)) return text
@@ -36,12 +36,12 @@ export class Variables {
     return null
   }
 
-  /** One that becomes a word of a command, or of a line in pg_hba.conf. */
+  /** Reads a variable that becomes one word of a command, or of a line in pg_hba.conf. */
   word(name: string): string | null {
     return this.matching(name, /^[^\s"'\\#]+$/, 'no blanks, no quotes and no #')
   }
 
-  /** Set to anything but a word for no. */
+  /** Any value but `false`, `off`, `no` and `0` means true. */
   flag(name: string, otherwise = false): boolean {
     const text = this.text(name)
     return text === null ? otherwise : !/^(false|off|no|0)$/i.test(text.trim())
@@ -56,7 +56,7 @@ export class Variables {
     return null
   }
 
-  /** A mapping in YAML, which JSON is too. */
+  /** Reads a YAML or JSON mapping. */
   mapping(name: string): JsonObject | null {
     const value = this.#yaml(name)
     if (value === null || isObject(value)) return value
@@ -70,7 +70,7 @@ export class Variables {
     this.problems.push(`${name}: expected ${expected}${SECRET.test(name) ? '' : `, got ${shortForm(value)}`}`)
   }
 
-  /** @returns those that begin like ours and that nobody has read */
+  /** @returns the variables that match `pattern` and that the image has not read */
   unread(pattern: RegExp): readonly string[] {
     const isSet = ([, value]: [string, string | undefined]): boolean => value !== undefined && value !== ''
     const names = Object.entries(this.#env)
@@ -79,7 +79,7 @@ export class Variables {
     return names.filter((name) => pattern.test(name) && !this.#read.has(name)).sort()
   }
 
-  /** @returns all whose name begins so, without that beginning */
+  /** @returns the variables with this prefix, by their names without it */
   beginningWith(prefix: string, isWanted: (rest: string) => boolean = () => true): Readonly<Record<string, string>> {
     const names = Object.keys(this.#env).filter(
       (name) => name.startsWith(prefix) && isWanted(name.slice(prefix.length)),

@@ -1,11 +1,11 @@
 import { OWN_PAM_MODULE } from './human-login.ts'
 import type { Variables } from './variables.ts'
 
-/** Names that Spilo, its backup tools and this image use; a container has many others that are nobody's business here. */
+/** Matches the names that Spilo, its backup tools and this image use. A container has many other variables, which deserve no note. */
 const OURS =
   /^(PG(USER|PASSWORD)_|PGBOUNCER_|SPILO_|WAL[EG]?_|BACKUP_|USE_(WALE|WALG|ADMIN|OLD)|CLONE_|STANDBY_|SSL_|LOG_|AWS_|AZURE_|GOOGLE_|SWIFT_|PAM_OAUTH2($|_)|CRONTAB$|ENABLE_(PG_MON|WAL_PATH_COMPAT)$|BGMON_|EIP_ALLOCATION$|DEVELOP$|KUBERNETES_(?!SERVICE_|PORT))/
 
-/** @returns one line that names all variables of this kind that nobody has read; `null`: there are none */
+/** @returns one line that names all such variables that the image has not read, or `null` if there are none */
 export function withoutEffect(variables: Variables): string | null {
   const names = variables.unread(OURS)
   const advice = [
@@ -17,7 +17,7 @@ export function withoutEffect(variables: Variables): string | null {
 
 const OTHER_TOOLS = /^(WAL[EG]_|WAL_|USE_WAL)/
 
-/** What whoever had backups by WAL-G or WAL-E has to know, each time the container starts. */
+/** Returns a note, logged at each start, for a user who had backups by WAL-G or WAL-E. */
 export function aboutOlderBackups(names: readonly string[]): string | null {
   if (!names.some((name) => OTHER_TOOLS.test(name))) return null
   return 'backups are made with pgBackRest, in a directory of their own. The agent cannot restore or delete those that WAL-G or WAL-E have made: docs/image.md'

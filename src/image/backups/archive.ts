@@ -4,14 +4,14 @@ import { pgBackRestArchive } from './pgbackrest.ts'
 import type { Archive, ArchiveRequest } from './place.ts'
 import { walGArchive } from './wal-g.ts'
 
-/** @returns `null`: no variable names a place */
+/** @returns `null` if no variable names a repository */
 export function readArchive(variables: Variables, request: ArchiveRequest): Archive | null {
   return chosenTool(variables, request) === 'wal-g'
     ? walGArchive(variables, request)
     : pgBackRestArchive(variables, request)
 }
 
-/** Spilo's variables alone mean WAL-G: a cluster that comes from there goes on with its archive. */
+/** Spilo's variables alone select WAL-G, so that a cluster migrated from Spilo goes on with its archive. */
 function chosenTool(variables: Variables, { prefix, facts }: ArchiveRequest): BackupToolName {
   const name = `${prefix}BACKUP_TOOL`
   const text = variables.text(name)

@@ -13,9 +13,9 @@ import { beginCopy } from './new-copy.ts'
 const TEXT = { type: 'string', default: '' } as const
 
 /**
- * Puts the backup of another cluster into the empty data directory, for a clone or a standby cluster. The agent starts this program with the
+ * Restores another cluster's backup into the empty data directory, for a clone or a standby cluster. The agent starts this program with the
  * arguments that origin.ts has written, and recovers the data afterwards.
- * @returns why it was not done; `null`: it was
+ * @returns the reason for a failure, or `null` on success
  */
 async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   const options = { tool: TEXT, scope: TEXT, major: TEXT, into: TEXT, before: TEXT, name: TEXT, timeline: TEXT }
@@ -54,10 +54,10 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
     const outcome = await tool.fetch(backup, folder, signal)
     if (outcome.kind === 'failed') return outcome.reason
-    // The agent marks a standby cluster, since the later members of one come this way too.
+    // Only a clone is marked as a copy here. The agent marks a standby cluster itself, since its later members also run this program.
     if (values.clone !== '') await beginCopy(folder, { source: tool, repository: read.repository, backup }, own, signal)
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
-    // Only now: pgBackRest reads its archive only beside a data directory.
+    // The timelines are checked after the restore, because pgBackRest reads its archive only if it has a data directory.
     const words = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
     const restore = strictRestoreCommand(tool.name, words, scope)
     return whyAmbiguous(backup.timeline, Date.parse(before), async (file) => {

@@ -2,9 +2,9 @@ import { mkdir, rename, rm, rmdir } from 'node:fs/promises'
 import { resolve } from 'node:path'
 
 /**
- * Fills an empty or missing data directory by way of a folder beside it: the next agent would never touch half a backup, and wait for ever.
- * A link or a mount point cannot be replaced, and is filled directly.
- * @returns why `fill` has failed; `null`: it is done
+ * Fills an empty or missing data directory through a sibling folder and a rename. The next agent would never touch half a backup, and would
+ * wait for ever. A link or a mount point cannot be replaced, so it is filled directly.
+ * @returns why `fill` has failed, or `null` on success
  */
 export async function fillAtOnce(
   dataDir: string,

@@ -4,7 +4,7 @@ import { whyAmbiguous } from './forks.ts'
 
 const FAILOVER = '9\t0/3000000\tno recovery target specified\n'
 
-/** For noon, where timeline 10 began with a failover, and 11 for this reason. */
+/** Judges a target time of noon, in an archive where timeline 10 began with a failover, and timeline 11 for `reason`. */
 function judged(reason: string, first = 9): Promise<string | null> {
   const files = new Map([
     ['0000000A.history', FAILOVER],
@@ -13,12 +13,12 @@ function judged(reason: string, first = 9): Promise<string | null> {
   return whyAmbiguous(first, Date.parse('2026-12-17T12:00:00Z'), async (name) => files.get(name) ?? null)
 }
 
-test('a time behind the point to which a cluster was taken back needs a timeline', async () => {
+test('a target time after the point of an earlier PITR needs CLONE_TARGET_TIMELINE', async () => {
   for (const reason of ['reached consistency', 'before 2026-12-17 11:59:00.5+00', 'after transaction 731'])
     assert.match((await judged(reason)) ?? '', /CLONE_TARGET_TIMELINE to 10 /)
 })
 
-test('failovers, a recovery to a later time, and one from before the backup leave one history', async () => {
+test('failovers, a PITR to a later time, and a PITR before the backup leave the target unambiguous', async () => {
   assert.equal(await judged('no recovery target specified'), null)
   assert.equal(await judged('before 2026-12-17 12:01:00.5+00'), null)
   assert.equal(await judged('reached consistency', 11), null)

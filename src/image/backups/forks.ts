@@ -7,11 +7,11 @@ import { parseTimeline } from '../../cluster/wal/timeline.ts'
 const TIMELINES_MAX = 1000
 
 /**
- * A cluster that was taken back has two histories in its archive, and the archive does not say which of them ran at a given time. PostgreSQL
- * would follow the newer one, and a clone would lack commits without a word.
+ * After a PITR, a cluster has two histories in its archive, and the archive does not say which of them ran at a given time. PostgreSQL would
+ * follow the newer one, and a clone would silently lack commits.
  * @param first the timeline of the backup
- * @param read a file of the archive; `null`: it has none
- * @returns why the user has to choose the timeline; `null`: there is one history until `atMs`
+ * @param read returns a file of the archive, or `null` if there is no such file
+ * @returns why the user has to choose the timeline, or `null` if there is only one history until `atMs`
  */
 export async function whyAmbiguous(
   first: number,
@@ -30,7 +30,7 @@ export async function whyAmbiguous(
 }
 
 /**
- * @param given `CLONE_TARGET_TIMELINE`; empty: the user has not chosen
+ * @param given `CLONE_TARGET_TIMELINE`, which is empty if the user has not chosen
  * @returns the backup from which a recovery reaches the point, or why there is none
  */
 export function backupAlong(facts: TimelineFacts, point: RecoveryPoint, given: string): Backup | string {

@@ -11,7 +11,8 @@ const quoted = (word: string): string => `'${word.replaceAll("'", `'"'"'`)}'`
  */
 export function guarded(archive: Archive, scope: string, { data, run }: Places): Archive {
   const [path, admitted] = [`${run}/archive-guard`, `${run}/archive-admitted`]
-  // WAL-G has a place for each major version. An empty data directory does not say whose WAL the agent has kept beside it.
+  // The answer is cached for each major version, because WAL-G has a separate archive for each. With an empty data directory the guard fails,
+  // because it cannot tell whose WAL the agent has kept beside it.
   const text = `if [ ! -e ${data}/${COPY_MARK} ]; then [ -e ${data}/global/pg_control ]; exit; fi
 read -r id rest < ${data}/${COPY_MARK}
 read -r major < ${data}/PG_VERSION
@@ -24,7 +25,7 @@ exit 1
 `
   return {
     ...archive,
-    // A new container may have another repository, and asks again.
+    // The cached answer is emptied, because a new container may have another repository.
     files: [...archive.files, { path, text }, { path: admitted, text: '' }],
     archiveCommand: `sh ${path} && ${archive.archiveCommand}`,
     restoreCommand: `sh ${path} && ${archive.restoreCommand}`,

@@ -9,13 +9,14 @@ import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 const STAGED = 'matriarch.passed'
 
 /**
- * Begins the `restore_command` of a clone. In `pg_wal` from the start, the highest of the staged files would be the `latest` timeline.
- * PostgreSQL has chosen that one when it asks for a segment, and meets the files when it seeks a free number at the promotion.
+ * This begins a clone's `restore_command`, and moves the staged history files into `pg_wal` at the first request for a segment. If they were
+ * there from the start, the highest would become the `latest` timeline. By then PostgreSQL has chosen its target timeline, and it meets the
+ * files only when it looks for a free number at the promotion.
  */
 export const PASS_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGED} ]; then mv -n ${STAGED}/* pg_wal/; rm -r ${STAGED}; fi;; esac; `
 
 /**
- * Marks restored data as a copy, whose timeline will be free in the archive of its source and in its own: it may take either over.
+ * Marks restored data as a copy. Its new timeline will be unused in both its source's archive and its own, because it may take over either.
  * @param own the repository that the clone is configured to write to
  */
 export async function beginCopy(

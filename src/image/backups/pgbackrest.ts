@@ -2,12 +2,12 @@ import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
 import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
 
-/** Options of pgBackRest as its configuration file has them. */
+/** These options have the names that pgBackRest's configuration file uses. */
 type RepositoryOptions = Readonly<Record<string, string>>
 
 const FILES = { '': 'pgbackrest.conf', CLONE_: 'pgbackrest-clone.conf', STANDBY_: 'pgbackrest-standby.conf' } as const
 
-/** @returns `null`: no variable names a place */
+/** @returns `null` if no variable names a repository */
 export function pgBackRestArchive(variables: Variables, request: ArchiveRequest): Archive | null {
   const { prefix, scope, facts, places, kept } = request
   const repository = readRepository(variables, request)
@@ -19,7 +19,7 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
     'compress-type': 'zst',
     'process-max': String(Math.min(facts.processors, 4)),
     'start-fast': 'y',
-    // Errors go to the program that called it.
+    // pgBackRest needs no log file, because its errors go to the program that called it.
     'log-level-file': 'off',
     // The root file system may be read-only.
     'lock-path': `${places.run}/pgbackrest`,
@@ -40,7 +40,7 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
   }
 }
 
-/** From Spilo's variables, and from pgBackRest's own (`PGBACKREST_REPO1_TYPE`), which win. */
+/** Builds the options from Spilo's variables, and from pgBackRest's own (such as `PGBACKREST_REPO1_TYPE`), which win. */
 function readRepository(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
   const { prefix } = request
   const own = Object.entries(variables.beginningWith(`${prefix}PGBACKREST_`)).map(
@@ -65,7 +65,7 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
   return all
 }
 
-/** 2.58 brought plain HTTP, Azure managed identities and EKS Pod Identity. */
+/** pgBackRest 2.58 added plain HTTP, Azure managed identities and EKS Pod Identity. */
 const isRecent = ({ pgBackRestMinor = 0 }: ArchiveRequest['facts']): boolean => pgBackRestMinor >= 58
 const TOO_OLD = 'needs pgBackRest 2.58, which this image does not have'
 
@@ -92,7 +92,7 @@ function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: str
     variables.problems.push(`${prefix}AWS_REGION: is not set, and the name of the bucket ${bucket} does not say it`)
   const [key, secret] = [read('AWS_ACCESS_KEY_ID'), read('AWS_SECRET_ACCESS_KEY')]
   const hasRole = read('AWS_ROLE_ARN') !== null && read('AWS_WEB_IDENTITY_TOKEN_FILE') !== null
-  // EKS sets it for the pod, without our prefixes.
+  // EKS sets this variable for the whole pod, so it has no `CLONE_` or `STANDBY_` prefix.
   const hasPodIdentity = isRecent(facts) && variables.text('AWS_CONTAINER_CREDENTIALS_FULL_URI') !== null
   const isByPath = given !== null || variables.flag(`${prefix}AWS_S3_FORCE_PATH_STYLE`)
   const [kms, authority] = [read('WALG_S3_SSE_KMS_ID'), read('WALG_S3_CA_CERT_FILE')]
@@ -139,7 +139,7 @@ function azure(variables: Variables, { prefix, facts }: ArchiveRequest, containe
   }
 }
 
-/** Keys that pgBackRest cannot use. Whoever has one must not get backups that everybody can read. */
+/** pgBackRest cannot use these encryption keys. They are refused, because a user who has one must not get unencrypted backups. */
 const OTHER_KEYS = ['WALG_PGP_KEY', 'WALG_PGP_KEY_PATH', 'WALG_LIBSODIUM_KEY_PATH', 'WALE_GPG_KEY_ID']
 
 function encryption(variables: Variables, prefix: string, isGiven: boolean): RepositoryOptions {

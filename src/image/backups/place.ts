@@ -3,7 +3,7 @@ import type { WrittenFile } from '../certificates.ts'
 import type { ImageFacts, Places } from '../facts.ts'
 import type { Variables } from '../variables.ts'
 
-/** The container, as far as its archives depend on it. */
+/** The archives depend on these facts about the container. */
 export interface Container {
   readonly facts: ImageFacts
   readonly places: Places
@@ -11,7 +11,7 @@ export interface Container {
 }
 
 export interface ArchiveRequest extends Container {
-  /** What the names of its variables begin with: nothing for the archive of this cluster. */
+  /** The names of the archive's variables begin with this. It is empty for this cluster's own archive. */
   readonly prefix: '' | 'CLONE_' | 'STANDBY_'
   /** The cluster that writes to the archive. */
   readonly scope: string
@@ -19,25 +19,25 @@ export interface ArchiveRequest extends Container {
   readonly kept?: number
 }
 
-/** Backups and WAL of one cluster, and how this container reaches them. */
+/** Describes how this container reaches the backups and WAL of one cluster. */
 export interface Archive {
   readonly tool: BackupToolName
-  /** The settings of the tool, with their secrets. */
+  /** These files hold the tool's settings, including secrets. */
   readonly files: readonly WrittenFile[]
-  /** A folder that the tool needs and does not make. */
+  /** The tool needs this folder, and does not create it. */
   readonly folder: string | null
-  /** Words that start the tool with these settings. */
+  /** This command line starts the tool with these settings. */
   readonly command: readonly string[]
   readonly archiveCommand: string
-  /** For a standby, which tries again after every failure. */
+  /** This suits a standby, which tries again after every failure. */
   readonly restoreCommand: string
 }
 
-/** A place in a cloud. */
+/** Locates a repository in object storage. */
 export interface Bucket {
   readonly kind: 's3' | 'gs' | 'azure'
   readonly name: string
-  /** Empty, or with a `/` at the beginning and none at the end. */
+  /** The path is empty, or begins with `/` and does not end with one. */
   readonly path: string
   /** Only the bucket was named, and the path is the one that Spilo makes. */
   readonly isDerived: boolean
@@ -49,7 +49,7 @@ const CLOUDS = [
   { kind: 'azure', buckets: [], prefixes: ['WALG_AZ_PREFIX'] },
 ] as const
 
-/** From the variables that Spilo's users have: `WAL_S3_BUCKET`, `WALG_GS_PREFIX` and so on. */
+/** Reads Spilo's variables for a bucket, such as `WAL_S3_BUCKET` and `WALG_GS_PREFIX`. */
 export function readBucket(variables: Variables, request: ArchiveRequest): Bucket | null {
   const { prefix } = request
   const derived = derivedPath(variables, request)
@@ -84,7 +84,7 @@ export function readFolder(variables: Variables, { prefix }: ArchiveRequest): st
   )
 }
 
-/** `AWS_REGION`, or the region in a name like `backups-eu-central-1-4711`. */
+/** Takes `AWS_REGION`, or else the region in a bucket name like `backups-eu-central-1-4711`. */
 export function readRegion(variables: Variables, prefix: string, bucket: string): string | null {
   return variables.text(`${prefix}AWS_REGION`) ?? /(?:^|-)([a-z]{2}(?:-[a-z]+)+-\d)(?:-|$)/.exec(bucket)?.[1] ?? null
 }

@@ -7,11 +7,11 @@ import { guarded } from './guard.ts'
 import type { Archive, Container } from './place.ts'
 
 export interface BackupSettings extends Archive {
-  /** `backup` of the dynamic configuration: the agent of the leader makes the backups. */
+  /** This becomes `backup` in the dynamic configuration, by which the leader's agent makes the backups. */
   readonly section: JsonObject
 }
 
-/** @returns `null`: no variable says where backups belong */
+/** @returns `null` if no variable names a repository */
 export function backupSettings(variables: Variables, container: Container, scope: string): BackupSettings | null {
   const kept = variables.integer('BACKUP_NUM_TO_RETAIN', [1, 9999]) ?? 5
   const found = readArchive(variables, { ...container, prefix: '', scope, kept })
@@ -22,7 +22,7 @@ export function backupSettings(variables: Variables, container: Container, scope
   if (found === null) return null
   const archive = guarded(found, scope, container.places)
   const { tool, command } = archive
-  // As in Spilo: at least two, and the backups of as many days.
+  // As in Spilo, at least two backups are kept, and those of as many days.
   const least = Math.max(2, kept)
   const fromStandby = tool === 'wal-g' && variables.flag('WALG_BACKUP_FROM_REPLICA') ? { from_standby: true } : {}
   const walG = { tool, command: command.join(' '), keep_full: least, keep_days: least }
@@ -32,7 +32,7 @@ export function backupSettings(variables: Variables, container: Container, scope
     ...(tool === 'wal-g' ? walG : {}),
     ...fromStandby,
   }
-  // run-member applies them: the first where the cluster has no section, the second where it has one.
+  // packaging/image/run-member applies the first patch if the cluster has no `backup` section, and the second if it has one.
   const patches = {
     'backup-section': section,
     'backup-tool': tool === 'wal-g' ? walG : Object.fromEntries(Object.keys(walG).map((key) => [key, null])),
@@ -53,7 +53,7 @@ function readSchedule(variables: Variables): string {
   return 'daily 01:00'
 }
 
-/** Where words mean exactly the same: older agents of the cluster read no cron expressions. */
+/** Translates a cron expression into words if they mean exactly the same, because older agents of the cluster read no cron expressions. */
 function inWords(cron: string): string | null {
   const hours = /^00? \*\/(\d+) \* \* \*$/.exec(cron)?.[1]
   if (hours !== undefined && 24 % Number(hours) === 0) return `every ${hours} hours`

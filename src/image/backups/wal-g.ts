@@ -3,28 +3,31 @@ import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion }
 
 type Settings = Readonly<Record<string, string>>
 
-/** Variables that WAL-G gets as they are. */
+/** WAL-G gets these variables unchanged. */
 const PASSED =
   /^((WALG|AWS|AZURE|GCS)_\w+|GOOGLE_APPLICATION_CREDENTIALS|WALE_GPG_KEY_ID|SSH_(PORT|USERNAME|PASSWORD|PRIVATE_KEY_PATH))$/
-/** These are for Spilo's scripts, or name the place: WAL-G gets only one of those. */
+/** These are meant for Spilo's scripts, or name a repository. WAL-G must get only one `_PREFIX` variable. */
 const NOT_PASSED =
   /^(WALG_(BACKUP_FROM_REPLICA|BACKUP_COMPRESSION_METHOD|DISABLE_S3_SSE|[A-Z3]+_PREFIX)|AWS_INSTANCE_PROFILE)$/
 const PREFIXES = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
-/** Spilo's names: commands in the dynamic configuration of its clusters have them. */
+/** The folders have Spilo's names, because commands in the dynamic configuration of migrated clusters refer to them. */
 const FOLDERS = { '': 'env', CLONE_: 'env-clone', STANDBY_: 'env-standby' } as const
-/** In a place it stands for the major version. */
+/** In a repository's URL this stands for the major version. */
 const MAJOR = '{major}'
 
-/** The archive in the place where Spilo has it. Its settings are files for `envdir`. @returns `null`: no variable names a place */
+/**
+ * Describes the archive at the location that Spilo uses. Its settings are files for `envdir`.
+ * @returns `null` if no variable names a repository
+ */
 export function walGArchive(variables: Variables, request: ArchiveRequest): Archive | null {
   const { prefix, facts, places, major } = request
   const place = readPlace(variables, request)
   if (place === null) return null
-  // WAL-G is used whatever they say: there is no WAL-E.
+  // These switches count as read but change nothing, because the image has no WAL-E and uses WAL-G anyway.
   for (const name of ['USE_WALG', 'USE_WALG_BACKUP', 'USE_WALG_RESTORE']) variables.text(prefix + name)
   const concurrency = String(Math.min(facts.processors, 10))
   const url = place.url.replaceAll(MAJOR, major)
-  // For packaging/image/wal-g.
+  // The wrapper packaging/image/wal-g reads these two, to choose the archive of the data's major version.
   const byVersion = {
     MATRIARCH_WALG_PLACE: `${place.name}=${place.url}`,
     MATRIARCH_WALG_VERSION_FILE: `${places.data}/PG_VERSION`,
@@ -32,7 +35,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
   const settings: Settings = {
     WALG_DOWNLOAD_CONCURRENCY: concurrency,
     WALG_UPLOAD_CONCURRENCY: concurrency,
-    // A new cluster in the place of an old one would destroy its WAL.
+    // Otherwise a new cluster with the repository of an old one would destroy that one's WAL.
     WALG_PREVENT_WAL_OVERWRITE: 'true',
     ...place.defaults,
     ...variables.beginningWith(prefix, (name) => PASSED.test(name) && !NOT_PASSED.test(name)),
@@ -42,7 +45,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
   const folder = `${places.run}/etc/wal-e.d/${FOLDERS[prefix]}`
   return {
     tool: 'wal-g',
-    // envdir reads one line, and makes line breaks of zero bytes: a PGP key has many lines.
+    // envdir reads only the first line, and turns zero bytes into line breaks. That is how a PGP key keeps its many lines.
     files: Object.entries(settings).map(([name, value]) => ({
       path: `${folder}/${name}`,
       text: `${value.trimEnd().replaceAll('\n', '\0')}\n`,
@@ -55,7 +58,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
 }
 
 interface Place {
-  /** Of the setting that has `url`. */
+  /** The name of the WAL-G setting whose value is `url`. */
   readonly name: string
   readonly url: string
   readonly defaults: Settings

@@ -43,7 +43,7 @@ test('a bad entry is named with its value and what is expected, without its secr
     assert.match(parseCrontab(text).problems.join(), /^CRONTAB: expected a list in YAML, such as .*, got \S/)
 })
 
-/** @param stepsMs by how much the clock is set during each sleep */
+/** @param stepsMs by how much the clock jumps during each sleep */
 async function started(lines: string[], stepsMs: readonly number[]): Promise<readonly string[]> {
   const end = new AbortController()
   const steps = [...stepsMs]
@@ -75,7 +75,7 @@ function home(t: TestContext) {
   return { HOME, run }
 }
 
-test('a job runs in the home directory with its variables and input, and a failure is told without the command', async (t) => {
+test('a job runs in the home directory with its variables and input, and a failure is reported without the command', async (t) => {
   const { HOME, run } = home(t)
   assert.equal(await run(['A=b', '@daily (echo $A $LOGNAME; cat) > out%one']), null)
   assert.equal(readFileSync(join(HOME, 'out'), 'utf8'), 'b postgres\none\n')

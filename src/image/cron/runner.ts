@@ -6,10 +6,10 @@ import type { Clock } from '../../ports/clock.ts'
 import type { CronJob } from './table.ts'
 
 const MINUTE_MS = 60_000
-/** As in cron, a clock that is set back by less does not repeat jobs. */
+/** As in cron, a clock that is set back by less than this does not repeat jobs. */
 const SET_BACK_MS = 3 * 3_600_000
 
-/** Starts each job whose time has come, until the signal aborts. Times that a step of the clock has skipped give one run. */
+/** Starts each job when it is due, until the signal aborts. If the clock jumps over several of its times, the job runs once. */
 export async function keepSchedules(
   jobs: readonly CronJob[],
   clock: Pick<Clock, 'wallMs' | 'sleep'>,
@@ -28,7 +28,7 @@ export async function keepSchedules(
 
 /**
  * Runs a job as cron does, but its output goes to the container's log. The signal ends all its processes.
- * @returns how it has failed; `null`: it has not
+ * @returns how the job has failed, or `null` on success
  */
 export async function runJob(job: CronJob, base: NodeJS.ProcessEnv, signal: AbortSignal): Promise<string | null> {
   const env: NodeJS.ProcessEnv & { SHELL: string } = { ...base, LOGNAME: 'postgres', SHELL: '/bin/sh', ...job.env }
@@ -37,7 +37,7 @@ export async function runJob(job: CronJob, base: NodeJS.ProcessEnv, signal: Abor
     try {
       if (pid !== undefined) process.kill(-pid, 'SIGTERM')
     } catch {
-      // Its last process has just ended.
+      // The job's last process has just ended.
     }
   }
   signal.addEventListener('abort', stop)

@@ -4,13 +4,13 @@ import { withoutPasswords } from '../../cluster/text/without-passwords.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 
 export interface CronJob {
-  /** For the log. The command can have a password. */
+  /** The log uses this name, because the command may contain a password. */
   readonly name: string
-  /** `null`: `@reboot`. */
+  /** It is `null` for `@reboot`. */
   readonly schedule: Cron | null
   readonly command: string
   readonly input: string
-  /** The assignments before its line. */
+  /** These come from the assignments above the job's line. */
   readonly env: Readonly<Record<string, string>>
 }
 
@@ -24,7 +24,7 @@ const EXAMPLE = '["0 3 * * * vacuumdb --all"]'
 const ASSIGNMENT = /^([A-Za-z_]\w*)\s*=\s*(?:"(.*)"|'(.*)'|(.*))$/
 const JOB = /^(@\S+|(?:\S+\s+){4}\S+)\s+(.+)$/
 
-/** Reads `CRONTAB`: a list in YAML of the lines of a user's crontab(5). */
+/** Reads `CRONTAB`, which is a YAML list of the lines of a user's crontab(5). */
 export function parseCrontab(text: string): CronTable {
   const parsed = parseYaml(text)
   const entries = parsed.kind === 'error' ? text : (parsed.value ?? [])
@@ -63,7 +63,7 @@ function commandAndInput(text: string): Pick<CronJob, 'command' | 'input'> {
   return { command, input: lines.join('\n').replace(/(?<=[^\n])$/, '\n') }
 }
 
-/** Only as much as a schedule takes, and no value of an assignment. */
+/** Quotes only the five fields of a schedule, and no value of an assignment, because the rest may contain a password. */
 function shown(text: string): string {
   const words = text.slice(0, 1000).trim().split(/\s+/)
   const start = withoutPasswords(words.slice(0, 5).join(' ')).replace(/=.*/, '=***')

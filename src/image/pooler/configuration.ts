@@ -8,7 +8,7 @@ export const FILES = {
   pgbouncer: `${FOLDER}/pgbouncer.ini`,
   users: `${FOLDER}/userlist.txt`,
   router: `${FOLDER}/router.yml`,
-  /** The router writes it. */
+  /** The router writes this file. */
   databases: `${FOLDER}/databases.ini`,
 } as const
 
@@ -16,18 +16,15 @@ export type PoolerConfiguration =
   | { readonly kind: 'files'; readonly files: readonly WrittenFile[]; readonly tlsFiles: readonly string[] }
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
 
-/** From this minor version on PgBouncer carries prepared statements from one server connection to the next. */
+/** From this minor version on, PgBouncer carries prepared statements from one server connection to the next. */
 const PREPARES_SINCE = 21
 
-/** It runs in the client's database, whose owner chooses the search path: every name and operator is that of the catalog. */
+/** The query runs in the client's database, whose owner chooses the search path. So it qualifies every name and operator with pg_catalog. */
 const LOOKUP =
   'SELECT usename, passwd FROM pg_catalog.pg_shadow WHERE usename OPERATOR(pg_catalog.=) $1::pg_catalog.text ' +
   'AND (valuntil IS NULL OR valuntil OPERATOR(pg_catalog.>) pg_catalog.now())'
 
-/**
- * The files of PgBouncer and its router, from the variables that the operator gives the pod of a pooler.
- * @param minor the 18 of PgBouncer 1.18
- */
+/** Builds the files of PgBouncer and its router from the variables that the operator gives a pooler pod. `minor` is 18 for PgBouncer 1.18. */
 export function poolerConfiguration(
   env: Environment,
   { hostName, minor }: { hostName: string; minor: number },
@@ -77,7 +74,7 @@ export function poolerConfiguration(
     ...(restAuthority === null ? {} : { tls: { ca: restAuthority } }),
     credentials: {
       username: 'router',
-      // Any text that members take: a rotation could not move on from a password that no pooler starts with.
+      // This accepts any text that members accept, because a rotation could not move on from a password that no pooler starts with.
       password: text('RESTAPI_ROUTER_PASSWORD', /./s),
       next_passwords: parseJson(variables.text('RESTAPI_ROUTER_NEXT_PASSWORDS') ?? '[]'),
     },
@@ -89,7 +86,7 @@ export function poolerConfiguration(
   }
   const lines = Object.entries(settings).map(([key, value]) => `${key} = ${value}\n`)
   const files = [
-    // The databases come last: each takes the `auth_user` that is set by then.
+    // The databases come last, because each takes the `auth_user` that is set by then.
     { path: FILES.pgbouncer, text: `[pgbouncer]\n${lines.join('')}%include ${FILES.databases}\n` },
     { path: FILES.users, text: `${quoted(user)} ${quoted(text('POOLER_PASSWORD'))}\n` },
     { path: FILES.router, text: JSON.stringify({ name: hostName, clusters: { [text('SCOPE')]: route } }) },
@@ -99,7 +96,7 @@ export function poolerConfiguration(
   return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'files', files, tlsFiles }
 }
 
-/** `spec.connectionPooler.parameters`. The operator has left out those that the router depends on. */
+/** Reads `spec.connectionPooler.parameters`. The operator has left out those that the router depends on. */
 function parametersOf(variables: Variables): Readonly<Record<string, string>> {
   const given = parseJson(variables.text('POOLER_PARAMETERS') ?? '{}')
   const isLine = (entry: [string, unknown]): entry is [string, string] =>

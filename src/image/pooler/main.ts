@@ -10,7 +10,7 @@ import { systemClock as clock } from '../../system/clock.ts'
 import { exitAfterOutput } from '../../system/exit.ts'
 import { FILES, FOLDER, PORT, poolerConfiguration } from './configuration.ts'
 
-/** Exit code: variables cannot be used. */
+/** The program exits with this code if variables are invalid. */
 const REFUSED = 78
 const POLL_MS = 200
 const RESTART_MS = 1000
@@ -21,7 +21,10 @@ const NEVER = new AbortController().signal
 
 const say = (line: string): boolean => process.stderr.write(`matriarch pooler: ${line}\n`)
 
-/** The main process in the pod of a pooler: runs the router and PgBouncer, which end with it. @returns the exit code */
+/**
+ * This is the main process of a pooler pod. It runs the router and PgBouncer, which end with it.
+ * @returns the exit code
+ */
 async function pool(): Promise<number> {
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
@@ -38,7 +41,10 @@ async function pool(): Promise<number> {
   return Promise.race([keepRouter(end.signal), serve(made.tlsFiles, end.signal)])
 }
 
-/** Clients keep their connections when the router dies. Kubernetes ends this pod on purpose, so the members must not miss its router. */
+/**
+ * Restarts the router when it dies; clients keep their connections meanwhile. When Kubernetes ends the pod, SIGUSR2 makes the router sign off,
+ * so that the members do not report it as missing.
+ */
 async function keepRouter(end: AbortSignal): Promise<never> {
   let router: ChildProcess | undefined
   end.addEventListener('abort', () => router?.kill('SIGUSR2'))
@@ -70,14 +76,14 @@ async function followCertificates(paths: readonly string[], pgbouncer: ChildProc
   }
 }
 
-/** A connection cannot move to another pod. The grace period of the pod is the deadline. */
+/** The pod waits for its clients, because a connection cannot move to another pod. The pod's grace period is the deadline. */
 async function waitForClients(): Promise<void> {
   say('this pod ends when its last client has left')
   await clock.sleep(LATE_CLIENTS_MS, NEVER)
   await pollUntil(clock, { everyMs: RESTART_MS, signal: NEVER }, async () => !(await hasClients()))
 }
 
-/** A line of the kernel's table: our port as the local one, in the state "established". */
+/** Matches a line of /proc/net/tcp with PgBouncer's port as the local one, in the state "established". */
 const CLIENT = new RegExp(`^ *\\d+: \\w+:${PORT.toString(16)} \\S+ 01 `, 'im')
 
 async function hasClients(): Promise<boolean> {
