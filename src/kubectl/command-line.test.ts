@@ -11,7 +11,7 @@ test('a pod may be named by its number, and the options of kubectl are handed on
   })
 })
 
-test('a line that might mean something else is refused', () => {
+test('an ambiguous or invalid command line is refused', () => {
   for (const [line, complaint] of [
     ['promote orders', /either a POD or --standby/],
     ['promote orders 1 --standby', /either a POD or --standby/],
@@ -33,7 +33,7 @@ test('a line that might mean something else is refused', () => {
     assert.throws(() => parseCommandLine(line.split(' ')), complaint)
 })
 
-test('what follows -- is for psql', () => {
+test('the arguments after -- go to psql', () => {
   const { command, flags } = parseCommandLine('-n shop psql orders 1 -- -n -d app --replica --'.split(' '))
   const args = ['-n', '-d', 'app', '--replica', '--']
   assert.deepEqual(

@@ -38,11 +38,11 @@ type Command =
 
 export interface CommandLine {
   readonly command: Command
-  /** Empty for `ui`. */
+  /** It is empty for `ui`. */
   readonly cluster: string
-  /** For each call of kubectl. */
+  /** Every call of kubectl gets these flags. */
   readonly flags: readonly string[]
-  /** `null`: the command does not wait. */
+  /** It is `null` if the command does not wait. */
   readonly waitMs: number | null
 }
 
@@ -85,7 +85,7 @@ const WAIT_MAX_MS = 168 * 3_600_000
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']
 
-/** @throws with what is wrong in it */
+/** @throws with a sentence that says what is wrong in the command line */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   const { values, positionals } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true })
   const forPsql = positionals[0] === 'psql' && args.includes('--') ? args.slice(args.indexOf('--') + 1) : []

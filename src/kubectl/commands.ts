@@ -13,14 +13,14 @@ import {
 import { BACKUPS, CLUSTERS, type Kubectl } from './kubectl.ts'
 import { statusText } from './status.ts'
 
-/** What a command works with. A command that fails rejects with a sentence for the user. */
+/** Every command gets this context. A command that fails rejects with a sentence for the user. */
 export interface Invocation {
   readonly kubectl: Kubectl
   /** The name of the cluster. */
   readonly name: string
   readonly nowMs: number
   readonly say: (line: string) => void
-  /** Ends the wait for the result; `null`: the command does not wait. */
+  /** This signal ends the wait for the result. It is `null` if the command does not wait. */
   readonly waiting: AbortSignal | null
 }
 
@@ -33,7 +33,7 @@ export async function memberPods(kubectl: Kubectl, name: string): Promise<readon
 
 export async function status({ kubectl, name, nowMs, say }: Invocation): Promise<void> {
   const cluster = await kubectl.get(CLUSTERS, name)
-  // The rest is worth showing to a user who lacks the right to see one of these.
+  // A user who may not list pods or Backups still gets the rest of the status.
   const unseen = (error: Error): readonly JsonObject[] => {
     say(error.message)
     return []
@@ -83,7 +83,7 @@ export async function promoteMember(
       say(`${from} has not told the result. Waiting until ${to} is the leader`)
     }
   } finally {
-    // An operator that comes back tomorrow must not find it.
+    // The request is withdrawn, so that an operator which comes back tomorrow does not act on it.
     await ask(null)
   }
   if (answer) throw new Error(answer.text)
@@ -110,7 +110,7 @@ export async function restart(invocation: Invocation): Promise<void> {
   await settle(invocation, 'Ready')
 }
 
-/** Tells what the operator does until a condition of the cluster holds. */
+/** Prints what the operator does until a condition of the cluster is true. */
 async function settle({ kubectl, name, say, waiting }: Invocation, condition: 'Ready' | 'Writable'): Promise<void> {
   if (!waiting) return
   for await (const cluster of kubectl.follow(CLUSTERS, name, waiting)) {
@@ -143,10 +143,13 @@ export async function backup(
   throw notDone(name)
 }
 
-/** A cluster has at most so many pods. */
+/** A cluster has at most this many pods. */
 const PODS_MAX = 100
 
-/** @param flags of `kubectl logs`. @returns its exit code */
+/**
+ * @param flags for `kubectl logs`
+ * @returns its exit code
+ */
 export async function logs(
   { kubectl, name }: Invocation,
   pod: string | undefined,

@@ -9,7 +9,7 @@ const CALL_MS = 60_000
 const POLL_MS = 1000
 const OUTPUT_MAX = 256 * 1024 * 1024
 
-/** The API of Kubernetes by way of `kubectl`, which knows every way to log in. Methods reject with what it has printed. */
+/** Reaches the Kubernetes API through `kubectl`, which knows every way to log in. Methods reject with the error that it has printed. */
 export class Kubectl {
   readonly #flags: readonly string[]
 
@@ -18,7 +18,7 @@ export class Kubectl {
     this.#flags = flags
   }
 
-  /** @param name or an option such as `--selector`; without one: the list of all */
+  /** @param name an object's name or an option such as `--selector`; without it, all objects are listed */
   get(resource: string, name?: string): Promise<JsonObject> {
     return this.#object(['get', resource, ...(name === undefined ? [] : [name])])
   }
@@ -36,7 +36,7 @@ export class Kubectl {
     return this.#object(['config', 'view', '--minify'])
   }
 
-  /** The object as it is now, and again each second until the signal. */
+  /** Yields the object now, and again each second until the signal aborts. */
   async *follow(resource: string, name: string, signal: AbortSignal): AsyncGenerator<JsonObject> {
     while (!signal.aborted) {
       yield await this.get(resource, name)
@@ -44,7 +44,10 @@ export class Kubectl {
     }
   }
 
-  /** Runs it on our terminal. @returns its exit code */
+  /**
+   * Runs kubectl on the user's terminal.
+   * @returns its exit code
+   */
   show(args: readonly string[]): Promise<number> {
     return new Promise((resolve, reject) => {
       spawn('kubectl', [...this.#flags, ...args], { stdio: 'inherit' })
@@ -53,7 +56,7 @@ export class Kubectl {
     })
   }
 
-  /** Never rejects. `complaint` is `null` after the exit code 0. */
+  /** This never rejects. `complaint` is `null` if the exit code is 0. */
   capture(args: readonly string[], input = ''): Promise<{ readonly out: string; readonly complaint: string | null }> {
     return new Promise((resolve) => {
       const options = { timeout: CALL_MS, maxBuffer: OUTPUT_MAX }

@@ -10,7 +10,10 @@ import { psql } from './psql.ts'
 import { report } from './report/report.ts'
 import { ui } from './ui.ts'
 
-/** The plugin `kubectl matriarch`. @returns the exit code: 1 where the command has failed, 2 where it was not understood */
+/**
+ * Runs the plugin `kubectl matriarch`.
+ * @returns the exit code, which is 1 if the command has failed and 2 if it was not understood
+ */
 async function perform(args: readonly string[]): Promise<number> {
   const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args
   if (args.length === 0 || args[0] === 'help' || own.some((word) => word === '-h' || word === '--help')) {
@@ -45,7 +48,7 @@ async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<nu
   return 0
 }
 
-/** Ends after that time, or with Ctrl-C. */
+/** Returns a signal that aborts after `waitMs`, or on Ctrl-C. */
 function patience(waitMs: number | null): AbortSignal {
   const end = new AbortController()
   if (waitMs !== null) setTimeout(() => end.abort(), waitMs)

@@ -50,7 +50,7 @@ test('psql does not guess a leader', async () => {
   )
 })
 
-test('the arguments of psql are no part of the shell script', async () => {
+test("psql's arguments are passed separately, and never become part of the shell script", async () => {
   const args = ['-c', `SELECT '$(id)'; "x"`]
   assert.deepEqual((await run([], { pod: 'shop-0', args })).slice(-3), ['psql', ...args])
 })

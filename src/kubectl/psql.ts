@@ -5,18 +5,23 @@ import { type Invocation, memberPods } from './commands.ts'
 import { CLUSTERS } from './kubectl.ts'
 
 export interface PsqlRequest {
-  /** `undefined`: the leader, or a replica. */
+  /** If this is `undefined`, the command chooses the leader, or a replica. */
   readonly pod: string | undefined
   readonly isForReplica: boolean
-  /** For psql. */
   readonly args: readonly string[]
 }
 
-/** Defaults as variables, so that any argument overrides them. The container's home is read-only, and a history would keep passwords. */
+/**
+ * The defaults are variables, so that any argument overrides them. The history is off, because it would keep passwords and the container's
+ * home is read-only.
+ */
 const SCRIPT =
   'PGHOST=/run/postgresql PGUSER="$PGUSER_SUPERUSER" PGDATABASE=postgres PSQL_HISTORY=/dev/null exec psql "$@"'
 
-/** @param hasTerminal with a pipe at either end, a terminal in the pod would change the line ends. @returns the exit code of psql */
+/**
+ * @param hasTerminal false with a pipe at either end, where a terminal in the pod would change the line ends
+ * @returns the exit code of psql
+ */
 export async function psql({ kubectl, name }: Invocation, request: PsqlRequest, hasTerminal: boolean): Promise<number> {
   let { pod } = request
   if (pod === undefined) {
@@ -29,7 +34,7 @@ export async function psql({ kubectl, name }: Invocation, request: PsqlRequest, 
 
 const LEADING = ['primary', 'master', 'standby_leader']
 
-/** By what the agents write into their pods, which is current also while the operator is down. */
+/** Chooses by the member keys in the pods, which are current even while the operator is down. */
 function chosenPod(cluster: string, pods: readonly JsonObject[], isForReplica: boolean): string {
   const roles = isForReplica ? ['replica'] : LEADING
   const fitting = pods.filter(
@@ -44,7 +49,7 @@ function chosenPod(cluster: string, pods: readonly JsonObject[], isForReplica: b
   const [first, ...others] = fitting.map((pod) => textAt(pod, 'metadata', 'name'))
   const advice = `Name a POD, or see why: kubectl matriarch status ${cluster}`
   if (first === undefined) throw new Error(`${cluster} has no ready ${isForReplica ? 'replica' : 'leader'}. ${advice}`)
-  // The pod on a lost node keeps its last state for a while.
+  // Two pods can claim to lead, because one on a lost node keeps its last state for a while.
   if (!isForReplica && others.length > 0)
     throw new Error(`${[first, ...others].join(' and ')} each last reported that they lead. ${advice}`)
   return first

@@ -29,7 +29,7 @@ test('two primaries on one timeline are both shown', () => {
   assert.doesNotMatch(shown(pod('db-0', 'primary', 2), pod('db-1', 'primary', 2)), /former/)
 })
 
-test('a cluster that may not take writes, or whose nodes cannot be read, does not look well', () => {
+test('the status shows that Writable or NodesHealthy is unknown', () => {
   const conditions = ['Writable', 'NodesHealthy'].map((type) => ({ type, status: 'Unknown', message: 'why' }))
   const status = { PostgresClusterStatus: 'Running', observedGeneration: 1, phase: 'Healthy', conditions }
   const cluster = { metadata: { name: 'db', generation: 1 }, status }

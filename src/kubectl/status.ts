@@ -8,18 +8,17 @@ import { prettyTable } from '../terminal/pretty.ts'
 
 export interface StatusFacts {
   readonly cluster: JsonObject
-  /** Its pods. */
   readonly pods: readonly JsonObject[]
-  /** Its Backups, oldest first. */
+  /** The cluster's Backups, oldest first. */
   readonly backups: readonly JsonObject[]
   readonly nowMs: number
 }
 
 const BACKUPS_SHOWN = 5
-/** The other conditions are unknown in clusters that are well, such as a new one. */
+/** An unknown state is shown only for these conditions. The others are also unknown in healthy clusters, such as a new one. */
 const WORTH_A_DOUBT = ['Writable', 'NodesHealthy']
 
-/** The screen of `kubectl matriarch status`. */
+/** Builds the output of `kubectl matriarch status`. */
 export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): string {
   const status = mapAt(cluster, 'status')
   const [word, reason] = [textAt(status, 'PostgresClusterStatus'), textAt(status, 'reason')]
@@ -61,7 +60,10 @@ function isDeposed(pod: JsonObject, pods: readonly JsonObject[]): boolean {
   return saysPrimary(pod) && timeline > 0 && pods.some((other) => saysPrimary(other) && timelineOf(other) > timeline)
 }
 
-/** Only the operator writes the status, and it may be lost with a node. @returns what the pods contradict; `null`: nothing */
+/**
+ * Only the operator writes the status, and the operator may be lost with a node.
+ * @returns what the pods contradict, or `null` if they agree
+ */
 export function whyStale(status: JsonObject, pods: readonly JsonObject[]): string | null {
   const named = textAt(status, 'currentPrimary')
   const nameOf = (pod: JsonObject): string => textAt(pod, 'metadata', 'name')
@@ -83,7 +85,7 @@ function table(headers: readonly string[], rows: readonly (readonly string[])[])
       ]
 }
 
-/** Role and state are what the agent writes into its pod: they are current also while the operator is down. */
+/** Role and state come from the member key in the pod, so they are current even while the operator is down. */
 function podRow(pod: JsonObject, status: JsonObject, pods: readonly JsonObject[]): readonly string[] {
   const name = textAt(pod, 'metadata', 'name')
   const member = memberKeyOf(pod)
@@ -104,7 +106,7 @@ function podRow(pod: JsonObject, status: JsonObject, pods: readonly JsonObject[]
   ]
 }
 
-/** @param pods all of its cluster */
+/** @param pods all pods of its cluster */
 export function podState(pod: JsonObject, pods: readonly JsonObject[]): string {
   if (textAt(pod, 'metadata', 'deletionTimestamp') !== '') return 'Terminating'
   if (isDeposed(pod, pods)) return 'unknown'

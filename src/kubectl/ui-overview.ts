@@ -10,7 +10,7 @@ import { podState, whyStale } from './status.ts'
 /** Kubernetes knows only a part of what an agent reports of a member. */
 export type ListedCluster = Omit<ManagedCluster, 'members'> & { readonly members: readonly Partial<MemberState>[] }
 
-/** @param allPods of the namespace; `null`: the user may not list them */
+/** @param allPods the namespace's pods, or `null` if the user may not list them */
 export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[] | null): ListedCluster {
   const name = textAt(cluster, 'metadata', 'name')
   const status = mapAt(cluster, 'status')

@@ -108,7 +108,7 @@ test('the team, the source ranges and the DNS name reach the Service, and each b
     assert.match((await send('POST', { ...FILLED, ...change })).body, complaint)
 })
 
-test('only versions of the image are offered and taken, as the operator that works names them', async () => {
+test('the form offers and accepts only the versions that the active operator publishes for its image', async () => {
   const lease = (versions: string, renewTime: string): JsonObject => ({
     metadata: { name: 'postgres-operator-1', annotations: { [IMAGE_VERSIONS]: versions } },
     spec: { holderIdentity: 'pod', renewTime },

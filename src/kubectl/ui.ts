@@ -7,7 +7,7 @@ import { IMAGE_VERSIONS } from '../operator/core/names.ts'
 import { CLUSTERS, Kubectl } from './kubectl.ts'
 import { listedCluster } from './ui-overview.ts'
 
-/** Where the page acts. `null`: kubectl has no kubeconfig, as in a pod. */
+/** The page acts in this context and namespace. They are `null` if kubectl has no kubeconfig, as in a pod. */
 interface Target {
   readonly context: string | null
   readonly namespace: string | null
@@ -64,12 +64,12 @@ export async function answerPage(
   const form = readForm(parseJson(body))
   const problems = [...formProblems(form, (await imageVersions(kubectl, operatorNamespace)).versions).values()]
   if (problems.length > 0) return { status: 400, body: problems.join('\n') }
-  // Not `apply`: an existing cluster of that name stays as it is.
+  // Unlike `apply`, `create` leaves an existing cluster of that name as it is.
   await kubectl.create(manifestOf(form, target.namespace))
   return { status: 201, body: '' }
 }
 
-/** An operator that was reinstalled may have left a Lease behind: the one that was renewed last counts. */
+/** The Lease that was renewed last counts, because an operator that was reinstalled may have left one behind. */
 async function imageVersions(kubectl: Pick<Kubectl, 'get'>, namespace: string): Promise<ImageVersions> {
   const list = await kubectl.get('leases', `--namespace=${namespace}`).catch((error: Error) => error.message)
   if (typeof list === 'string') return { versions: [], reason: list }

@@ -2,7 +2,10 @@ import { gzipSync } from 'node:zlib'
 
 const BLOCK = 512
 
-/** A .tar.gz in the ustar format. @param files by path: directories of up to 155 bytes, and a name of up to 100 */
+/**
+ * Builds a .tar.gz in the ustar format.
+ * @param files by path, with directories of up to 155 bytes and a name of up to 100
+ */
 export function tarGz(files: ReadonlyMap<string, string>, nowMs: number): Buffer {
   const blocks = [...files].flatMap(([path, text]) => {
     const content = Buffer.from(text)

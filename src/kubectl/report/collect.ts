@@ -4,16 +4,16 @@ import { poolerName } from '../../operator/core/names.ts'
 import { BACKUPS, CLUSTERS, type Kubectl } from '../kubectl.ts'
 
 export interface ReportRequest {
-  /** `undefined`: a name with the time. */
+  /** If this is `undefined`, the file gets a name with the time. */
   readonly file: string | undefined
-  /** Lines of each log; 0: no logs. */
+  /** The report has this many lines of each log. With 0 it has no logs. */
   readonly tail: number
   readonly operatorNamespace: string
 }
 
-/** All of it as Kubernetes has it, with its secrets. */
+/** Nothing in here is redacted yet. */
 export interface Collected {
-  /** By the name of their file. */
+  /** The key is the name of the objects' file in the report. */
   readonly objects: ReadonlyMap<string, readonly JsonObject[]>
   readonly texts: ReadonlyMap<string, string>
   /** The ConfigMaps that pods refer to. They are read only so that their values can be removed from the rest. */
@@ -37,7 +37,7 @@ const LABELLED = [
 const DIAGNOSES = [['status'], ['doctor'], ['why', '--since=7d'], ['history']] as const
 const CALLS_AT_ONCE = 4
 
-/** Reads what there is about one cluster. Only its manifest must be readable: a report is needed most when little works. */
+/** Reads everything about one cluster. Only its manifest must be readable, because a report is needed most when little works. */
 export class Collector {
   readonly #kubectl: Pick<Kubectl, 'get' | 'capture'>
   readonly #name: string
@@ -68,7 +68,7 @@ export class Collector {
 
   async #readObjects(): Promise<{ readonly pods: readonly JsonObject[]; readonly selector: string }> {
     const name = this.#name
-    // The operator's settings name the labels, and its StatefulSet has them.
+    // The cluster's label depends on the operator's settings, so it is taken from the StatefulSet's selector.
     const [set] = (await this.#list('statefulsets', [name])) ?? []
     const labels = Object.entries(mapAt(set, 'spec', 'selector', 'matchLabels')).filter(([, value]) => value === name)
     const selector = `--selector=${labels[0]?.[0] ?? 'cluster-name'}=${name}`
@@ -77,7 +77,7 @@ export class Collector {
     const pods = [...new Map(found.flatMap((some) => some ?? []).map((pod) => [nameOf(pod), pod])).values()]
     this.#objects.set('pods', pods)
     await inTurns(LABELLED, async (kind) => {
-      // Agents keep their keys in annotations. A ConfigMap with data is a user's, and may hold anything.
+      // The data of ConfigMaps are dropped. Agents keep their keys in annotations, so any data are a user's and may hold anything.
       const objects = (await this.#list(kind, [selector]))?.map(({ data: _data, binaryData: _binary, ...rest }) => rest)
       this.#objects.set(kind, objects ?? [])
     })
@@ -91,7 +91,7 @@ export class Collector {
     return { pods, selector }
   }
 
-  /** Only the cluster's own, and those that its objects name. */
+  /** Reads only the cluster's own Secrets, and those that its objects refer to. */
   async #readSecrets(selector: string): Promise<{ variables: readonly JsonObject[]; isComplete: boolean }> {
     const all = [...this.#objects.values()].flat()
     const named = (kind: string, pattern: RegExp): Promise<readonly JsonObject[] | null> => {
@@ -108,7 +108,7 @@ export class Collector {
     return { variables: variables ?? [], isComplete: ![own, used, variables].includes(null) }
   }
 
-  /** @returns its pods */
+  /** @returns the operator's pods */
   async #readOperator(): Promise<readonly JsonObject[]> {
     const { operatorNamespace } = this.#request
     const place = `--namespace=${operatorNamespace}`
@@ -138,24 +138,24 @@ export class Collector {
       if (complaint !== null) this.#gaps.push(`${path}: ${complaint}`)
       else this.#texts.set(path, operators.includes(pod) ? linesAbout(`${namespace}/${this.#name}`, out) : out)
     })
-    // Any agent can tell about the whole cluster.
+    // Any agent can report on the whole cluster.
     const member = pods.find((pod) =>
       listAt(pod, 'status', 'containerStatuses').some(
         (one) => textAt(one, 'name') === 'postgres' && valueAt(one, 'state', 'running') !== undefined,
       ),
     )
     if (!member) return void this.#gaps.push('matriarchctl: no member runs')
-    // One by one: they share the memory limit of a database.
+    // The commands run one by one, because they share the database container's memory limit.
     for (const args of DIAGNOSES) {
       const exec = ['exec', nameOf(member), '--container=postgres', '--', 'matriarchctl', ...args]
-      // Their exit code tells the health of the cluster.
+      // A non-zero exit code is no failure, because it reports the cluster's health.
       const { out, complaint } = await this.#kubectl.capture(exec)
       if (out === '' && complaint !== null) return void this.#gaps.push(`matriarchctl ${args[0]}: ${complaint}`)
       this.#texts.set(`matriarchctl/${args[0]}.txt`, out)
     }
   }
 
-  /** @returns `null`: they cannot be read, which is noted */
+  /** @returns `null` if the objects cannot be read, which is noted as a gap */
   async #list(kind: string, args: readonly string[]): Promise<readonly JsonObject[] | null> {
     const { out, complaint } = await this.#kubectl.capture([
       'get',
@@ -172,13 +172,13 @@ export class Collector {
   }
 }
 
-/** Also keeps a text of a manifest from becoming an option of kubectl. */
+/** This check also keeps a text from a manifest from becoming an option of kubectl. */
 const OBJECT_NAME = /^[a-z0-9][-.a-z0-9]{0,252}$/
 
 const nameOf = (object: Json): string => textAt(object, 'metadata', 'name')
 const place = (object: Json): string => `--namespace=${textAt(object, 'metadata', 'namespace')}`
 
-/** The names of objects that stand at a path such as `.spec.env.valueFrom.secretKeyRef.name`. */
+/** Collects the object names at matching paths, such as `.spec.env.valueFrom.secretKeyRef.name`. */
 function references(value: Json, path: string, pattern: RegExp): readonly string[] {
   if (typeof value === 'string') return pattern.test(path) && OBJECT_NAME.test(value) ? [value] : []
   if (Array.isArray(value)) return (value as readonly Json[]).flatMap((one) => references(one, path, pattern))
@@ -192,7 +192,7 @@ function operatorContainer(pod: Json | undefined): Json | undefined {
   )
 }
 
-/** Of each container that has started, and of its run before the last restart. */
+/** Lists the log of each container that has started, and that of its run before the last restart. */
 function logsOf(pod: JsonObject): readonly { pod: JsonObject; path: string; args: readonly string[] }[] {
   const statuses = ['initContainerStatuses', 'containerStatuses'].flatMap((key) => listAt(pod, 'status', key))
   return statuses.flatMap((status) => {
@@ -206,7 +206,7 @@ function logsOf(pod: JsonObject): readonly { pod: JsonObject; path: string; args
   })
 }
 
-/** The operator begins its lines about a cluster with `NAMESPACE/NAME`. Those about other clusters are not this user's to send. */
+/** Drops the operator's log lines about other clusters, which are not this user's to send. Such lines begin with `NAMESPACE/NAME`. */
 function linesAbout(cluster: string, log: string): string {
   return log
     .split(/(?<=\n)(?![ \t])/)

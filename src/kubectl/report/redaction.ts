@@ -8,7 +8,7 @@ import { isSecretName, KnownValues, STARS } from './secret-text.ts'
 
 const anyOf = (...names: readonly RegExp[]): RegExp => new RegExp(`^(${names.map(({ source }) => source).join('|')})$`)
 
-/** Variables that support needs, and that hold names, numbers or configuration. The latter is redacted like any other. */
+/** Support needs these variables, which hold names, numbers or configuration. The configuration is redacted like any other. */
 const OPEN_VARIABLE = anyOf(
   /SCOPE|HOME|CLUSTER_NAME(_LABEL)?|ADD_IMAGE_DEFAULTS|(SPILO|PATRONI)_CONFIGURATION/,
   /PG(ROOT|_?VERSION|PORT|DATABASE|SSLMODE|USER(_\w+)?)|(POSTGRES|POOLER|DATA_SOURCE)_USER|PATRONI_RESTAPI_USERNAME/,
@@ -17,20 +17,20 @@ const OPEN_VARIABLE = anyOf(
   /(SSL|PATRONI|POOLER)_\w*(SSLMODE|SSLROOTCERT|FILE)/,
   /WATCHED_NAMESPACE|CONFIG_MAP_NAME|CONTROLLER_ID|OPERATOR_LISTEN/,
 )
-/** Of Kubernetes, of the operator, and the keys that agents store. */
+/** The annotations of Kubernetes and of the operator stay readable, and so do the agents' DCS keys. */
 const OPEN_ANNOTATION = anyOf(
   /([\w.-]+\.)?(kubernetes\.io|k8s\.io|(operator\.)?matriarch|acid\.zalan\.do)\/.*/,
   /status|config|initialize|history|leader|acquireTime|renewTime|ttl|transitions|optime|(retain_|logical_)?slots/,
   /failsafe|sync_standby|quorum|member|scheduled_at|shutdown_lsn|last_leader|holder|rewritten_after|\w+_failover_at/,
 )
-/** Shell commands, arguments and the options of volume drivers have no form by which a secret could be told. */
+/** Shell commands, arguments and the options of volume drivers are hidden whole, because a secret in them cannot be recognized. */
 const FREE_FORM = /^(args|command|httpHeaders|volumeAttributes|options|callbacks|pam_configuration)$|_(command|cmd)$/
-/** A copy of the whole object, and bookkeeping. */
+/** The first holds a copy of the whole object, and the second only bookkeeping. */
 const DROPPED = ['kubectl.kubernetes.io/last-applied-configuration', 'managedFields']
-/** The value of an extension's parameter that cannot be a secret. */
+/** An extension's parameter stays readable only if its value has this form, which cannot be a secret. */
 const AMOUNT = /^(on|off|true|false|all|top|none|-?[\d.]{1,7}\s?[a-zA-Z]{0,3})$/
 
-/** Makes objects of Kubernetes and logs fit to be sent to others. */
+/** Removes secrets from Kubernetes objects and logs, so that they can be sent to others. */
 export class Redaction {
   readonly #known = new KnownValues()
   #isWriting = false
@@ -40,7 +40,7 @@ export class Redaction {
     this.#whole(object)
   }
 
-  /** A ConfigMap that pods take variables from. */
+  /** Learns the values of a ConfigMap that pods take variables from. */
   learnVariables(map: JsonObject): void {
     for (const [name, value] of Object.entries(mapAt(map, 'data'))) this.#variable(name, value)
   }
@@ -74,7 +74,7 @@ export class Redaction {
     if (typeof value !== 'string') return value
     const document = /^\s*[[{]/.test(value) ? parseJson(value) : undefined
     if (typeof document === 'object' && document !== null) return JSON.stringify(this.#value(key, document))
-    // YAML, or a map as `key:value`, in a setting or a variable: its fields cannot be told apart here.
+    // These settings and variables hold YAML or `key:value` pairs. They are hidden whole, because their fields cannot be told apart here.
     const isConfiguration = /^(sidecars|custom_\w+_annotations|pod_service_account_definition|\w+_CONFIGURATION)$/.test(
       key,
     )

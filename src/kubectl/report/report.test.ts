@@ -144,7 +144,7 @@ const LOG = [
   encodeURIComponent(ODD),
   ODD.replaceAll("'", "''"),
   btoa('LEAK-superuser'),
-  // No object has these.
+  // No object has the following secrets, so only the patterns can find them.
   "STATEMENT: ALTER ROLE a PASSWORD\n\t'LEAK'",
   "EXECUTE 'ALTER ROLE a PASSWORD ''LEAK'''",
   'ALTER ROLE a PASSWORD $x$LEAK$x$',
@@ -171,7 +171,7 @@ async function bundle(forbidden = /^$/, file = join(folder, `${count++}.tar.gz`)
     if (args[0] === 'exec') return Promise.resolve({ out: `DEGRADED ${ODD}`, complaint: 'exit code 1' })
     if (args[0] === 'logs') return Promise.resolve({ out: args[1] === 'shop-0' ? LOG : OPERATOR_LOG, complaint: null })
     const items = Object.entries(OBJECTS).find(([start]) => line.startsWith(`${start} `))?.[1] ?? []
-    // As kubectl does for one name.
+    // For one name, kubectl prints the object and not a list.
     const out = items.length === 1 && textAt(items[0], 'metadata', 'name') === args[2] ? items[0] : { items }
     return Promise.resolve({ out: items.length === 0 ? '' : JSON.stringify(out), complaint: null })
   }
@@ -224,7 +224,7 @@ test('the bundle keeps what support needs, and nothing of other clusters', async
   await assert.rejects(bundle(/^$/, file), /EEXIST/)
 })
 
-test('what cannot be read is named, and without the Secrets no log is included', async () => {
+test('the report names what cannot be read, and includes no log if it cannot read the Secrets', async () => {
   const some = await bundle(/^exec|^get events/)
   assert.match(some.said, /Not included: events: Forbidden\nNot included: matriarchctl status: Forbidden/)
   assert.match(some.text, /Not included: events.*the leader with the lock/s)
@@ -247,7 +247,7 @@ test('a large Secret and an endless line leak no part', () => {
   assert.doesNotMatch(known.scrub(text.join('\n')), /LEAK/)
 })
 
-test("the operator's and the agents' own annotations hide no parameter names or times in the logs", () => {
+test("the operator's and the agents' own annotations cause no parameter name or time to be masked in the logs", () => {
   const annotations = {
     holder: 'uid 2026-01-02T03:04:05.678000+00:00',
     'matriarch/managed-configuration': '[["postgresql","parameters","max_connections"]]',

@@ -6,7 +6,7 @@ export const STARS = '***'
 const SECRET_WORD =
   'pass(?:word|wd|phrase)|secret|token|credential|(?:api|access|private|account)[-_]?key|[-_.]key|_pass|pwd'
 const SECRET_NAME = new RegExp(`${SECRET_WORD}|authorization|^auth(?:_data)?$`, 'i')
-/** Names of Secrets, and switches. */
+/** These fields look secret by their names, but hold only names of Secrets, paths or switches. */
 const HARMLESS_NAME =
   /secret_?name(space)?$|_template$|rotation|^password_encryption$|^enable_|pull_secrets$|_(topology|name|date)_key$|(file|_path)$/i
 
@@ -16,34 +16,34 @@ export const isSecretName = (name: string): boolean => SECRET_NAME.test(name) &&
 const LONG = 8
 const NO_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
 
-/** Values that must appear in no text, in the forms in which programs print them. */
+/** Holds the values that must appear in no text, and removes them in all forms in which programs print them. */
 export class KnownValues {
   readonly #secrets = new Set<string>()
   readonly #doubtful = new Set<string>()
   readonly #open = new Set(['postgres', 'postgresql', 'matriarch', 'operator', 'localhost'])
   #forms: Readonly<Record<'first' | 'last', readonly string[]>> | null = null
 
-  /** A password, or a file with several. */
+  /** Adds a password, or a file that holds several. */
   addSecret(value: string): void {
     this.#forms = null
     if (!NO_SECRET.test(value.trim())) this.#secrets.add(value.trim())
     this.#addParts(value)
   }
 
-  /** A value that may be a secret. Short ones, such as `s3` or `debug`, would make the logs unreadable. */
+  /** Adds a value that may be a secret. Short ones, such as `s3` or `debug`, are skipped, because masking them would make the logs unreadable. */
   addDoubtful(value: string): void {
     this.#forms = null
     if (value.length >= LONG) this.#doubtful.add(value)
     this.#addParts(value)
   }
 
-  /** A name that the report shows anyway, such as the cluster's. A variable with this value does not make it a secret. */
+  /** Adds a name that the report shows anyway, such as the cluster's. A variable with this value does not make it a secret. */
   addOpen(name: string): void {
     this.#forms = null
     this.#open.add(name)
   }
 
-  /** The text without these values, and without what looks like a secret. */
+  /** Returns the text without the known values, and without anything that looks like a secret. */
   scrub(text: string): string {
     this.#forms ??= this.#allForms()
     // PostgreSQL indents the further lines of a statement.
@@ -62,7 +62,10 @@ export class KnownValues {
     }
   }
 
-  /** The longest first, since a value may contain another. A word such as `password` goes last: the patterns have to see it. */
+  /**
+   * The longest value is masked first, since it may contain another. A value such as `password` is masked last, because the patterns have to
+   * see that word.
+   */
   #allForms(): Readonly<Record<'first' | 'last', readonly string[]>> {
     const values = [...this.#secrets, ...[...this.#doubtful].filter((one) => !this.#open.has(one))]
     const forms = [...new Set(values.flatMap(formsOf))].toSorted((a, b) => b.length - a.length)
@@ -89,10 +92,10 @@ function without(text: string, value: string): string {
   return text.replace(new RegExp(`(?<![a-zA-Z0-9])${literal}(?![a-zA-Z0-9])`, 'g'), STARS)
 }
 
-/** Keeps the time of the patterns in line with the length of a log. */
+/** Longer records are cut, so that the time for the patterns stays linear in the length of a log. */
 const RECORD_MAX = 8192
 const PRIVATE_KEY = /-----BEGIN [A-Z ]{0,30}PRIVATE KEY-----[^]{0,16384}?(?:-----END [A-Z ]{0,30}PRIVATE KEY-----|$)/g
-/** Where a value ends cannot be told through several layers of quoting, so the rest of the record goes with it. */
+/** The rest of the record is masked too, because the end of a value cannot be found through several layers of quoting. */
 const BEFORE_SECRET = new RegExp(
   [
     `(?:${SECRET_WORD}|authorization|signature|\\bsig)(?:s|_\\w{1,30})?[\\\\"']{0,4}\\s{0,8}[=:]`,
