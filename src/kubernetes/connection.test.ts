@@ -9,7 +9,7 @@ import { systemClock as clock } from '../system/clock.ts'
 import { Connection } from './connection.ts'
 import type { ApiServer } from './credentials.ts'
 
-test('a Role that does not permit bypass_api_service leaves the Service, without a warning', async (t) => {
+test('if RBAC does not permit bypass_api_service, requests go to the Service, without a warning', async (t) => {
   const server = createServer((_request, response) => response.writeHead(403).end()).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`

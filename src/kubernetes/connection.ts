@@ -11,16 +11,16 @@ interface Deps {
   readonly log: Log
   readonly userAgent: string
   readonly read: () => ApiServer | string
-  /** Ask the API servers themselves rather than the Service before them. */
+  /** If this is set, requests go to the API servers directly and not through their Service. */
   readonly bypass: boolean
   readonly closing: AbortSignal
 }
 
-/** Tokens are replaced by the kubelet when four fifths of their time are over: there are minutes to notice it. */
+/** The kubelet replaces a token after four fifths of its lifetime, which leaves minutes to read the new one. */
 const READ_AGAIN_MS = 60_000
 const STILL_USED_MS = 60_000
 
-/** Where the API is: files with credentials and the list of its servers are read again now and then. */
+/** Provides the addresses and credentials of the Kubernetes API, and reads both again periodically. */
 export class Connection {
   readonly #deps: Deps
   #server: ApiServer | null = null
@@ -34,7 +34,7 @@ export class Connection {
     this.#bypass = deps.bypass
   }
 
-  /** @returns why there is no access */
+  /** @returns the access, or a text that says why there is none */
   async access(budget: Budget): Promise<Access | string> {
     const { clock, log } = this.#deps
     if (elapsedMs(this.#readAt, clock.now()) >= READ_AGAIN_MS) {
@@ -51,7 +51,7 @@ export class Connection {
     return { endpoints, http: this.#http, headers: authorization === null ? {} : { authorization }, query: {} }
   }
 
-  /** Credentials were refused, or a server is gone: the next request reads everything again. */
+  /** Makes the next request read everything again. Callers use it when credentials were refused or a server is gone. */
   doubt(): void {
     this.#readAt = LONG_AGO
   }
@@ -66,15 +66,15 @@ export class Connection {
     if (isSame) return
     const { clock, userAgent, closing } = this.#deps
     const before = this.#http
-    // Of API servers that are asked by their addresses the certificate is checked, but not the name in it.
+    // If API servers are called by their addresses, their certificate chain is verified but the host name is not.
     const name = this.#bypass ? { checkServerIdentity: () => undefined } : {}
     const tls = () => ({ kind: 'tls', settings: { ...server.tls, ...name } }) as const
     this.#http = createHttpClient({ tls, userAgent }, clock)
-    // Requests under way end by themselves.
+    // The old client is closed later, so that requests under way can finish.
     if (before) void clock.sleep(STILL_USED_MS, closing).then(() => before.close())
   }
 
-  /** The addresses behind the Service `kubernetes`; where they are not told, the Service does as well. */
+  /** Looks up the addresses behind the Service `kubernetes`. If that fails, the Service itself works as well. */
   async #findServers(budget: Budget): Promise<void> {
     if (!this.#server || !this.#http) return
     const { url, authorization } = this.#server
@@ -87,7 +87,7 @@ export class Connection {
     if (response.kind === 'failed') return
     if (response.status === 403) {
       this.#bypass = false
-      // The image asks for it by default, and the Service works as well.
+      // This is no warning, because the image turns the setting on by default and the Service works as well.
       this.#deps.log.info(
         'kubernetes.bypass_api_service is ignored: the service account may not get the Endpoints kubernetes in default',
       )

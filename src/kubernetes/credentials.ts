@@ -7,11 +7,11 @@ import { homeDirectory } from '../config/system-user.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
 import type { TlsSettings } from '../http/tls.ts'
 
-/** Where the API is and how we show who we are. */
+/** Holds the address of the Kubernetes API and the credentials for it. */
 export interface ApiServer {
-  /** Without a path. */
+  /** The URL has no path. */
   readonly url: string
-  /** For the header; `null`: the certificate alone says it. */
+  /** The value of the Authorization header, or `null` if the client certificate alone authenticates. */
   readonly authorization: string | null
   readonly tls: Pick<TlsSettings, 'ca' | 'cert' | 'key' | 'rejectUnauthorized'>
 }
@@ -19,13 +19,13 @@ export interface ApiServer {
 export type Environment = Readonly<Record<string, string | undefined>>
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
-/** Patroni's default; here only for a kubeconfig without a current context. */
+/** This is Patroni's default. Matriarch uses it only for a kubeconfig without a current context. */
 const FALLBACK_CONTEXT = 'kind-kind'
 
 /**
- * In a pod its service account, elsewhere the configuration of `kubectl` (spec dcs.md 3.7, Connection). Reads the files as
- * they are now: tokens and certificates are replaced while we run.
- * @returns why there is none, in one line and without what the files say
+ * Uses the pod's service account, and outside a pod the configuration of `kubectl` (spec dcs.md 3.7, Connection). It reads the files anew on
+ * each call, because tokens and certificates are replaced while the program runs.
+ * @returns the server, or a one-line reason that quotes nothing from the files
  */
 export function readApiServer(
   { cacert, context }: { readonly cacert: string | null; readonly context: string | null },
@@ -48,7 +48,7 @@ export function readApiServer(
 
 const FILE_KEYS = ['certificate-authority', 'client-certificate', 'client-key', 'tokenFile']
 
-/** As kubectl merges the files of KUBECONFIG: missing ones are skipped, and the first entry with a name counts. */
+/** Merges the files of KUBECONFIG as kubectl does: missing ones are skipped, and the first entry with a name wins. */
 function readKubeconfigs(listed: string): JsonObject {
   const paths = listed.split(delimiter).filter(Boolean)
   const present = paths.filter((path) => existsSync(path))

@@ -9,11 +9,11 @@ export interface Request {
   readonly path: string
   readonly query?: Readonly<Record<string, string>>
   readonly body?: Json
-  /** Only the metadata of the objects, as each or as a list. */
+  /** Asks only for metadata, of single objects or of a list. */
   readonly metadata?: 'PartialObjectMetadata' | 'PartialObjectMetadataList'
 }
 
-/** `doubtful`: an attempt got no clear answer, and may have been carried out or may still be. */
+/** `doubtful` means that an attempt got no clear answer, so it may have been carried out or may still be. */
 export type Answer =
   | {
       readonly kind: 'answer'
@@ -23,7 +23,7 @@ export type Answer =
     }
   | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
 
-/** What the API of Kubernetes expects and answers, over the loop that all stores with HTTP have. */
+/** Adds the content types and JSON of the Kubernetes API to the retry loop that all HTTP-based DCS adapters share. */
 export class Gateway {
   readonly #http: HttpGateway
 
@@ -43,7 +43,7 @@ export class Gateway {
   }
 }
 
-/** 401: the token may have been replaced a moment ago. A server that names a time wants to be asked again, whatever it says. */
+/** A 401 is retried, because the token may have been replaced a moment ago. So is any answer with a Retry-After header, whatever its status. */
 export function meaningOf(
   answer: Parameters<typeof usualMeaning>[0] & { readonly headers: Readonly<Record<string, string | undefined>> },
   retriable: readonly number[],
@@ -54,7 +54,7 @@ export function meaningOf(
   return retriable.includes(answer.status) || answer.headers['retry-after'] !== undefined ? 'unclear' : 'settled'
 }
 
-/** What an error of the API says for people. */
+/** Returns the human-readable message of an API error. */
 export function messageOf(document: Json | undefined): string {
   const message = isObject(document) ? document['message'] : undefined
   return typeof message === 'string' ? message.slice(0, 300) : ''
