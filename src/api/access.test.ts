@@ -37,7 +37,7 @@ describe('4 access control', () => {
       assert.deepEqual(denied?.headers ?? [], challenge)
     })
 
-  test('where nothing is configured everybody may', () => {
+  test('without any access rule, every client is allowed', () => {
     assert.equal(accessDenial({ address: 'x', hasCertificate: false }, undefined, OPEN), null)
   })
 
@@ -84,7 +84,7 @@ describe('4 address filter', () => {
       for (const address of [...outside, '', 'nonsense']) assert.equal(filter.has(address), false, address)
     })
 
-  test('bad entries are reported and skipped; a list of nothing else lets nobody in', async () => {
+  test('bad entries are reported and skipped, and a list of only bad entries admits no client', async () => {
     const { made, log } = await allowlist(['10.0.0.0/33', 'x/8', '10.0.0.0/', '', 'gone.example'])
     assert.deepEqual(log.lines, [
       'ERROR: restapi.allowlist: "10.0.0.0/33" is no address, CIDR network or host name, and admits no client',
@@ -97,7 +97,7 @@ describe('4 address filter', () => {
     assert.equal((await made.allowed([])).has('10.0.0.1'), false)
   })
 
-  test('a name server that hangs does not hold up a request for ever', async () => {
+  test('a name server that hangs does not block a request for ever', async () => {
     const clock = new ManualClock()
     const made = new Allowlist({ addresses: () => new Promise(() => {}) }, clock, keptLog())
     const configured = made.configure(['slow.example', '10.0.0.1'])
@@ -109,7 +109,7 @@ describe('4 address filter', () => {
     await settle()
   })
 
-  test('the host of a REST URL', () => {
+  test('hostOf extracts the host of a REST URL', () => {
     assert.equal(hostOf('http://10.0.0.1:8008/patroni'), '10.0.0.1')
     assert.equal(hostOf('https://[2001:db8::1]:8008/patroni'), '2001:db8::1')
     assert.equal(hostOf('nonsense'), null)
@@ -145,11 +145,11 @@ const FILTERED: readonly Filtered[] = [
   { list: [], includeMembers: true, guard: V, from: '10.0.0.2', may: false, noView: true },
   { list: [], includeMembers: true, guard: F, from: '9.9.9.9', may: true },
   { list: ['10.9.0.0/16'], includeMembers: false, guard: F, from: '10.0.0.2', may: false },
-  // The topology in memory counts, so that a static list does not break failsafe mode.
+  // The failsafe topology in memory counts, so that a static allowlist does not break failsafe mode.
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '10.0.0.7', may: true, noView: true },
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '9.9.9.9', may: false },
 ]
-describe('4 who is filtered where', () => {
+describe('4 the allowlist depends on the route', () => {
   for (const { list, includeMembers, guard, from, may, noView } of FILTERED)
     test(`${guard}, list [${list.join()}], members ${includeMembers}, ${noView ? 'no view, ' : ''}from ${from}: ${may}`, async () => {
       const { made } = await allowlist(list, { 'n3.example': ['10.0.0.3'] })

@@ -2,26 +2,26 @@ import { timingSafeEqual } from 'node:crypto'
 import type { Credentials } from '../config/types.ts'
 import { type ApiResponse, text } from './response.ts'
 
-/** Who is at the other end of the connection. */
+/** Describes the peer of a connection. */
 export interface Client {
   /** IPv4 clients of a dual-stack socket appear with their IPv4 address. */
   readonly address: string
-  /** Whether it presented a certificate that the configured authorities vouch for. */
+  /** The client has presented a certificate that the configured CA has signed. */
   readonly hasCertificate: boolean
 }
 
 export interface AccessRules {
-  /** `null`: nobody is turned away for the address. */
+  /** With `null`, every address is allowed. */
   readonly addresses: { has(address: string): boolean } | null
   readonly needsCertificate: boolean
-  /** Any of them is enough; none: nobody needs a password. */
+  /** Any one of these is enough. With an empty list, no password is needed. */
   readonly credentials: readonly Credentials[]
 }
 
 /**
- * Whether a client may use an unsafe endpoint: address, then certificate, then password; the first that fails answers
- * (spec rest-api.md 4).
- * @returns `null` when it may
+ * Decides whether a client may use a guarded endpoint. It checks the address, then the certificate, then the password, and the first failure
+ * gives the answer (spec rest-api.md 4).
+ * @returns `null` if the client is allowed
  */
 export function accessDenial(
   client: Client,
@@ -40,7 +40,7 @@ function unauthorized(why: string): ApiResponse {
   return text(401, why, [['WWW-Authenticate', 'Basic realm="Patroni"']])
 }
 
-/** The time it takes tells nothing but the length. */
+/** The comparison takes constant time, so its timing reveals only the length. */
 function isAuthorized(header: string, { username, password }: Credentials): boolean {
   const wanted = Buffer.from(`Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`)
   const given = Buffer.from(header)

@@ -34,7 +34,7 @@ const PATCHES: readonly (readonly [
   ['lists are replaced', { l: [1, 2] }, { l: [2] }, { l: [2] }],
 ]
 describe('9.1 PATCH /config', () => {
-  test('where the store has lost the key, the configuration in force is changed: a pause can be ended', async () => {
+  test('PATCH changes the configuration in force if the DCS has lost the key, so that a pause can still be ended', async () => {
     const agent = fakeAgent(statusOf({ dynamicConfig: { pause: true, ttl: 20 } }))
     agent.read = async () => viewFromKeys(new Map())
     assert.equal(shown(await ask('PATCH /config', { pause: null }, { agent })), '200 {"ttl": 20}')
@@ -51,7 +51,7 @@ describe('9.1 PATCH /config', () => {
       assert.deepEqual(agent.asked.at(-1), ['wake'])
     })
 
-  test('a lost race is 409, a missing document 503, no store 503 in words', async () => {
+  test('a lost race is 409, a missing document is 503, and an unreachable DCS is 503 with a reason', async () => {
     const raced = withConfig({})
     raced.store.writeConfig = REFUSED
     assert.equal((await ask('PATCH /config', { a: 1 }, { agent: raced })).status, 409)
@@ -83,7 +83,7 @@ describe('9.1 PATCH /config', () => {
 })
 
 for (const method of ['PATCH', 'PUT'])
-  test(`21.18 ${method} /config stores what members reject, and says why they do`, async () => {
+  test(`21.18 ${method} /config stores a value that members reject, and logs why they do`, async () => {
     const log = keptLog()
     const agent = withConfig({ loop_wait: 5 })
     assert.equal((await ask(`${method} /config`, { ttl: [1] }, { agent, log })).status, 200)
@@ -163,7 +163,7 @@ for (const method of ['PATCH', 'PUT']) {
 }
 
 describe('9.2 PUT /config', () => {
-  test('the body replaces the key whatever is there', async () => {
+  test('the body replaces whatever the key holds', async () => {
     const agent = withConfig({ a: 1 })
     const answer = await ask('PUT /config', { b: null }, { agent })
     assert.equal(shown(answer), '200 {"b": null}')
@@ -200,7 +200,7 @@ describe('9.2 PUT /config', () => {
   })
 })
 
-test('10 POST /reload hands over and says so', async () => {
+test('10 POST /reload schedules a reload and answers 202', async () => {
   const agent = fakeAgent()
   assert.equal(shown(await ask('POST /reload', undefined, { agent })), '202 reload scheduled')
   assert.deepEqual(agent.asked, [['reload']])
@@ -247,7 +247,7 @@ describe('11.1 POST /restart', () => {
       assert.deepEqual(agent.asked, [])
     })
 
-  test('without a body it is unconditional', async () => {
+  test('a restart without a body is unconditional', async () => {
     for (const body of [undefined, '', '{}']) {
       const agent = fakeAgent()
       assert.equal(shown(await ask('POST /restart', body, { agent })), '200 restarted successfully')
@@ -255,7 +255,7 @@ describe('11.1 POST /restart', () => {
     }
   })
 
-  test('filters are handed over', async () => {
+  test('the filters are passed to the agent', async () => {
     const agent = fakeAgent()
     const body = { role: 'replica', postgres_version: '9.6.24', timeout: '1min', restart_pending: true }
     await ask('POST /restart', body, { agent })
@@ -263,7 +263,7 @@ describe('11.1 POST /restart', () => {
     assert.deepEqual(agent.asked, [['restart', wanted]])
   })
 
-  test('21.3 restart_pending false is no filter, anything else is one', async () => {
+  test('21.3 restart_pending is a filter unless it is false', async () => {
     for (const [value, filter] of [
       [false, false],
       ['off', false],
@@ -278,7 +278,7 @@ describe('11.1 POST /restart', () => {
     }
   })
 
-  test('the outcome decides about the code', async () => {
+  test('the outcome of the restart decides the status code', async () => {
     for (const [ok, text, answer] of [
       [true, 'restarted successfully', '200 restarted successfully'],
       [false, 'restart failed', '503 restart failed'],
@@ -302,7 +302,7 @@ describe('11.1 POST /restart', () => {
     assert.deepEqual(agent.asked, [['scheduleRestart', wanted]])
   })
 
-  test('a second schedule is 409, one in pause 500', async () => {
+  test('a second scheduled restart is 409, and one in a pause is 500', async () => {
     const agent = fakeAgent()
     agent.answers.scheduleRestart = async () => ({ ok: false, text: '' })
     const body = { schedule: '2030-01-01T10:00Z' }
@@ -316,7 +316,7 @@ describe('11.1 POST /restart', () => {
     assert.equal(shown(await ask('POST /restart', {}, { status })), '200 restarted successfully')
   })
 
-  test('11.2 DELETE /restart', async () => {
+  test('11.2 DELETE /restart removes a scheduled restart, and is 404 without one', async () => {
     const agent = fakeAgent()
     assert.equal(shown(await ask('DELETE /restart', undefined, { agent })), '404 no restarts are scheduled')
     agent.answers.deleteScheduledRestart = async () => true
@@ -339,7 +339,7 @@ describe('12 POST /reinitialize', () => {
       assert.deepEqual(agent.asked, [['reinitialize', { force, fromLeader }]])
     })
 
-  test('allow_slot_loss is passed on apart from force', async () => {
+  test('allow_slot_loss is passed on separately from force', async () => {
     const agent = fakeAgent()
     await ask('POST /reinitialize', { force: true, allow_slot_loss: false }, { agent })
     assert.deepEqual(agent.asked, [['reinitialize', { force: true, fromLeader: false, allowSlotLoss: false }]])
@@ -362,12 +362,12 @@ const PING = { name: 'n1', conn_url: 'postgres://h:5432/postgres', api_url: 'htt
 describe('15 POST /failsafe', () => {
   const on = () => fakeAgent(statusOf({ settings: settingsFrom({ failsafe_mode: true }) }))
 
-  test('with the mode off it is 502, whatever the body', async () => {
+  test('without failsafe_mode the answer is 502, whatever the body', async () => {
     assert.equal((await ask('POST /failsafe', PING)).status, 502)
     assert.equal((await ask('POST /failsafe', 'rubbish')).status, 502)
   })
 
-  test('consent is given with the own position', async () => {
+  test('a replica consents, and reports its own WAL position', async () => {
     const agent = on()
     agent.answers.receiveFailsafe = () => ({ status: 200, body: 'Accepted', lsn: lsn(123) })
     const answer = await ask('POST /failsafe', PING, { agent })

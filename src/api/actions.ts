@@ -5,11 +5,11 @@ import type { ApiRequest } from './request.ts'
 import { type ApiResponse, errorPage, text } from './response.ts'
 import { checkRestart } from './restart-request.ts'
 
-/** A restart takes as long as PostgreSQL needs to stop and start; this only keeps a lost one from waiting for ever. */
+/** A restart takes as long as PostgreSQL needs to stop and start. This limit only keeps the request for a lost one from waiting for ever. */
 const RESTART_LIMIT_MS = 24 * 3_600_000
-/** Time for a long action that `force` cancels to come to its end. */
+/** This leaves time for a long action that `force` cancels to end. */
 const REINITIALIZE_LIMIT_MS = 60_000
-/** Time for the running cycle to end, and for one read and one write in the DCS. */
+/** This leaves time for the running cycle to end, and for one read and one write in the DCS. */
 const BOOTSTRAP_LIMIT_MS = 60_000
 
 export const reload: Handler = (_request, { control }) => {
@@ -17,10 +17,10 @@ export const reload: Handler = (_request, { control }) => {
   return text(202, 'reload scheduled')
 }
 
-/** A test aid elsewhere; it does nothing here (spec rest-api.md 17). */
+/** Patroni has this route as a test aid. Here it does nothing (spec rest-api.md 17). */
 export const sigterm: Handler = () => text(202, 'shutdown scheduled')
 
-/** `POST /restart`: at once, or planned (spec rest-api.md 11.1). */
+/** `POST /restart` restarts PostgreSQL at once, or schedules a restart (spec rest-api.md 11.1). */
 export const restart: Handler = async (request, call) => {
   const body = parseBody(request.body, 'optional')
   if (body.kind === 'bad') return badRequest(call, body)
@@ -43,7 +43,7 @@ export const cancelRestart: Handler = async (_request, { control }) =>
     ? text(200, 'scheduled restart deleted')
     : text(404, 'no restarts are scheduled')
 
-/** `POST /reinitialize`: starts in the background (spec rest-api.md 12). */
+/** `POST /reinitialize` starts a new copy in the background (spec rest-api.md 12). */
 export const reinitialize: Handler = async (request, call) => {
   const body = parseBody(request.body, 'optional')
   if (body.kind === 'bad') return badRequest(call, body)
@@ -57,13 +57,13 @@ export const reinitialize: Handler = async (request, call) => {
   return text(answer.ok ? 200 : 503, answer.text)
 }
 
-/** `POST /bootstrap`: starts in the background. */
+/** `POST /bootstrap` starts the bootstrap in the background. */
 export const bootstrap: Handler = async (_request, call) => {
   const answer = await onItsOwn(call, BOOTSTRAP_LIMIT_MS, (budget) => call.control.bootstrap(budget))
   return text(answer.ok ? 200 : 503, answer.text)
 }
 
-/** `POST /failsafe`: a primary that has lost the store asks whether we let it go on (spec rest-api.md 15). */
+/** With `POST /failsafe`, a primary that has lost the DCS asks this member whether it may go on (spec rest-api.md 15). */
 export const grantFailsafe: Handler = (request: ApiRequest, call: Call): ApiResponse => {
   const { control, status } = call
   if (!status.settings.failsafeMode) return errorPage(502)

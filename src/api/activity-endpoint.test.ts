@@ -39,7 +39,7 @@ const agentOf = (asked: string[] = []) =>
     },
   })
 
-test('GET /activity tells queries to those alone who have the password', () =>
+test('GET /activity shows query texts only to a client with the password', () =>
   withServer(
     { authentication: AUTHENTICATION },
     async ({ port }) => {
@@ -55,7 +55,7 @@ test('GET /activity tells queries to those alone who have the password', () =>
     agentOf(),
   ))
 
-test('GET /activity tells no queries where anybody may ask', () =>
+test('GET /activity shows no query texts on an API without authentication', () =>
   withServer(
     {},
     async ({ port }) => {
@@ -68,7 +68,7 @@ test('GET /activity tells no queries where anybody may ask', () =>
     agentOf(),
   ))
 
-test('GET /activity asks another member, and nobody who is none', async () => {
+test('GET /activity forwards to another member, and never to a name that is no member', async () => {
   const asked: string[] = []
   const agent = agentOf(asked)
   assert.equal((await ask('GET /activity?member=n2', undefined, { agent })).status, 200)
@@ -86,6 +86,6 @@ test('a member that asks for no password does not lend its own to read the queri
     },
   })
   const { status, body } = await ask('GET /activity?member=n2', undefined, { agent })
-  // A client certificate goes with every request.
+  // The answer is withheld although no password was lent, because a client certificate goes with every request.
   assert.deepEqual([lent, status, body.includes('4111')], [[false], 403, false])
 })

@@ -7,8 +7,8 @@ import { type ApiResponse, jsonText, text } from './response.ts'
 const LIMIT_MS = 3_000
 
 /**
- * `GET /activity`: what a host and its PostgreSQL are busy with; `?member=` asks another one. Queries hold what applications
- * store: where nobody is known by a password or a certificate, nobody sees them.
+ * `GET /activity` shows what a host and its PostgreSQL are busy with, and `?member=` forwards to another member. Query texts contain
+ * application data, so they are left out unless the API requires a password or a certificate.
  */
 export const activity: ReadingHandler = async (request, call) => {
   const member = request.query.get('member')
@@ -20,12 +20,12 @@ export const activity: ReadingHandler = async (request, call) => {
   return jsonText(200, JSON.stringify({ ...found, sessions, member: call.status.name, access: call.access }))
 }
 
-/** A member that lets every client in does not get for them what another one guards. */
+/** A member without authentication must not fetch for its clients what another member guards. */
 async function ofAnother(call: ReadingCall, member: string): Promise<ApiResponse> {
   const request = { method: 'GET', endpoint: 'activity' } as const
   if (call.access === 'guarded') return passedOn(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
   const answer = await passedOn(call, member, request, LIMIT_MS)
-  // Our client certificate may have let us in.
+  // This member's client certificate may have got it in, so a guarded answer is withheld too.
   const document = parseJson(String(answer.body))
   const isGuarded = answer.status === 401 || (isObject(document) && document['access'] === 'guarded')
   return isGuarded

@@ -5,12 +5,12 @@ import type { Log } from '../ports/log.ts'
 /** A name server that does not answer must not hold up the request. */
 const LOOKUP_LIMIT_MS = 2_000
 
-/** Looks names up and remembers what it found; `NameCache` of room http is one. */
+/** Resolves and caches host names, as `NameCache` in src/http does. */
 export interface Names {
   addresses(name: string): Promise<readonly { readonly address: string }[]>
 }
 
-/** One entry of `allowlist`, or a host out of a member's URL, understood. */
+/** A parsed entry of `allowlist`, or the host of a member's URL. */
 type Entry =
   | { readonly kind: 'network'; readonly address: string; readonly bits: number }
   | { readonly kind: 'address'; readonly address: string }
@@ -30,7 +30,10 @@ export function parseEntry(text: string): Entry {
 
 const INVALID: Entry = { kind: 'invalid' }
 
-/** Which addresses may use unsafe endpoints: networks, addresses and names, the latter looked up now and again. */
+/**
+ * Decides which addresses may use guarded endpoints. Entries are networks, addresses and host names, which are resolved again from time to
+ * time.
+ */
 export class Allowlist {
   readonly #names: Names
   readonly #clock: Clock
@@ -43,7 +46,7 @@ export class Allowlist {
     this.#log = log
   }
 
-  /** Takes the new list and looks its names up, to say at once which of them are wrong. */
+  /** Takes the new list and resolves its names, to log at once which of them are wrong. */
   async configure(list: readonly string[]): Promise<void> {
     this.#entries = list.map(parseEntry)
     for (const [i, entry] of this.#entries.entries()) {
@@ -59,12 +62,12 @@ export class Allowlist {
         this.#log.error(`restapi.allowlist: ${names[i]} has no address in DNS, and admits no client until it has one`)
   }
 
-  /** A configured list whose entries are all useless lets nobody in, rather than everybody (spec rest-api.md 21.6). */
+  /** A configured list whose entries are all invalid admits no client, rather than all (spec rest-api.md 21.6). */
   get isConfigured(): boolean {
     return this.#entries.length > 0
   }
 
-  /** @param memberHosts hosts of members' URLs that are let in as well */
+  /** @param memberHosts the hosts of members' URLs, which are allowed as well */
   async allowed(memberHosts: readonly string[]): Promise<{ has(address: string): boolean }> {
     const list = new BlockList()
     const names: string[] = []
@@ -78,7 +81,7 @@ export class Allowlist {
     return { has: (address) => isIP(address) !== 0 && list.check(address, family(address)) }
   }
 
-  /** Empty where the name is not known. */
+  /** Returns an empty list if the name does not resolve in time. */
   async #addressesOf(name: string): Promise<readonly string[]> {
     const limit = new AbortController()
     try {

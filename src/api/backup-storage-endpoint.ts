@@ -11,7 +11,7 @@ function answer(found: JsonObject | string = NONE): ApiResponse {
   return typeof found === 'string' ? text(409, found) : json(200, found)
 }
 
-/** `GET /backup-storage`: what `backups --setup` has installed here. With `id`: all of it, for a new member. */
+/** `GET /backup-storage` shows what `backups --setup` has installed on this member. With `id`, it returns the whole setup for a new member. */
 export const backupStorage: Handler = async ({ query }, call) => {
   const storage = call.control.backups?.storage
   const id = query.get('id')
@@ -19,7 +19,7 @@ export const backupStorage: Handler = async ({ query }, call) => {
   return answer(storage && (await within(call, STATE_LIMIT_MS, ({ signal }) => storage.state(signal))))
 }
 
-/** `POST /backup-storage`: one step of the check that `backups --setup` makes on each member. */
+/** `POST /backup-storage` runs one step of the check that `backups --setup` makes on each member. */
 export const tryBackupStorage: Handler = async (request, call) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)

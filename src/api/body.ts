@@ -5,10 +5,10 @@ export type BodyMode = 'required' | 'optional'
 
 export type ParsedBody =
   | { readonly kind: 'object'; readonly object: JsonObject }
-  /** The status of the error page that answers. */
+  /** The client gets an error page with this status. */
   | { readonly kind: 'bad'; readonly status: 400 | 411 | 413; readonly because: string }
 
-/** The JSON object in a body, by the rules of spec rest-api.md 2.5. An optional body that is missing is an empty object. */
+/** Parses a body into a JSON object, by the rules of spec rest-api.md 2.5. A missing optional body counts as an empty object. */
 export function parseBody(body: RequestBody, mode: BodyMode): ParsedBody {
   switch (body.kind) {
     case 'none':

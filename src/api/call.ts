@@ -10,7 +10,7 @@ import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
 import type { StatusText } from './status-text.ts'
 
-/** All that handlers know of the world around a request. */
+/** This is all that a handler can reach while it serves a request. */
 export interface Call<Control extends ReadingControl = AgentControl> {
   readonly control: Control
   readonly clock: Clock
@@ -18,19 +18,19 @@ export interface Call<Control extends ReadingControl = AgentControl> {
   readonly observer: Observer
   readonly statusText: StatusText
   readonly dashboard: DashboardQueries
-  /** This member when the request came in. */
+  /** The member's status when the request came in. */
   readonly status: MemberStatus
-  /** Ends what only this client waits for: it is gone, or the server stops. */
+  /** This aborts when the client is gone or the server stops. It ends work that only this client waits for. */
   readonly signal: AbortSignal
-  /** The text of the machine-readable description; `null` where it is not installed. */
+  /** Returns the OpenAPI description, or `null` if it is not installed. */
   readonly openApi: () => Promise<Buffer | null>
-  /** Whether those who may act are known by a password or a certificate; `open`: anybody may. */
+  /** `guarded` means that changes need a password or a certificate. With `open`, any client may make them. */
   readonly access: 'open' | 'guarded'
-  /** The page for people, compressed; `null` where it is not installed. */
+  /** Returns the compressed dashboard page, or `null` if it is not installed. */
   readonly page: () => Promise<Buffer | null>
 }
 
-/** What handlers ask of the dashboard, whose state outlives a request. */
+/** Handlers use this part of the dashboard, whose state outlives a request. */
 interface DashboardQueries {
   readonly commits: CommitWatch
   readonly viewers: { answer(call: ReadingCall): ApiResponse }
@@ -44,11 +44,11 @@ export type Handler<Control extends ReadingControl = AgentControl> = (
   call: Call<Control>,
 ) => ApiResponse | Promise<ApiResponse>
 
-/** For handlers that change nothing, and so also serve `matriarch observe`. */
+/** This is enough for handlers that change nothing, which therefore also serve `matriarch observe`. */
 export type ReadingCall = Call<ReadingControl>
 export type ReadingHandler = Handler<ReadingControl>
 
-/** Runs `work` under a budget of so many milliseconds that ends with the request. */
+/** Runs `work` with a budget of `limitMs`, which also ends when the client is gone. */
 export async function within<T>(call: ReadingCall, limitMs: number, work: (budget: Budget) => Promise<T>): Promise<T> {
   const deadline = later(call.clock.now(), limitMs)
   const { signal, done } = call.clock.deadline(deadline, call.signal)
@@ -59,7 +59,7 @@ export async function within<T>(call: ReadingCall, limitMs: number, work: (budge
   }
 }
 
-/** As `within`, for work that goes on when the client is gone. */
+/** Works like `within`, but the work goes on when the client is gone. */
 export async function onItsOwn<T>(
   call: ReadingCall,
   limitMs: number,
@@ -74,12 +74,12 @@ export async function onItsOwn<T>(
   }
 }
 
-/** The cluster as the store has it now; `null`: the store did not answer within `retry_timeout`. */
+/** Reads the cluster from the DCS now. It returns `null` if the DCS does not answer within `retry_timeout`. */
 export function freshView(call: ReadingCall): Promise<ClusterView | null> {
   return within(call, call.status.settings.retryTimeoutMs, (budget) => call.control.loadView(budget))
 }
 
-/** The settings that a view just read brings, which may be newer than those in force here. */
+/** Takes the settings from a freshly read view, which may be newer than those in force on this member. */
 export function settingsOf(view: ClusterView, { settings }: MemberStatus): ClusterSettings {
   if (!view.config?.valid) return settings
   const { ttlMs, loopWaitMs, retryTimeoutMs } = settings

@@ -5,13 +5,13 @@ import { errorPage, json, text } from './response.ts'
 const RELOAD_LIMIT_MS = 30_000
 const NONE = 'this agent manages no certificates'
 
-/** `GET /certificates`: the member's certificate, and the CAs that it trusts. */
+/** `GET /certificates` returns the member's certificate and the CAs that it trusts. */
 export const certificates: Handler = async (_request, { control }) => {
   const found = (await control.certificates?.read()) ?? NONE
   return typeof found === 'string' ? text(409, found) : json(200, { ...found })
 }
 
-/** `POST /certificates`: replaces one of the two, and answers when the member uses it. */
+/** `POST /certificates` replaces the certificate or the CAs, and answers when the member uses the new file. */
 export const changeCertificates: Handler = async (request, call) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)

@@ -6,7 +6,7 @@ import { exchange, withServer } from './testing/wire.ts'
 
 const EVENT = { type: 'before_demote', group: 2, leader: 'w1', timeout: 30, cooldown: 10 }
 
-test('16 the leader of a worker group tells a member of the coordinator; anybody else answers the same and does nothing', async () => {
+test("16 a coordinator member receives a worker's event, and any other member answers the same but does nothing", async () => {
   const told: WorkerEvent[] = []
   const coordinator = { receive: async (event: WorkerEvent) => void told.push(event) }
   const agent = { ...fakeAgent(), coordinator }
@@ -26,7 +26,7 @@ test('16 the leader of a worker group tells a member of the coordinator; anybody
   assert.deepEqual(told, [event, event])
 })
 
-test('16 an event with a key that is wrong is refused by its name, and strangers by their credentials', async () => {
+test('16 an invalid event is refused with the name of its key, and a client without credentials gets 401', async () => {
   await withServer({}, async ({ port }) => {
     const answer = await exchange(port, 'POST /citus', { body: JSON.stringify({ ...EVENT, group: 'two' }) })
     assert.deepEqual([answer.status, answer.body], [400, 'group: expected the number of a worker group'])

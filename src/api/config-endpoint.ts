@@ -12,14 +12,14 @@ import { type Call, freshView, type Handler, within } from './call.ts'
 import type { ApiRequest } from './request.ts'
 import { type ApiResponse, errorPage, json, storeUnavailable, text } from './response.ts'
 
-/** `GET /config`: the stored object, verbatim. */
+/** `GET /config` returns the stored object verbatim. */
 export const readConfig: Handler = async (_request, call) => {
   const view = call.status.view ?? (await freshView(call))
   if (!view) return storeUnavailable()
   return view.config?.valid ? json(200, view.config.document) : errorPage(502)
 }
 
-/** `PATCH /config`: merges and writes under compare-and-set (spec rest-api.md 9.1). */
+/** `PATCH /config` merges the patch and writes the result with compare-and-set (spec rest-api.md 9.1). */
 export const patchConfig: Handler = (request, call) =>
   withObject(request, call, async (patch) => {
     const view = await freshView(call)
@@ -43,8 +43,8 @@ export const patchConfig: Handler = (request, call) =>
   })
 
 /**
- * Where the key is gone, as after a move to another store, this member goes on with the last configuration that it knew: the patch
- * is one of that. A pause could not be ended otherwise.
+ * If the key is gone, as after a move to another DCS, this member goes on with the last configuration that it knew, so the patch applies to
+ * that. Otherwise a pause could not be ended.
  */
 function configInForce(
   { config }: ClusterView,
@@ -54,7 +54,7 @@ function configInForce(
   return Object.keys(status.dynamicConfig).length > 0 ? { document: status.dynamicConfig, version: null } : null
 }
 
-/** `PUT /config`: replaces the whole document, whatever is there (spec rest-api.md 9.2). */
+/** `PUT /config` replaces the whole document, whatever is stored (spec rest-api.md 9.2). */
 export const replaceConfig: Handler = (request, call) =>
   withObject(request, call, async (document) => {
     const view = await freshView(call)
@@ -73,7 +73,10 @@ export const replaceConfig: Handler = (request, call) =>
     return json(200, document)
   })
 
-/** It is stored all the same: the members of a mixed cluster must take the same documents (spec rest-api.md 21.18). */
+/**
+ * An unusable value is only logged and still stored, because the members of a mixed cluster must accept the same documents (spec rest-api.md
+ * 21.18).
+ */
 function warnOfUnusable(document: JsonObject, call: Call): void {
   for (const { path, message } of readDynamic(document, MINIMUM_GUARDED_TIMING).findings)
     call.log.warning(
@@ -82,8 +85,8 @@ function warnOfUnusable(document: JsonObject, call: Call): void {
 }
 
 /**
- * Patroni has none of these keys, so none of its clients relies on a bad value being stored. A value that is stored
- * already blocks no other change, such as a pause.
+ * Refuses invalid values of Matriarch's own keys. Patroni has none of these, so none of its clients relies on a bad value being stored. A
+ * value that is stored already blocks no other change, such as a pause.
  */
 function refuseInvalid(before: JsonObject, after: JsonObject): ApiResponse | null {
   const added = invalidSettings(after)
@@ -92,7 +95,7 @@ function refuseInvalid(before: JsonObject, after: JsonObject): ApiResponse | nul
   return added.length === 0 ? null : text(400, added.join('\n'))
 }
 
-/** Only its words tell why a DCS rejects a write. */
+/** Only the DCS's error text shows that it has rejected a write for its size. */
 const TOO_LARGE = /too (large|long|big)|larger than|answered 413|bytes, more than/i
 
 function rejectedByDcs(reason: string): ApiResponse {

@@ -41,7 +41,10 @@ function opened(connections: Connections, ...clients: readonly string[]): readon
   })
 }
 
-/** Begins a request. @returns what the end of its answer is told by */
+/**
+ * Begins a request.
+ * @returns the response, whose `close` event marks the end of the answer
+ */
 function ask(connections: Connections, { socket }: FakeSocket, serve = (): void => {}): EventEmitter {
   const response = new EventEmitter()
   connections.inTurn(socket, response as unknown as ServerResponse, serve)
@@ -58,12 +61,12 @@ describe('when there are too many connections', () => {
     assert.deepEqual(open(sockets), [0, 2, 3, 4])
   })
 
-  test('a client that has its share loses one of its own', () => {
+  test('a client that has reached its own limit loses one of its own connections', () => {
     const connections = new Connections(LIMITS)
     assert.deepEqual(open(opened(connections, 'a', 'b', 'b', 'b', 'b')), [0, 2, 3, 4])
   })
 
-  test('those that are answered stay, and those that have just been used', () => {
+  test('busy and recently used connections stay', () => {
     const connections = new Connections(LIMITS)
     const sockets = opened(connections, 'a', 'a', 'a')
     const [first, second] = sockets as [FakeSocket, FakeSocket]
@@ -72,7 +75,7 @@ describe('when there are too many connections', () => {
     assert.deepEqual(open([...sockets, ...opened(connections, 'a')]), [0, 1, 3])
   })
 
-  test('a client whose connections are all busy loses one of them all the same', () => {
+  test('a client whose connections are all busy still loses one of them', () => {
     const connections = new Connections(LIMITS)
     const sockets = opened(connections, 'a', 'a', 'a')
     for (const socket of sockets) ask(connections, socket)
@@ -81,7 +84,7 @@ describe('when there are too many connections', () => {
 })
 
 describe('requests on one connection', () => {
-  test('wait for the answer before them to be taken', () => {
+  test('wait until the client has taken the previous answer', () => {
     const connections = new Connections(LIMITS)
     const [socket] = opened(connections, 'a') as [FakeSocket]
     const served: number[] = []
@@ -95,7 +98,7 @@ describe('requests on one connection', () => {
     assert.deepEqual(served, [1, 2])
   })
 
-  test('beyond the limit end it', () => {
+  test('close the connection when too many are pipelined', () => {
     const connections = new Connections(LIMITS)
     const [socket] = opened(connections, 'a') as [FakeSocket]
     for (let i = 0; i < 3; i++) ask(connections, socket)
@@ -109,7 +112,7 @@ const CHECK = 'GET /primary HTTP/1.1\r\nHost: x\r\n\r\n'
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 describe('on the wire', () => {
-  test('who sends thousands of requests and reads nothing is hung up on', () =>
+  test('a client that sends thousands of requests and reads nothing is disconnected', () =>
     withServer({}, async ({ port, agent }) => {
       const socket = connect(port, '127.0.0.1').on('error', () => {})
       socket.pause()
@@ -118,7 +121,7 @@ describe('on the wire', () => {
       assert.ok(agent.asked.length <= 2, `${agent.asked.length} were begun`)
     }))
 
-  test('a client that closes its side reads the answer', () =>
+  test('a client that half-closes its connection still gets the answer', () =>
     withServer({}, async ({ port }) => {
       const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true })
       const answer = readToEnd(socket)
@@ -127,7 +130,7 @@ describe('on the wire', () => {
       assert.match(await answer, /^HTTP\/1\.1 200/)
     }))
 
-  test('a stop ends those that wait for their next request, and waits for answers', async () => {
+  test('a stop closes idle connections, and waits for pending answers', async () => {
     const agent = fakeAgent(replicaStatus(), replicaSeen())
     let finish: (outcome: ObservationOutcome) => void = () => {}
     agent.look = () =>

@@ -4,14 +4,14 @@ import { clientAddress } from './access.ts'
 import { SENT_AHEAD_MAX } from './floods.ts'
 
 export interface ConnectionLimits {
-  /** Open at the same time, of all clients together. */
+  /** All clients together may have this many connections open. */
   readonly all: number
   readonly ofOneClient: number
-  /** Requests that one client may send on one connection before the first of them is answered. */
+  /** A client may pipeline this many requests on one connection before the first is answered. */
   readonly sentAhead: number
 }
 
-/** Far above what balancers, monitoring and members need. */
+/** These limits are far above what load balancers, monitoring and members need. */
 const LIMITS: ConnectionLimits = { all: 2_048, ofOneClient: 512, sentAhead: SENT_AHEAD_MAX }
 
 interface Connection {
@@ -19,7 +19,7 @@ interface Connection {
   readonly client: string
   /** A request is being answered. */
   isBusy: boolean
-  /** Requests that have arrived behind it. */
+  /** These requests have arrived behind the current one. */
   readonly waiting: Turn[]
 }
 
@@ -29,20 +29,20 @@ interface Turn {
 }
 
 /**
- * The open connections of the REST server. A new one is always taken: when there are too many, the client that has most
- * of them loses the one that has rested longest. So a health check gets through whatever others hold open.
+ * Tracks the REST server's open connections. A new one is always accepted: when there are too many, the client with the most loses the one
+ * that has been idle longest. So a health check gets through, whatever other clients hold open.
  */
 export class Connections {
   readonly #limits: ConnectionLimits
   readonly #open = new Map<string, Connection>()
-  /** By client; those that have rested longest come first. */
+  /** The key is the client's address. The connection that has been idle longest comes first. */
   readonly #ofClients = new Map<string, Set<Connection>>()
 
   constructor(limits: ConnectionLimits = LIMITS) {
     this.#limits = limits
   }
 
-  /** @returns the client that lost a connection for this one; `null`: there was room */
+  /** @returns the client that lost a connection for this one, or `null` if there was room */
   admit(socket: Socket): string | null {
     const client = clientAddress(socket.remoteAddress)
     const crowded = this.#crowdedBy(client)
@@ -60,8 +60,8 @@ export class Connections {
   }
 
   /**
-   * Serves the requests of one connection one after the other: the next one when the client has taken the answer before
-   * it. So a client that asks and does not read keeps one answer in memory, not thousands.
+   * Serves the requests of one connection in turn, each after the client has taken the previous answer. So a client that sends and does not
+   * read keeps one answer in memory, not thousands.
    */
   inTurn(socket: Socket, response: ServerResponse, serve: () => void): void {
     const connection = this.#open.get(keyOf(socket))
@@ -78,7 +78,7 @@ export class Connections {
     connection.isBusy = true
     response.once('close', () => {
       const next = connection.waiting.shift()
-      // After an answer that ends the connection nothing more is done for the client (RFC 9112, 9.6).
+      // After an answer that closes the connection, no further request is processed (RFC 9112, 9.6).
       if (next && socket.writable) this.#serve(connection, socket, next)
       else this.#rest(connection)
     })
@@ -88,11 +88,11 @@ export class Connections {
   #rest(connection: Connection): void {
     connection.isBusy = false
     const own = this.#ofClients.get(connection.client)
-    // To the end of the line of those that may be dropped.
+    // A connection that was just used becomes the last to be dropped.
     if (own?.delete(connection)) own.add(connection)
   }
 
-  /** The connections one of which has to go before another of this client is taken. */
+  /** Returns the connections of which one has to go before this client gets another, or `null` if there is room. */
   #crowdedBy(client: string): ReadonlySet<Connection> | null {
     const own = this.#ofClients.get(client)
     if (own && own.size >= this.#limits.ofOneClient) return own
@@ -116,7 +116,7 @@ function longestAtRest(connections: ReadonlySet<Connection>): Connection | undef
   return connections.values().next().value
 }
 
-/** The same for the socket that was accepted and for the TLS one that is made around it. */
+/** The key is the same for the accepted socket and for the TLS socket that wraps it. */
 function keyOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }

@@ -16,7 +16,7 @@ import type { Service, Transport } from './service.ts'
 import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 import { isFromForeignPage } from './web-page.ts'
 
-/** That of a running agent, of one that still waits for its Raft group, or of an observer. */
+/** The service is that of a running agent, of one that still waits for its Raft group, or of an observer. */
 export type AnyService =
   | Service
   | (Transport & { readonly agent: WaitingAgent })
@@ -25,17 +25,17 @@ export type AnyService =
 const READS = ['GET', 'HEAD', 'OPTIONS']
 const READ_ONLY = 'This is an observer: it changes nothing. Use patronictl, or the REST API of Patroni.'
 
-/** No configuration document is near this; the store itself takes less. */
+/** No configuration document comes near this size, and the DCS itself accepts less. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
-/** All bodies that are on their way at the same time. */
+/** This limits all request bodies that are being read at the same time. */
 const BODIES_BYTES_MAX = 16 * 1024 * 1024
 const REQUEST_LINE_MAX = 65_536
 const HEADERS_MAX = 100
 const LOGGED_TARGET_MAX = 500
 
 /**
- * Serves one request. Returns at once where the answer is at hand; never throws.
- * @param mayKeep asked when the answer is there: the server may have begun to stop since the request came
+ * Serves one request, synchronously if the answer is at hand. It never throws.
+ * @param mayKeep it is asked when the answer is ready, because the server may have begun to stop since the request came
  */
 export function serve(
   request: IncomingMessage,
@@ -114,7 +114,7 @@ function handled<Control extends ReadingControl>(
   })
 }
 
-/** What the page asks one member to have another one do. */
+/** Describes, for the journal, the action that the dashboard asks this member to forward. */
 function passedOnWords({ segment, query }: Target): string {
   if (segment !== 'dashboard') return ''
   return inOneLine(`: ${query.get('action') ?? ''} ${query.get('member') ?? ''}`, 100)
@@ -143,7 +143,7 @@ async function guarded(
     isForRouters: route.isForRouters === true,
   }
   const refusal = await denial(route.guard ?? 'members-of-view', clientOf(message), authorization, world)
-  // The page asks for the password itself. With that header the browser would, and would keep it for every page.
+  // The dashboard asks for the password itself. With WWW-Authenticate the browser would ask, and would then send the password for every page.
   return refusal && message.headers['x-matriarch'] !== undefined ? { ...refusal, headers: [] } : refusal
 }
 
@@ -151,7 +151,7 @@ function clientOf({ socket }: IncomingMessage): Client {
   return { address: clientAddress(socket.remoteAddress), hasCertificate: hasCertificate(socket as TLSSocket) }
 }
 
-/** A resumed session without a certificate counts as authorized for the TLS library; so look at the certificate itself. */
+/** The TLS library counts a resumed session without a certificate as authorized, so this also checks that there is a certificate. */
 export function hasCertificate(socket: TLSSocket): boolean {
   return socket.authorized && presented(socket)
 }
@@ -161,9 +161,8 @@ export function presented(socket: TLSSocket): boolean {
 }
 
 /**
- * HTTP/1.1 connections are kept unless the client asks otherwise, HTTP/1.0 ones if it asks. Members of the reference
- * implementation pool connections without asking and try no second time when one turns out stale, which would make
- * this member look dead in a leader race: theirs are closed (spec rest-api.md 2.2).
+ * HTTP/1.1 connections are kept alive unless the client objects, and HTTP/1.0 ones if it asks. Connections from Patroni are closed: it pools
+ * them without asking and does not retry a stale one, which would make this member look dead in an election (spec rest-api.md 2.2).
  */
 function isKept(request: IncomingMessage, { isStopping }: Transport): boolean {
   if (isStopping) return false
@@ -175,7 +174,7 @@ function announcesBody({ headers }: IncomingMessage): boolean {
   return headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
 }
 
-/** @returns `null`: there is no room for it now */
+/** @returns `null` if too many large bodies are being read */
 async function readBody(
   message: IncomingMessage,
   { readsBody }: Pick<Route, 'readsBody'>,
@@ -186,7 +185,7 @@ async function readBody(
   const chunks: Buffer[] = []
   let size = 0
   try {
-    // Leaving the loop must not close the connection: the answer has to go out on it.
+    // Leaving the loop must not close the connection, because the answer still has to go out on it.
     for await (const chunk of message.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       size += chunk.length
       service.bodyBytes += chunk.length
@@ -206,7 +205,7 @@ function failed(
   error: unknown,
   { log }: Transport,
 ): ApiResponse {
-  // Nobody is left to hear it.
+  // The client is gone, so there is nothing to log or to answer.
   if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') return bare(400)
   const port = request.socket?.remotePort ?? 'closed'
   log.warning(
@@ -219,7 +218,7 @@ function failed(
 let dateText = ''
 let dateSecond = -1
 
-/** The Date header; the same text for all answers of a second. */
+/** The Date header is cached for each second. */
 export function dateHeader(wallMs: number): string {
   const second = Math.floor(wallMs / 1000)
   if (second !== dateSecond) {
@@ -233,7 +232,7 @@ function send(request: IncomingMessage, response: ServerResponse, answer: ApiRes
   if (response.destroyed || response.headersSent) return
   const isBare = answer.shape === 'bare' || request.method === 'HEAD' || request.method === 'OPTIONS'
   const shown = isBare ? bare(answer.status) : answer
-  // What is left of a body that nobody reads is not worth waiting for.
+  // The connection is closed rather than wait for the rest of a body that no handler reads.
   if (shown.shape === 'page' || (announcesBody(request) && !request.complete)) response.shouldKeepAlive = false
   response.sendDate = false
   const headers = headerList(shown, service.headers, dateHeader(service.clock.wallMs()))

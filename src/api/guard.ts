@@ -8,7 +8,10 @@ import { failsafeTopology } from './metrics.ts'
 import type { ApiResponse } from './response.ts'
 import type { Route } from './routes.ts'
 
-/** Whether this client may do that. @returns the answer that turns it away, or `null` (spec rest-api.md 4) */
+/**
+ * Applies a route's guard to a client (spec rest-api.md 4).
+ * @returns the refusal, or `null` if the client is allowed
+ */
 export async function denial(
   guard: NonNullable<Route['guard']>,
   client: Client,
@@ -17,9 +20,9 @@ export async function denial(
     readonly config: RestapiConfig
     readonly allowlist: Allowlist
     readonly status: MemberStatus
-    /** REST addresses by name, as the DCS had them last. */
+    /** Returns the members' REST addresses by name, as last read from the DCS. */
     readonly knownMembers?: () => Readonly<Record<string, string>> | undefined
-    /** Routers may do it with a user of their own. */
+    /** The route also accepts the routers' own user. */
     readonly isForRouters?: boolean
   },
 ): Promise<ApiResponse | null> {
@@ -36,17 +39,17 @@ export async function denial(
   return accessDenial(client, authorization, rules)
 }
 
-/** Hosts by which this member and the others are reached. */
+/** Lists the hosts by which this member and the others are reached. */
 export function knownHosts({ connectAddress }: RestapiConfig, status: MemberStatus): string[] {
   return [hostOf(`http://${connectAddress}`) ?? [], memberHosts('members-of-view', status)].flat()
 }
 
-/** A primary that asks for consent is only turned away by an explicit list. */
+/** A primary's failsafe request is filtered only if there is an explicit allowlist. */
 function isFiltered(guard: Route['guard'], config: RestapiConfig, allowlist: Allowlist): boolean {
   return allowlist.isConfigured || (config.allowlistIncludeMembers && guard !== 'members-of-failsafe')
 }
 
-/** Whoever needs our consent to stay primary has lost the store, and we may have as well: memory must do. */
+/** The failsafe and peer-lease routes use the members known from memory, because their caller has lost the DCS, and this member may have too. */
 function memberHosts(
   guard: Route['guard'],
   status: MemberStatus,

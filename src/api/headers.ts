@@ -3,14 +3,14 @@ import type { RestapiConfig } from '../config/types.ts'
 import type { Log } from '../ports/log.ts'
 import type { ApiResponse } from './response.ts'
 
-/** What the configuration adds to answers. */
+/** The configuration adds these headers to answers. */
 export interface HeaderSettings {
   readonly server: string
-  /** Appended, not substituted. */
+  /** These are appended, and replace no standard header. */
   readonly extra: readonly string[]
 }
 
-/** @param version what this member says its version is: load balancers and scanners know the word in front of it */
+/** @param version the version that this member reports; it follows "Patroni/", which load balancers and scanners know */
 export function headerSettings(config: RestapiConfig, version: string, log: Log): HeaderSettings {
   const servers = { original: `node/${process.versions.node}`, minimal: `Patroni/${version}`, productonly: 'Patroni' }
   const extra = { ...config.httpExtraHeaders, ...(config.certfile ? config.httpsExtraHeaders : {}) }
@@ -20,7 +20,7 @@ export function headerSettings(config: RestapiConfig, version: string, log: Log)
   }
 }
 
-/** A header that no client could read must not make every answer fail. */
+/** An invalid header is left out, so that it does not make every answer fail. */
 function isHeader(name: string, value: string, log: Log): boolean {
   try {
     validateHeaderName(name)
@@ -44,14 +44,14 @@ const CONTENT_TYPES = {
   lines: 'application/x-ndjson',
 } as const
 
-/** Names and values in turn, in the order of spec rest-api.md 2.4. */
+/** Returns names and values alternately, in the order of spec rest-api.md 2.4. */
 export function headerList(response: ApiResponse, settings: HeaderSettings, date: string): string[] {
   if (response.shape === 'bare') return ['Content-Length', '0']
   const list = ['Server', settings.server, 'Date', date]
   const isPage = response.shape === 'page'
   if (isPage) list.push('Connection', 'close')
   for (const [name, value] of response.headers ?? []) list.push(name, value)
-  // Texts are called HTML for compatibility. One in which a browser would find markup may repeat what a stranger sent.
+  // Texts are sent as text/html for compatibility. One that contains markup may echo a client's input, so it goes as text/plain.
   if (response.shape === 'text' && response.body.includes('<'))
     list.push('Content-Type', 'text/plain', 'X-Content-Type-Options', 'nosniff')
   else list.push('Content-Type', CONTENT_TYPES[response.shape])

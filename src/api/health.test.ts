@@ -37,7 +37,7 @@ const COLUMNS =
     ' ',
   )
 
-/** Section 6.3, column by column; + is 200. */
+/** The rows follow section 6.3, column by column. A + means 200. */
 const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look, row: string])[] = [
   ['primary with lock, running', statusOf(), seen(primarySeen()), '+ + . . + . + . + . + + +'],
   [
@@ -93,7 +93,7 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
     '. + . . . . . . . . + + +',
   ],
   ['running primary without lock', statusOf({ holdsLock: false }), seen(primarySeen()), '. . . . . . . . . . + . +'],
-  // read-only-sync and read-only-quorum take the primary as well where the view is missing.
+  // read-only-sync and read-only-quorum also accept the primary when the view is missing.
   ['no view, paused, primary', statusOf(PAUSED), seen(primarySeen()), '+ + . . + . + . + . + . +'],
   [
     'no view, paused, primary, crashed',
@@ -273,7 +273,7 @@ describe('6.1 lag and state filters', () => {
       assert.equal(isOk(`/read-only?${query}`, replicaStatus(hasView ? {} : { view: null }), look), ok)
     })
 
-  test('they do not touch a primary', () => {
+  test('the filters do not apply to a primary', () => {
     assert.equal(isOk('/read-only?lag=-1&replication_state=x', ...PRIMARY), true)
     assert.equal(isOk('/primary?lag=-1&replication_state=x', ...PRIMARY), true)
   })
@@ -318,7 +318,7 @@ describe('6.2 tag filter', () => {
         assert.equal(isOk(`${path}?${query}`, primary, seen(primarySeen())), true)
     })
 
-  test('it is the configured tags that count, not those of a standby that steps down', () => {
+  test('the configured tags count, not the temporary ones of a standby that steps down', () => {
     const status = replicaStatus({ effectiveTags: { nosync: true } })
     assert.equal(isOk('/replica?tag_nosync=true', status, seen(replicaSeen())), false)
   })
@@ -332,7 +332,7 @@ describe('6.2 tag filter', () => {
 describe('6.4 liveness', () => {
   const at = (status: MemberStatus, afterMs: number) =>
     isLive(status, (status.nextRunAt + afterMs) as typeof status.nextRunAt)
-  test('a primary is given ttl, everybody else twice as long', () => {
+  test("a primary's loop may be late by ttl, and any other member's by twice as long", () => {
     assert.equal(at(statusOf(), 29_999), true)
     assert.equal(at(statusOf(), 30_000), false)
     assert.equal(at(replicaStatus(), 59_999), true)
@@ -340,7 +340,7 @@ describe('6.4 liveness', () => {
     assert.equal(at(statusOf({ postmasterAlive: false }), 59_999), true)
     assert.equal(at(statusOf({ state: 'crashed' }), 59_999), true)
   })
-  test('a paused cluster is alive', () => {
+  test('a member of a paused cluster always counts as alive', () => {
     assert.equal(at(statusOf({ settings: settingsFrom({ pause: true }) }), 1e9), true)
   })
 })

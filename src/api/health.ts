@@ -7,7 +7,7 @@ import type { MemberStatus } from '../ports/control.ts'
 import type { Picture } from './picture.ts'
 import type { Target } from './request.ts'
 
-/** The conditions that all health checks are put together from (spec rest-api.md 6.1). */
+/** All health checks are composed of these conditions (spec rest-api.md 6.1). */
 interface Conditions {
   readonly primary: boolean
   readonly standbyLeader: boolean
@@ -15,14 +15,12 @@ interface Conditions {
   readonly replica: boolean
 }
 
-/** The code of a health check; whatever the path, it is 200 or 503 (spec rest-api.md 6.2). */
+/** A health check answers 200 or 503, whatever its path (spec rest-api.md 6.2). */
 export function healthCode(target: Target, picture: Picture): 200 | 503 {
   return isHealthy(target, picture) ? 200 : 503
 }
 
-/**
- * Whether the answer to a check hangs on the lock alone. Such a check is answered at once, however PostgreSQL fares.
- */
+/** Tells whether the leader lock alone decides a check. Such a check is answered at once, even if PostgreSQL hangs. */
 export function isDecidedByLock({ path, query }: Target, { view, settings }: MemberStatus): boolean {
   const asksForLeader = path === '/' || /leader|master|primary|read-write/.test(path)
   return (
@@ -52,7 +50,7 @@ function isHealthy({ path: asked, query }: Target, picture: Picture): boolean {
       return tagged(standby === 'quorum_standby' && ok.replica)
     case '/async':
     case '/asynchronous':
-      // Without a view nobody can say that a standby is not a synchronous one.
+      // Without a view of the DCS, a standby cannot know that it is not a synchronous one.
       return tagged(picture.status.view !== null && standby === null && ok.replica)
     case '/read-only-quorum':
       return tagged(leads || (standby === 'quorum_standby' && ok.replica))
@@ -74,7 +72,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
   }
   if (!status.holdsLock) return { primary: false, standbyLeader: false, leader: false, replica }
   if (!status.settings.standbyCluster) {
-    // Who leads has the lock some time before its server takes writes.
+    // A new leader holds the lock for some time before its server takes writes.
     const leader = !query.has('writable') || isWritable(picture)
     return {
       primary: leader && status.isClosed !== true && status.awaitsStandbys !== true,
@@ -91,12 +89,15 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
   }
 }
 
-/** Load balancers close all sessions when the check fails. Commits that wait out a snapshot freeze or a change of standby succeed. */
+/**
+ * A short commit stall passes the check, because load balancers close all sessions when it fails. Commits that wait out a snapshot freeze or a
+ * change of standby still succeed.
+ */
 const COMMIT_PATIENCE_MS = 12_000
 
 function isWritable({ observation, status }: Picture): boolean {
   if (observation?.inRecovery !== false || status.awaitsStandbys) return false
-  // A read-only default is a choice, and sessions can override it.
+  // Only a wraparound stop fails the check. A read-only default is a choice, and sessions can override it.
   if (observation.writeLimit === 'wraparound') return false
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
@@ -127,7 +128,7 @@ function isLagging({ status, observation }: Picture, lag: string | undefined): b
 const SIZES_KEPT_MAX = 100
 const sizes = new Map<string, number | undefined>()
 
-/** Bytes of a text such as `10MB`; load balancers send the same one for ever. */
+/** Parses a size such as `10MB`. The result is cached, because load balancers send the same text for ever. */
 function size(text: string): number | undefined {
   if (!sizes.has(text)) {
     if (sizes.size >= SIZES_KEPT_MAX) sizes.clear()

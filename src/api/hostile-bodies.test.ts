@@ -18,7 +18,7 @@ const WITH_BODY = [
   'DELETE /restart',
   'DELETE /switchover',
 ]
-/** These go by the request alone. */
+/** These routes ignore the body. */
 const WITHOUT_BODY = ['POST /reload', 'POST /sigterm', 'DELETE /restart', 'DELETE /switchover']
 
 const deep = (open: string, close: string, levels: number): string => open.repeat(levels) + close.repeat(levels)
@@ -94,7 +94,7 @@ const TEXTS = [
   '9'.repeat(400),
 ]
 
-test('2.5 whatever the values in an object are, the answer is one of the specification and nothing is thrown', async () => {
+test('2.5 any values in a JSON object get a specified status, and nothing throws', async () => {
   const leaf = fc.oneof(
     fc.constantFrom<string | number | boolean | null>(...TEXTS, null, true, false, 0, -1, 0.5, 1e308, -1e308),
     fc.string(),
@@ -128,7 +128,7 @@ test('9.1 keys with a meaning in JavaScript are plain keys of the configuration'
   assert.equal(({} as Readonly<Record<string, unknown>>)['ttl'], undefined)
 })
 
-test('2.5 on the wire: bytes that are not UTF-8, wrong lengths, and bodies without end leave the server serving', async () => {
+test('2.5 invalid UTF-8, wrong lengths and endless bodies do not stop the server', async () => {
   await withServer(
     {},
     async ({ port, log, agent }) => {

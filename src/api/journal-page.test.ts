@@ -35,12 +35,12 @@ const PAGES: readonly (readonly [line: string, first: number, last: number, earl
 for (const [line, ...expected] of PAGES)
   test(`${line}: ${expected.join(', ')}`, async () => assert.deepEqual(await numbers(line), expected))
 
-test('long records are given in pieces that are made in a moment, one at least', async () => {
+test('long records come in small pages of at least one record', async () => {
   assert.deepEqual(await numbers('GET /journal?limit=1000', agentWith(1000, 'x'.repeat(100_000))), [996, 1000, true])
   assert.deepEqual(await numbers('GET /journal', agentWith(3, 'x'.repeat(1_000_000))), [3, 3, true])
 })
 
-test('a number that is none is refused', async () => {
+test('an invalid number is refused', async () => {
   for (const query of ['limit=0', 'limit=x', 'before=-1', 'since=x', 'since=2026'])
     assert.equal((await ask(`GET /journal?${query}`)).status, query === 'since=2026' ? 200 : 400, query)
 })

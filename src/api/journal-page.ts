@@ -2,16 +2,16 @@ import type { CycleRecord } from '../ports/journal.ts'
 import type { ReadingHandler } from './call.ts'
 import { jsonText, text } from './response.ts'
 
-/** Records of one answer, where the client does not say how many. */
+/** An answer has this many records unless the client gives a `limit`. */
 const RECORDS = 200
 const RECORDS_MAX = 1_000
-/** Making the text of one answer holds up everything else that the agent does; so long takes a few milliseconds. */
+/** Serializing an answer blocks the agent's event loop. This length takes a few milliseconds. */
 const LENGTH_MAX = 512 * 1024
 
 /**
- * `GET /journal?since=…&before=…&limit=…`: what this member did and why. The newest records that fit, oldest first;
- * where `earlier` is true there are more, which `before` gets with the number of the first of these.
- * `since`: milliseconds since 1970 or a time with its zone.
+ * `GET /journal?since=…&before=…&limit=…` shows what this member did and why. It returns the newest records that fit, oldest first. If
+ * `earlier` is true, the client gets more by passing the first record's number as `before`. `since` is milliseconds since 1970, or a time with
+ * its zone.
  */
 export const journal: ReadingHandler = ({ query }, { control, status, clock }) => {
   const since = query.get('since')
@@ -28,7 +28,7 @@ export const journal: ReadingHandler = ({ query }, { control, status, clock }) =
   return jsonText(200, `${head.slice(0, -1)},"records":[${page.join()}]}`)
 }
 
-/** As texts, oldest first. One at least, however long it is. */
+/** Serializes the newest records, oldest first. It returns at least one, however long it is. */
 function newest(records: readonly CycleRecord[], limit: number): readonly string[] {
   const page: string[] = []
   let length = 0
@@ -41,7 +41,7 @@ function newest(records: readonly CycleRecord[], limit: number): readonly string
   return page.toReversed()
 }
 
-/** @returns `null`: it is no such number */
+/** @returns `null` if the text is no positive whole number */
 function countOf(given: string | undefined, otherwise: number): number | null {
   if (given === undefined) return otherwise
   return /^\d{1,15}$/.test(given) && Number(given) > 0 ? Number(given) : null

@@ -3,7 +3,7 @@ import { createServer, isIP, type Server, type Socket } from 'node:net'
 import { splitHostPort } from '../cluster/text/host-port.ts'
 
 export interface ListenAddress {
-  /** Empty: all interfaces. */
+  /** An empty host means all interfaces. */
   readonly host: string
   readonly port: number
 }
@@ -20,14 +20,14 @@ export type ListenOutcome =
   | { readonly kind: 'failed'; readonly reason: string; readonly isTaken: boolean }
 
 export interface ListenOptions {
-  /** Connections that may wait to be accepted. */
+  /** This many connections may wait to be accepted. */
   readonly backlog: number
   readonly onConnection: (socket: Socket) => void
 }
 
 /**
- * Binds one socket. All interfaces means both families where the system has IPv6; of a name's addresses the first that
- * belongs to this machine is taken, IPv6 first.
+ * Binds one socket. All interfaces means both address families if the system has IPv6. Of a name's addresses it takes the first that belongs
+ * to this machine, preferring IPv6.
  */
 export async function listen(text: string, options: ListenOptions): Promise<ListenOutcome> {
   const wanted = parseListen(text)
@@ -63,13 +63,13 @@ function bind(
   port: number,
   { backlog, onConnection }: ListenOptions,
 ): Promise<{ server: Server; address: string; port: number } | NodeJS.ErrnoException> {
-  // Half-open connections are HTTP's business: a client may close its side and still read the answer.
+  // Half-open connections are left to HTTP, because a client may close its side and still read the answer.
   const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 3_000 })
   return new Promise((resolve) => {
     server.once('error', resolve)
     server.listen({ host, port, backlog, ipv6Only: false }, () => {
       server.off('error', resolve)
-      // What goes wrong from here on concerns one connection, for example too many open files.
+      // From here on an error, such as too many open files, concerns only one connection.
       server.on('error', () => {})
       server.on('connection', onConnection)
       const bound = server.address()

@@ -7,13 +7,13 @@ import type { Observer } from './observer.ts'
 import type { Service } from './service.ts'
 import type { StatusText } from './status-text.ts'
 
-/** What the answer goes out on. */
+/** The answer goes out on this response. */
 export interface Wire {
   readonly destroyed: boolean
   once(event: 'close', listener: () => void): unknown
 }
 
-/** What handlers see; the signal exists only for those who look at it. */
+/** Implements `Call` for a real request. It creates the abort signal only for handlers that read it. */
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
   readonly status: MemberStatus
   readonly #service: Service<Control>

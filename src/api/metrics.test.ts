@@ -18,7 +18,7 @@ import {
   viewOf,
 } from './testing/fake-agent.ts'
 
-/** Section 8, in order: name and type. */
+/** These are the names and types of section 8, in order. */
 const EXPECTED = `patroni_version gauge
 patroni_postgres_running gauge
 patroni_postmaster_start_time gauge
@@ -53,7 +53,7 @@ const seenPrimary: Look = { kind: 'observed', observation: primarySeen() }
 const text = (status: MemberStatus, look: Look, more: Partial<Outlook> = {}) =>
   metricsText(takePicture(status, look), { disks: [], successors: null, leaseLeftMs: null, ...more })
 
-/** Names without the prefix, to values; those that are 0 are left out. */
+/** Maps metric names without the prefix to their values, and leaves out those that are 0. */
 function samples(status: MemberStatus, look: Look): Record<string, string> {
   const found = [...text(status, look).matchAll(/^patroni_(\w+)\{[^}]*\} (.*)$/gm)].map((m) => [m[1], m[2]] as const)
   return Object.fromEntries(found.filter(([, value]) => value !== '0'))
@@ -77,7 +77,7 @@ test('8 names, order and types are those that dashboards know, and each has a he
   assert.equal(lines[2], 'patroni_version{scope="demo",name="n1"} 040104')
 })
 
-test('a member whose WAL is archived says how that goes', () => {
+test('a member that archives WAL reports whether archiving fails and how many files wait', () => {
   const archiving = { sinceMs: 0, file: null, lastArchivedMs: null, waitingBytes: null } as const
   const shown = (more: Pick<Archiving, 'state' | 'waitingFiles'>): readonly string[] =>
     text(statusOf({ archiving: { ...archiving, ...more } }), seenPrimary)
@@ -88,7 +88,7 @@ test('a member whose WAL is archived says how that goes', () => {
   assert.deepEqual(shown({ state: 'working', waitingFiles: null }), ['failing 0'])
 })
 
-/** A member that has something to tell by every metric. */
+/** Returns the metrics of a member that has a value for every metric. */
 function tellingAll(): string {
   const status = statusOf({
     settings: settingsFrom({ synchronous_mode: true }),
@@ -141,7 +141,7 @@ function tellingAll(): string {
   )
 }
 
-test('what fills a disk, who has every commit, and what a person has to mend', () => {
+test('the metrics show disk use, slots, synchronous standbys and the problems that need a person', () => {
   const own = /^matriarch_(problem|sync|disk|slot|successors|lease|cycle).*$/gm
   assert.deepEqual(
     [...tellingAll().matchAll(own)].map(([line]) => line.replace('scope="demo",name="n1"', '')),
@@ -191,7 +191,7 @@ function standbyLeaderText(
   return text(status, { kind: 'observed', observation: replicaSeen({ withoutWalMs: 90_500 }) })
 }
 
-test('a standby leader tells the age of its last WAL, and whether it should stream', () => {
+test('a standby leader reports the age of its last WAL, and whether it should stream', () => {
   assert.match(standbyLeaderText({ host: 'east' }), /^matriarch_standby_wal_age_seconds\{.*source="stream"\} 90.5$/m)
   assert.match(
     standbyLeaderText({ restore_command: 'x' }),
@@ -200,7 +200,7 @@ test('a standby leader tells the age of its last WAL, and whether it should stre
   assert.doesNotMatch(standbyLeaderText({ host: 'east' }, 'replica'), /standby_wal_age/)
 })
 
-test('every metric that the example alerts, the example board and the documents name is served', () => {
+test('every metric that the example alerts, the example dashboard and the manual name is served', () => {
   const served = new Set(
     [...(tellingAll() + standbyLeaderText({ host: 'east' })).matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name),
   )
@@ -216,7 +216,7 @@ test('every metric that the example alerts, the example board and the documents 
   }
 })
 
-test('8 a primary', () => {
+test('8 a primary reports its role, position and timeline', () => {
   assert.deepEqual(samples(statusOf(), seenPrimary), {
     version: '040104',
     postgres_running: '1',
@@ -231,7 +231,7 @@ test('8 a primary', () => {
   })
 })
 
-test('8 a synchronous standby in a paused failsafe cluster', () => {
+test('8 a synchronous standby in a paused failsafe cluster reports each of these states', () => {
   const status = replicaStatus({
     settings: settingsFrom({ synchronous_mode: true, pause: true, failsafe_mode: true }),
     view: viewOf({ ...HEALTHY_KEYS, leader: '', sync: { leader: 'n1', sync_standby: 'n2' }, failsafe: { n2: 'u' } }),
@@ -266,7 +266,7 @@ test('8 a synchronous standby in a paused failsafe cluster', () => {
   })
 })
 
-test('8 a standby leader', () => {
+test('8 a standby leader is neither primary nor replica', () => {
   const status = statusOf({ role: 'standby_leader', settings: settingsFrom({ standby_cluster: { host: 'x' } }) })
   const found = samples(status, {
     kind: 'observed',
@@ -276,7 +276,7 @@ test('8 a standby leader', () => {
   assert.deepEqual([standby_leader, primary, replica, postgres_in_archive_recovery], ['1', undefined, undefined, '1'])
 })
 
-test('8 without data the two states of replication are not shown at all', () => {
+test('8 the two replication states are left out while PostgreSQL gives no data', () => {
   for (const shown of [text(statusOf(), FAILED), text(statusOf({ state: 'stopped' }), NOT_ASKED)]) {
     assert.equal(shown.includes('patroni_postgres_streaming'), false)
     assert.equal(shown.includes('patroni_postgres_in_archive_recovery'), false)

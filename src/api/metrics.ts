@@ -12,24 +12,24 @@ import type { MemberStatus } from '../ports/control.ts'
 import type { DiskSpace } from '../ports/insight.ts'
 import { isRestartPending, type Picture, receivedLocation, walHeldFor } from './picture.ts'
 
-/** All of it is at hand: a scrape asks the server for nothing that it is not asked for anyway. */
+/** All of this is at hand, so a scrape causes no additional query on the server. */
 interface Facts extends Picture, Outlook {}
 
-/** What is worth telling besides the state of this member. */
+/** The metrics need these facts besides the member's own state. */
 export interface Outlook {
   readonly disks: readonly DiskSpace[]
   /** When each file's certificate expires, in milliseconds since 1970. */
   readonly certificates?: ReadonlyMap<string, number> | undefined
-  /** Members that could take over from this one now; `null`: it does not lead, is alone, or has not asked them yet. */
+  /** How many members could take over from this one now. It is `null` if this member does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
   readonly isNoFailoverAccepted?: boolean
-  /** `null`: it does not lead. */
+  /** It is `null` if this member does not lead. */
   readonly leaseLeftMs: number | null
   readonly warmRatio?: number | null | undefined
 }
 
 type Value = number | string | boolean
-/** One of several values of a metric, told apart by one label more. */
+/** A metric with several values tells them apart by one more label. */
 interface Sample {
   readonly label: readonly [name: string, value: string]
   readonly value: Value
@@ -39,7 +39,7 @@ interface Metric {
   readonly name: string
   readonly type: 'gauge' | 'counter'
   readonly help: string
-  /** `null` or an empty list: not shown at all. */
+  /** With `null` or an empty list, the metric is left out. */
   readonly value: (facts: Facts) => Value | null | readonly Sample[]
 }
 
@@ -50,7 +50,7 @@ export function gauge(name: string, help: string, value: Metric['value']): Metri
   return { name, type: 'gauge', help, value }
 }
 
-/** One sample for each report of diverged WAL within its retention. */
+/** The gauge has one sample for each report of diverged WAL within its retention. */
 function divergedGauge(name: string, help: string, value: (report: DivergedWal) => Value): Metric {
   return gauge(name, help, ({ status }) =>
     (status.divergedWal ?? []).map((one) => ({ label: ['directory', one.directory], value: value(one) })),
@@ -70,7 +70,10 @@ function counter(name: string, help: string, value: Metric['value']): Metric {
   return { name, type: 'counter', help, value }
 }
 
-/** Names, order and types that dashboards know (spec rest-api.md 8); after them our own, where there is something to tell. */
+/**
+ * Patroni's metrics come first, with the names, order and types that dashboards know (spec rest-api.md 8). Matriarch's own follow where they
+ * have a value.
+ */
 export const METRICS: readonly Metric[] = [
   gauge(
     'patroni_version',
@@ -324,7 +327,7 @@ export const METRICS: readonly Metric[] = [
   ),
 ]
 
-/** Of an agent that has not inspected its server: it serves in no role, and has this problem. */
+/** An agent that has not inspected its server reports no role, and this one problem. */
 export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'name'>, code: string): string {
   const member = `scope="${label(scope)}",name="${label(name)}"`
   const samples: Readonly<Record<string, string>> = {

@@ -7,7 +7,7 @@ import type { Look } from './picture.ts'
 import { ManualClock, settle } from './testing/clocks.ts'
 import { fakeAgent, primarySeen, replicaStatus, statusOf } from './testing/fake-agent.ts'
 
-/** A server that shows a higher position at every look. */
+/** Fakes a server that shows a higher WAL position at every observation. */
 function world() {
   const agent = fakeAgent()
   const clock = new ManualClock()
@@ -19,14 +19,14 @@ function world() {
 const shown = (look: Look) => (look.kind === 'observed' ? look.observation.primaryLsn : look.kind)
 const HANGS = () => new Promise<ObservationOutcome>(() => {})
 
-describe('21.19 looks are shared', () => {
-  test('many who ask at once cause one look', async () => {
+describe('21.19 observations are shared', () => {
+  test('many simultaneous requests cause one observation', async () => {
     const { observer, looks } = world()
     const all = await Promise.all(Array.from({ length: 100 }, async () => observer.recent(statusOf(), 2_000)))
     assert.deepEqual([looks(), new Set(all.map(shown)).size], [1, 1])
   })
 
-  test('an answer of the last second is given without a promise', async () => {
+  test('an observation from the last second is returned synchronously', async () => {
     const { observer, clock } = world()
     await observer.recent(statusOf(), 2_000)
     await clock.advance(400)
@@ -35,7 +35,7 @@ describe('21.19 looks are shared', () => {
     assert.equal(shown(again), 1)
   })
 
-  test('it is renewed in the background while it is asked for', async () => {
+  test('the observation is renewed in the background while clients ask for it', async () => {
     const { observer, clock, looks } = world()
     await observer.recent(statusOf(), 2_000)
     await clock.advance(600)
@@ -54,14 +54,14 @@ describe('21.19 looks are shared', () => {
     assert.equal(shown(await observer.recent(statusOf(), 2_000)), 2)
   })
 
-  test('a look from before a change of role or state is not used', async () => {
+  test('an observation from before a change of role or state is not used', async () => {
     const { observer } = world()
     await observer.recent(statusOf(), 2_000)
     assert.equal(shown(await observer.recent(statusOf({ role: 'promoted' }), 2_000)), 2)
     assert.equal(shown(await observer.recent(replicaStatus({ state: 'starting' }), 2_000)), 3)
   })
 
-  test('nobody asks a server that is not there', async () => {
+  test('a server that is not running is not queried', async () => {
     const { observer, looks } = world()
     for (const state of ['stopped', 'crashed', 'creating replica', 'stopping', 'start failed'] as const)
       assert.deepEqual(await observer.recent(statusOf({ state }), 2_000), { kind: 'not-asked' })
@@ -70,7 +70,7 @@ describe('21.19 looks are shared', () => {
 })
 
 describe('18 a server that hangs', () => {
-  test('the first to ask waits no longer than he wants to', async () => {
+  test('the first caller waits no longer than its own limit', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const asked = observer.recent(statusOf(), 2_000)
@@ -79,7 +79,7 @@ describe('18 a server that hangs', () => {
     assert.equal(clock.now(), 2_000)
   })
 
-  test('once it is known, nobody waits longer than a quarter of a second', async () => {
+  test('once the hang is known, no caller waits longer than a quarter of a second', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const first = observer.recent(statusOf(), 5_000)
@@ -94,7 +94,7 @@ describe('18 a server that hangs', () => {
     assert.equal(shown(await next), 'failed')
   })
 
-  test('when it answers again, that is seen at once', async () => {
+  test('its recovery is seen at once', async () => {
     const { observer, agent, clock, looks } = world()
     const { look } = agent
     agent.look = async () => ({ kind: 'unreachable', reason: 'x' })
@@ -105,7 +105,7 @@ describe('18 a server that hangs', () => {
     assert.equal(looks(), 1)
   })
 
-  test('looks do not pile up', async () => {
+  test('queries do not pile up', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const asked = Array.from({ length: 50 }, async () => observer.recent(statusOf(), 100))
@@ -114,7 +114,7 @@ describe('18 a server that hangs', () => {
     assert.equal(agent.asked.length, 1)
   })
 
-  test('an agent that fails is a server that does not answer', async () => {
+  test('an exception in the agent counts as a server that does not answer', async () => {
     const { observer, agent } = world()
     agent.look = () => Promise.reject(new Error('bug'))
     assert.equal(shown(await observer.recent(statusOf(), 2_000)), 'failed')
@@ -122,8 +122,8 @@ describe('18 a server that hangs', () => {
   })
 })
 
-describe('for the leader race', () => {
-  test('every question is a look of its own, which others may use', async () => {
+describe('for an election', () => {
+  test('every request makes its own observation, which others may then use', async () => {
     const { observer } = world()
     assert.equal(shown(await observer.fresh(statusOf())), 1)
     assert.equal(shown(await observer.fresh(statusOf())), 2)

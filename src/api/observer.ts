@@ -5,27 +5,27 @@ import type { AgentControl, MemberStatus } from '../ports/control.ts'
 import type { ObservationOutcome } from '../ports/postgres-sql.ts'
 import { FAILED, isWorthAsking, type Look, NOT_ASKED } from './picture.ts'
 
-/** One look into the server serves all health checks of this time (spec rest-api.md 21.19). */
+/** One observation of the server serves all health checks for this long (spec rest-api.md 21.19). */
 const SHARED_FOR_MS = 1_000
-/** How long one look may take; the statement's own limit is 2 s, but a frozen server does not keep it. */
+/** The statement's own timeout is 2 s, but a frozen server does not enforce it. */
 const LOOK_LIMIT_MS = 2_500
-/** While the server is known not to answer, nobody waits longer than this to hear it again. */
+/** While the server is known not to answer, a caller waits only this long for it. */
 const PATIENCE_WHEN_FAILED_MS = 250
-/** Peers that decide about the leadership wait 2 s for an answer, its way included. */
+/** In an election, peers wait 2 s for an answer, including its time on the network. */
 const FRESH_LIMIT_MS = 1_800
 const FRESH_MAX_AGE_MS = 10
 
 interface Seen {
   readonly outcome: ObservationOutcome
-  /** Before the question was sent: what is shown is at least as new. */
+  /** This is from before the query was sent, so the outcome is at least as new. */
   readonly at: Instant
   readonly role: MemberStatus['role']
   readonly state: MemberStatus['state']
 }
 
 /**
- * Looks into PostgreSQL for those who ask over REST, so that answers are truthful and quick at once: one look is shared
- * by all, renewed in the background while it is asked for, and nobody waits for a server that hangs.
+ * Observes PostgreSQL for REST clients, so that answers are both true and quick. All requests share one observation, which is renewed in the
+ * background while clients ask, and no client waits long for a server that hangs.
  */
 export class Observer {
   readonly #control: Pick<AgentControl, 'observe'>
@@ -39,13 +39,13 @@ export class Observer {
   }
 
   /**
-   * A look that is at most a second old. No promise where one is at hand: the hot path stays synchronous.
+   * Returns an observation that is at most a second old. If one is at hand it is no promise, so the hot path stays synchronous.
    * @param patienceMs how long the caller would rather wait than hear that the server does not answer
    */
   recent(status: MemberStatus, patienceMs: number): Look | Promise<Look> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const last = this.#last
-    // A look at a server that has changed its part since then says nothing about now.
+    // An observation from before a change of role or state says nothing about the present.
     if (last && last.role === status.role && last.state === status.state) {
       const age = elapsedMs(last.at, this.#clock.now())
       if (age > SHARED_FOR_MS / 2) void this.#refresh(status)
@@ -54,7 +54,7 @@ export class Observer {
     return this.#wait(status, patienceMs)
   }
 
-  /** A look made for this question: what a leader race is decided by. */
+  /** Makes a new observation for this request, because an election is decided by it. */
   async fresh(status: MemberStatus): Promise<Look> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const at = this.#clock.now()
@@ -77,7 +77,7 @@ export class Observer {
     return inTime && this.#last ? lookOf(this.#last.outcome) : FAILED
   }
 
-  /** Starts a look, or joins the one under way. */
+  /** Starts an observation, or joins the one under way. */
   #refresh(status: MemberStatus): { readonly done: Promise<void>; readonly since: Instant } {
     if (this.#running) return this.#running
     const at = this.#clock.now()
@@ -91,7 +91,7 @@ export class Observer {
     return this.#running
   }
 
-  /** Ends in time even if the agent's own look does not. */
+  /** This returns in time even if the agent's own query does not. */
   async #ask(maxAgeMs: number, limitMs: number): Promise<ObservationOutcome> {
     const limit = this.#clock.deadline(later(this.#clock.now(), limitMs))
     const late = new Promise<ObservationOutcome>((resolve) => {

@@ -24,7 +24,7 @@ const DESCRIPTION = parse(readFileSync(FILE, 'utf8')) as JsonObject
 const PATHS = DESCRIPTION['paths'] as Record<string, JsonObject>
 const METHODS = ['get', 'head', 'options', 'patch', 'put', 'post', 'delete']
 
-/** What the description has to say against an answer; nothing where it is as described. */
+/** Lists how an answer differs from the OpenAPI description. */
 function complaints(line: string, answer: WireAnswer): string[] {
   const [method = '', target = ''] = line.split(' ')
   const path = target.split('?')[0] ?? ''
@@ -71,7 +71,7 @@ const SENDER = {
   replayLsn: null,
 }
 
-/** Members in all the ways that change what an answer looks like. */
+/** These members cover all states that change the shape of an answer. */
 const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
   primary: () => fakeAgent(statusOf(), primarySeen({ walSenders: [SENDER] })),
   'replica with everything': () =>
@@ -247,7 +247,7 @@ describe('every answer is as openapi.yaml says', () => {
         agent,
       )
       for (const [line, body] of ACTIONS) {
-        // A switchover that nothing happens to is waited for; those have a test of their own.
+        // These requests would wait for a switchover that never happens. They have their own test.
         const isEndless =
           name !== 'store that accepts' &&
           /^POST \/(switchover|failover)$/.test(line) &&
@@ -264,13 +264,13 @@ describe('every answer is as openapi.yaml says', () => {
       assert.deepEqual(found, [])
     })
 
-  test('access denied', () =>
+  test('the answers to a client without credentials are as described', () =>
     withServer({ authentication: { username: 'a', password: 'b' } }, async ({ port }) => {
       for (const [line, body] of ACTIONS)
         assert.deepEqual(complaints(line, await exchange(port, line, body === undefined ? {} : { body })), [])
     }))
 
-  test('address denied', () =>
+  test('the answers to a client outside the allowlist are as described', () =>
     withServer({ allowlist: ['10.0.0.1'] }, async ({ port }) => {
       for (const [line, body] of ACTIONS)
         assert.deepEqual(complaints(line, await exchange(port, line, body === undefined ? {} : { body })), [])
@@ -306,7 +306,7 @@ describe('openapi.yaml and the routes', () => {
     }
   })
 
-  test('every reference leads somewhere', () => {
+  test('every $ref resolves', () => {
     const walk = (node: Json): void => {
       if (Array.isArray(node)) for (const one of node as Json[]) walk(one)
       else if (typeof node === 'object' && node !== null) {

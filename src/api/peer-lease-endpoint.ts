@@ -4,7 +4,7 @@ import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'
 import { text } from './response.ts'
 
-/** `POST /peer-lease`: one message of fast failover. A granted one is answered with the voter's ticket. */
+/** `POST /peer-lease` carries one message of fast failover. A granted one is answered with the voter's ticket. */
 export const peerLease: Handler = (request, call) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return badRequest(call, body)

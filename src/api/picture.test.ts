@@ -103,7 +103,7 @@ describe('5.2 worked examples, byte for byte', () => {
 const keys = (status: MemberStatus, look: Look) => Object.keys(document(status, look))
 
 describe('5.1 presence of keys', () => {
-  test('a server that is about to be started says how far its data go; one that answers, and one that stays down, do not', () => {
+  test('only a server that is about to be started reports how far its WAL on disk goes', () => {
     const at = { lsn: lsn(700), timeline: timeline(3) }
     const onDisk = (walOnDisk: MemberStatus['walOnDisk'], look: Look = NOT_ASKED) =>
       document(statusOf({ state: 'stopped', walOnDisk: walOnDisk ?? null }), look)['wal_on_disk']
@@ -119,7 +119,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(document(statusOf({ role: 'promoted' }), FAILED)['role'], 'promoted')
   })
 
-  test('the role is what the server says, but for a standby cluster', () => {
+  test('the role is what the server says, except in a standby cluster', () => {
     assert.equal(document(statusOf(), seen(replicaSeen()))['role'], 'replica')
     assert.equal(document(replicaStatus(), seen(primarySeen()))['role'], 'primary')
     const settings = settingsFrom({ standby_cluster: { port: 5432 } })
@@ -130,7 +130,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(document(statusOf({ role: 'standby_leader', settings }), seen(primarySeen()))['role'], 'primary')
   })
 
-  test('received falls back to replayed', () => {
+  test('received_location falls back to replayed_location', () => {
     const xlog = document(replicaStatus(), seen(replicaSeen({ receivedLsn: ZERO_LSN, replayedAt: null })))['xlog']
     assert.deepEqual(xlog, {
       received_location: 91750832,

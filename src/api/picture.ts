@@ -12,7 +12,7 @@ import { parseTimestamp, printTimestamp } from '../cluster/text/timestamp.ts'
 import type { MemberStatus } from '../ports/control.ts'
 import type { Observation, SlotFact } from '../ports/postgres-sql.ts'
 
-/** What came of looking into PostgreSQL for one answer. `not-asked`: there is no server to ask in this state. */
+/** The result of querying PostgreSQL for one answer. `not-asked` means that no server runs in this state. */
 export type Look =
   | { readonly kind: 'not-asked' }
   | { readonly kind: 'failed' }
@@ -21,19 +21,19 @@ export type Look =
 export const NOT_ASKED: Look = { kind: 'not-asked' }
 export const FAILED: Look = { kind: 'failed' }
 
-/** This member in one moment: what every answer about it is made of (spec rest-api.md 5). */
+/** A snapshot of this member, from which every answer about it is built (spec rest-api.md 5). */
 export interface Picture {
   readonly status: MemberStatus
   readonly state: InstanceState | 'unknown'
   readonly role: Role
-  /** `null`: no data from the server itself. */
+  /** It is `null` if the server itself gave no data. */
   readonly observation: Observation | null
   readonly replicationState: 'streaming' | 'in archive recovery' | null
-  /** What the `sync` key makes of this standby. */
+  /** The `sync` key gives this standby this role. */
   readonly standby: 'sync_standby' | 'quorum_standby' | null
 }
 
-/** Whether the server can have an answer at all (spec rest-api.md 1.3). */
+/** Tells whether a server in this state can answer at all (spec rest-api.md 1.3). */
 export function isWorthAsking(state: InstanceState): boolean {
   return state === 'running' || state === 'restarting' || state === 'starting'
 }
@@ -68,7 +68,7 @@ function standbyKind({ name, settings, view }: MemberStatus): Picture['standby']
   return mode === 'quorum' ? 'quorum_standby' : 'sync_standby'
 }
 
-/** The document of `GET /patroni` and of health checks: keys, order and presence as in spec rest-api.md 5. */
+/** Builds the document of `GET /patroni` and of health checks, with the keys and their order as in spec rest-api.md 5. */
 export function statusDocument(picture: Picture): JsonObject {
   const { status, observation } = picture
   const tags = publishedTags(status.effectiveTags)
@@ -115,7 +115,7 @@ function votePart({ view, walProof = null, isIncomplete, heardTimeline }: Member
   return { vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline })) }
 }
 
-/** So that another member does not take over with an older copy a second before this one is up. */
+/** A stopped member reports its WAL on disk, so that another does not take over with an older copy a second before this one is up. */
 function walOnDiskPart({ walOnDisk }: MemberStatus): JsonObject {
   if (!walOnDisk) return {}
   if (walOnDisk === 'unread') return { wal_on_disk: null }
@@ -157,12 +157,12 @@ function serverPart(picture: Picture, observation: Observation): JsonObject {
   }
 }
 
-/** What a standby has received, or at least replayed where it never streamed. */
+/** A standby that has never streamed reports its replayed position as received. */
 export function receivedLocation({ receivedLsn, replayedLsn }: Observation): number {
   return receivedLsn || replayedLsn
 }
 
-/** Bytes of WAL that the server keeps for a slot; `null`: none. */
+/** Returns the bytes of WAL that the server keeps for a slot, or `null` if the slot reserves none. */
 export function walHeldFor({ inRecovery, replayedLsn, primaryLsn }: Observation, slot: SlotFact): number | null {
   const end = inRecovery ? replayedLsn : primaryLsn
   return slot.restartLsn === null ? null : Math.max(0, end - slot.restartLsn)
@@ -180,13 +180,13 @@ function withoutStartTime(scheduled: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(scheduled).filter(([key]) => key !== 'postmaster_start_time'))
 }
 
-/** A queue of one or two records is not worth a word. */
+/** A queue of one or two records is normal, and is not reported. */
 function logPart({ logQueue }: MemberStatus): JsonObject {
   if (!logQueue || logQueue.size <= 2) return {}
   return { logger_queue_size: logQueue.size, ...(logQueue.lost > 0 ? { logger_records_lost: logQueue.lost } : {}) }
 }
 
-/** `YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM`; what PostgreSQL prints otherwise (`infinity`) stays as it is. */
+/** Prints `YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM`. Any other output of PostgreSQL, such as `infinity`, stays as it is. */
 function sqlTimestamp(text: string): string {
   const at = parseTimestamp(text)
   return at ? printTimestamp(at, ' ') : text

@@ -11,7 +11,7 @@ async function* numbers(made: number[]): AsyncGenerator<string> {
   }
 }
 
-test('nothing more is made for a client that does not read, and in the end it loses its connection', async () => {
+test('a stream produces nothing more for a client that does not read, and finally closes its connection', async () => {
   const clock = new ManualClock()
   const made: number[] = []
   const client = new Writable({ highWaterMark: 3, write: () => {} })
@@ -23,7 +23,7 @@ test('nothing more is made for a client that does not read, and in the end it lo
   assert.deepEqual([made, client.destroyed], [[0, 1, 2], true])
 })
 
-test('who reads gets everything, and a source that fails ends the connection', async () => {
+test('a client that reads gets everything, and a source that fails ends the connection', async () => {
   const taken: string[] = []
   const client = new Writable({
     highWaterMark: 1,

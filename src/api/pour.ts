@@ -2,12 +2,12 @@ import type { Writable } from 'node:stream'
 import { later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
-/** Who has not read for so long loses the connection. */
+/** A client that has not read for this long loses its connection. */
 const UNREAD_MAX_MS = 30_000
 
 /**
- * Writes what comes, and asks for more only when the client has read. Ends with the source, or with a client that is gone or has
- * read nothing for long. Never fails.
+ * Streams the source to the client with backpressure. It ends with the source, or when the client is gone or has long read nothing. It never
+ * rejects.
  */
 export async function pour(source: AsyncIterable<string>, response: Writable, clock: Clock): Promise<void> {
   const gone = new AbortController()

@@ -2,7 +2,7 @@ import { STATUS_CODES } from 'node:http'
 import { type HeaderSettings, headerList } from './headers.ts'
 import type { ApiResponse } from './response.ts'
 
-/** An answer as it goes over the wire, for connections that the HTTP library does not answer on. */
+/** Serializes an answer for a connection on which the HTTP library does not answer. */
 export function printAnswer(
   answer: ApiResponse,
   settings: HeaderSettings,

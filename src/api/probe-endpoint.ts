@@ -1,7 +1,7 @@
 import type { Handler } from './call.ts'
 import { jsonText, text } from './response.ts'
 
-/** `GET /probe?of=`: a primary that suspects a stall asks for a second opinion. */
+/** With `GET /probe?of=`, a primary that suspects a stall asks for a second opinion. */
 export const probe: Handler = async ({ query }, { control }) => {
   const question = query.get('of')
   if (question !== 'leader' && question !== 'candidate') return text(400, 'of: expected leader or candidate')

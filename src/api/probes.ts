@@ -5,7 +5,7 @@ import type { MemberStatus } from '../ports/control.ts'
 import { type Picture, receivedLocation } from './picture.ts'
 import type { Target } from './request.ts'
 
-/** Whether the loop runs as it should: asked by kubelets and by a member that starts under the same name (spec rest-api.md 6.4). */
+/** Tells whether the HA loop runs on time. Kubelets ask this, and so does a member that starts under the same name (spec rest-api.md 6.4). */
 export function isLive(status: MemberStatus, now: Instant): boolean {
   const { settings, role, nextRunAt } = status
   const alive = status.postmasterAlive ?? status.state === 'running'
@@ -17,7 +17,7 @@ export type Readiness = { readonly ready: true } | { readonly ready: false; read
 
 const READY: Readiness = { ready: true }
 
-/** Whether clients may be sent here (spec rest-api.md 6.5). Where it holds the lock, nothing else is asked. */
+/** Tells whether clients may be sent to this member (spec rest-api.md 6.5). The holder of the lock is always ready. */
 export function readiness(picture: Picture, query: Target['query']): Readiness {
   const { status, observation } = picture
   if (status.holdsLock) return READY

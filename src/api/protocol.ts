@@ -9,21 +9,21 @@ import { printAnswer } from './print-answer.ts'
 import { type ApiResponse, errorPage, unsupportedMethod } from './response.ts'
 import type { TlsMaterial } from './tls-material.ts'
 
-/** Longer than the pools of usual clients keep a connection, so that the client is the one that closes it. */
+/** This is longer than the usual clients' pools keep a connection, so that the client is the one that closes it. */
 const KEEP_ALIVE_MS = 75_000
-/** For the whole request to arrive, its body included; what the handler then takes is its own business. */
+/** The whole request, including its body, has to arrive in this time. The handler's own time does not count. */
 const REQUEST_LIMIT_MS = 10_000
 const HANDSHAKE_LIMIT_MS = 10_000
 const CHECK_EVERY_MS = 5_000
 const HEAD_BYTES_MAX = 128 * 1024
 
-/** HTTP over plain or encrypted connections that somebody else accepts: listening and speaking can be swapped apart. */
+/** Speaks HTTP or HTTPS on connections that the listener accepts, so that a reload can replace either one without the other. */
 export interface Protocol {
   readonly fingerprint: string
   take(socket: Socket): void
-  /** Takes no more requests on connections that are open; those under way are answered. */
+  /** Takes no more requests on open connections. Those under way are still answered. */
   retire(): void
-  /** Ends all connections, whatever goes on in them. */
+  /** Closes all connections, even busy ones. */
   destroy(): void
 }
 
@@ -42,19 +42,19 @@ export function createProtocol(material: TlsMaterial | null, service: AnyService
   const server = material
     ? https.createServer({ ...options, ...material.options, handshakeTimeout: HANDSHAKE_LIMIT_MS }, onRequest)
     : http.createServer(options, onRequest)
-  // One more than is served, so that a request with too many headers is refused rather than cut.
+  // This is above the limit for a request, so that one with too many headers is refused rather than truncated.
   server.maxHeadersCount = 200
   server.on('clientError', (error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket) =>
     refuse(error, socket as Socket, service),
   )
   server.on(material ? 'secureConnection' : 'connection', refuseFloods)
   if (material) watchHandshakes(server as https.Server, material, service)
-  // The server never listens itself; this is what starts its checks for requests that do not come to an end.
+  // This server never listens itself, so the event is needed to start its checks for request timeouts.
   server.emit('listening')
   return {
     fingerprint: material?.fingerprint ?? 'plain',
     take: (socket) => {
-      // Half a TLS connection has no use, and would never be closed.
+      // A half-open TLS connection is useless, and would never be closed.
       if (material) socket.allowHalfOpen = false
       server.emit('connection', socket)
     },
@@ -75,7 +75,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
     log.debug(`TLS handshake with ${clientAddress(socket.remoteAddress)} failed: ${error.message}`),
   )
   if (verifyClient !== 'optional') return
-  // The library lets a bad certificate pass where none is needed (spec rest-api.md 4.1).
+  // With an optional client certificate the library accepts an invalid one, so this refuses it (spec rest-api.md 4.1).
   server.prependListener('secureConnection', (socket: TLSSocket) => {
     if (!presented(socket) || socket.authorized) return
     log.debug(
@@ -85,7 +85,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
   })
 }
 
-/** Answers what is not HTTP as well as it can be answered, and hangs up. */
+/** Answers a malformed request with the most fitting error page, and closes the connection. */
 function refuse(error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket: Socket, service: AnyService): void {
   service.log.debug(`Bad request from ${clientAddress(socket.remoteAddress)}: ${error.message}`)
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: http.ServerResponse | null }

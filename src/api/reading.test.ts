@@ -37,7 +37,7 @@ describe('2.3 routing', () => {
       '|',
     )
   for (const line of UNSUPPORTED)
-    test(`${line} is 501 with the words that the tool looks for`, async () => {
+    test(`${line} is 501 with the words that patronictl looks for`, async () => {
       const answer = await ask(line)
       assert.equal(answer.status, 501)
       assert.equal(answer.reason, `Unsupported method ('${line.split(' ')[0]}')`)
@@ -52,7 +52,7 @@ describe('2.3 routing', () => {
 })
 
 describe('6 health checks', () => {
-  test('GET brings the document, HEAD and OPTIONS the code alone', async () => {
+  test('GET returns the status document, while HEAD and OPTIONS return only the code', async () => {
     const answer = await ask('GET /primary')
     assert.deepEqual([answer.status, answer.shape], [200, 'json'])
     assert.equal(JSON.parse(answer.body).xlog.location, 91750832)
@@ -96,14 +96,14 @@ describe('6.4, 6.5 probes', () => {
         assert.deepEqual(await ask(`${method} /${probe}`), { status: 200, shape: 'bare', body: '' })
     })
 
-  test('why a member is not ready is said in the log', async () => {
+  test('the log says why a member is not ready', async () => {
     const log = keptLog()
     const agent = fakeAgent(replicaStatus({ state: 'starting' }))
     assert.equal((await ask('GET /readiness', undefined, { agent, log })).status, 503)
     assert.deepEqual(log.lines, ['DEBUG: /readiness answers 503: PostgreSQL is not running'])
   })
 
-  test('a late loop is not alive', async () => {
+  test('a member whose loop is late is not alive', async () => {
     const clock = new ManualClock()
     await clock.advance(30_000)
     assert.equal((await ask('GET /liveness', undefined, { clock })).status, 503)
@@ -128,7 +128,7 @@ describe('7.1 GET /patroni', () => {
     assert.deepEqual([document.state, document.xlog], ['unknown', undefined])
   })
 
-  test('shows the state after the look, not before', async () => {
+  test('shows the state after the query, not before it', async () => {
     const agent = fakeAgent()
     agent.look = async () => {
       agent.current = statusOf({ state: 'stopping' })
@@ -139,7 +139,7 @@ describe('7.1 GET /patroni', () => {
 })
 
 describe('7 other reads', () => {
-  test('7.2 /cluster reads the store anew, its settings included', async () => {
+  test('7.2 /cluster reads the DCS anew, including its settings', async () => {
     const agent = fakeAgent()
     agent.read = async () => viewOf({ ...HEALTHY_KEYS, config: { pause: true } })
     const answer = await ask('GET /cluster', undefined, { agent })
@@ -169,7 +169,7 @@ describe('7 other reads', () => {
       assert.equal((await ask('GET /config', undefined, { status: statusOf({ view: viewOf(keys) }) })).status, 502)
   })
 
-  test('7.3, 7.4 without a view the store is read', async () => {
+  test('7.3, 7.4 without a cached view the DCS is read', async () => {
     for (const path of ['/history', '/config']) {
       const agent = fakeAgent(statusOf({ view: null }))
       agent.read = async () => viewOf(HEALTHY_KEYS)
@@ -177,12 +177,12 @@ describe('7 other reads', () => {
     }
   })
 
-  test('21.8 a store that does not answer is told, not hidden behind a closed connection', async () => {
+  test('21.8 a DCS that does not answer gives 503 and no closed connection', async () => {
     for (const path of ['/cluster', '/history', '/config'])
       assert.equal(shown(await ask(`GET ${path}`, undefined, { agent: awayAgent() })), '503 DCS is not accessible')
   })
 
-  test('7.5 /failsafe is what was last seen', async () => {
+  test('7.5 /failsafe is the topology that was last seen', async () => {
     const view = viewOf({ failsafe: { n1: 'http://a', n2: 'http://b' } })
     assert.equal(
       (await ask('GET /failsafe', undefined, { status: statusOf({ view }) })).body,
@@ -210,7 +210,7 @@ describe('7 other reads', () => {
   })
 })
 
-test('a paused cluster without a store is judged by what the server says', async () => {
+test('a paused cluster without a DCS is judged by what the server says', async () => {
   const status = statusOf({ view: null, settings: settingsFrom({ pause: true }), holdsLock: false })
   assert.equal((await ask('GET /primary', undefined, { status })).status, 200)
 })

@@ -10,12 +10,12 @@ import { isLive, readiness } from './probes.ts'
 import type { ApiRequest } from './request.ts'
 import { type ApiResponse, bare, errorPage, json, jsonText, storeUnavailable, text } from './response.ts'
 
-/** As long as the server's own limit for a statement: who checks a replica would rather wait than be told "unknown". */
+/** This equals the statement's timeout, because a client that checks a replica would rather wait than be told "unknown". */
 const PATIENCE_MS = 2_000
-/** A check that the lock decides shows what is known of the server, and does not wait for more. */
+/** A check that the lock decides waits only briefly for the server's details. */
 const PATIENCE_FOR_DETAILS_MS = 200
 
-/** Health checks, and every path that has no handler of its own (spec rest-api.md 6). */
+/** Serves health checks, and every path that has no handler of its own (spec rest-api.md 6). */
 export const healthCheck: ReadingHandler = (request, call) => {
   const { status, observer } = call
   if (isDecidedByLock(request, status)) {
@@ -32,12 +32,12 @@ function healthAnswer(request: ApiRequest, { status, statusText }: ReadingCall, 
   return request.method === 'GET' ? jsonText(code, statusText.of(status, look)) : bare(code)
 }
 
-/** No detour over the event loop where the answer is at hand. */
+/** Answers synchronously if the observation is at hand, which saves a turn of the event loop. */
 function whenSeen(look: Look | Promise<Look>, answer: (look: Look) => ApiResponse): ApiResponse | Promise<ApiResponse> {
   return look instanceof Promise ? look.then(answer) : answer(look)
 }
 
-/** `GET /patroni`: never from a shared look, for peers decide about the leadership by it. */
+/** `GET /patroni` never uses a shared observation, because peers decide elections by it. */
 export const status: ReadingHandler = async (_request, call) => {
   const look = await call.observer.fresh(call.status)
   return jsonText(200, call.statusText.of(call.control.status(), look))
@@ -84,13 +84,13 @@ export const ready: ReadingHandler = (request, { status, observer, log }) => {
   })
 }
 
-/** `GET /failsafe`: kept in memory while the store is away. */
+/** `GET /failsafe` answers from memory, so it also works while the DCS is down. */
 export const failsafe: ReadingHandler = (_request, { status }) => {
   const topology = failsafeTopology(status) ?? null
   return isObject(topology) ? json(200, topology) : errorPage(502)
 }
 
-/** `GET /openapi.yaml`: this API for machines. */
+/** `GET /openapi.yaml` returns the description of this API. */
 export const description: ReadingHandler = async (_request, call) => {
   const document = await call.openApi()
   return document === null

@@ -40,7 +40,7 @@ describe('2.2 request targets', () => {
       assert.deepEqual([parsed.path, parsed.segment, Object.fromEntries(parsed.query)], [path, segment, query ?? {}])
     })
 
-  test('no target makes it fail', () => {
+  test('no request target makes the parser throw', () => {
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.webUrl(), fc.stringMatching(/^[/?&=%+a-f0-9]*$/)), (target) => {
         const { path, segment } = parseTarget(target)
@@ -87,7 +87,7 @@ describe('2.5 bodies', () => {
       }
     })
 
-  test('a hostile key is a key like any other', () => {
+  test('__proto__ is an ordinary key', () => {
     const parsed = parseBody(bytes('{"__proto__": {"x": 1}}'), 'required')
     assert.ok(parsed.kind === 'object')
     assert.deepEqual(Object.keys(parsed.object), ['__proto__'])

@@ -1,16 +1,16 @@
-/** A request as handlers see it: parsed, with no socket behind it. */
+/** Handlers get a request in this parsed form, without its socket. */
 export interface ApiRequest {
   readonly method: string
-  /** Not percent-decoded; always begins with one slash. */
+  /** The path is not percent-decoded, and always begins with one slash. */
   readonly path: string
-  /** The first component of the path; empty for `/`. It alone decides about the handler (spec rest-api.md 2.3). */
+  /** The first component of the path, which is empty for `/`. It alone selects the handler (spec rest-api.md 2.3). */
   readonly segment: string
-  /** Decoded parameters; of a repeated one the first, and none that are empty. */
+  /** The parameters are decoded. Empty ones are dropped, and of repeated ones the first counts. */
   readonly query: ReadonlyMap<string, string>
   readonly body: RequestBody
 }
 
-/** What came after the head. `none`: neither a length nor chunks were announced. */
+/** `none` means that the request had neither a Content-Length nor chunks. */
 export type RequestBody =
   | { readonly kind: 'none' }
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array }
@@ -22,12 +22,12 @@ export type Target = Pick<ApiRequest, 'path' | 'segment' | 'query'>
 
 const NO_QUERY: ReadonlyMap<string, string> = new Map()
 
-/** Checks ask for the same few targets again and again. */
+/** Parsed targets are cached, because health checks ask for the same few again and again. */
 const KEPT_TARGETS_MAX = 100
 const KEPT_LENGTH_MAX = 200
 const kept = new Map<string, Target>()
 
-/** As `parseTarget`, remembering what was asked for lately. */
+/** Works like `parseTarget`, with a cache of recent targets. */
 export function knownTarget(target: string): Target {
   const known = kept.get(target)
   if (known) return known
@@ -40,8 +40,8 @@ export function knownTarget(target: string): Target {
 }
 
 /**
- * Splits the target of a request line: absolute forms lose scheme and authority, leading slashes collapse to one, the
- * query is cut at `&` only (spec rest-api.md 2.2).
+ * Splits the target of a request line. An absolute form loses its scheme and authority, leading slashes collapse to one, and only `&`
+ * separates parameters (spec rest-api.md 2.2).
  */
 export function parseTarget(target: string): Target {
   const local = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i.test(target) ? target.replace(/^[^:]*:\/\/[^/?#]*/, '') : target
@@ -69,7 +69,7 @@ function parseQuery(text: string): ReadonlyMap<string, string> {
   return query
 }
 
-/** Percent- and plus-decoding; bytes that are not UTF-8 become replacement characters instead of an error. */
+/** Decodes percent escapes and `+`. Bytes that are not UTF-8 become replacement characters instead of an error. */
 function decode(text: string): string {
   const spaced = text.replaceAll('+', ' ')
   if (!spaced.includes('%')) return spaced

@@ -1,17 +1,17 @@
 import type { Json } from '../cluster/text/json.ts'
 import { spacedJson } from './spaced-json.ts'
 
-/** An answer before it meets a socket. What else a shape carries is added by the server: see `headers.ts`. */
+/** A handler's answer. The server adds the headers of its shape, as `headers.ts` shows. */
 export type ApiResponse = {
   readonly status: number
   /** `bare` answers carry no headers; `page` answers carry no configured ones and end the connection (spec rest-api.md 2.4). */
   readonly shape: 'bare' | 'text' | 'json' | 'metrics' | 'page' | 'yaml' | 'dashboard' | 'lines'
   readonly body: string | Buffer
-  /** Of `lines`: what follows the body bit by bit. Asked for only as fast as the client reads. */
+  /** With the shape `lines`, this follows the body piece by piece. It is read only as fast as the client reads. */
   readonly more?: AsyncIterable<string>
-  /** Headers of this answer alone. */
+  /** Only this answer has these headers. */
   readonly headers?: readonly (readonly [name: string, value: string])[]
-  /** Reason phrase where it is not the usual one of the status. */
+  /** The reason phrase, if it is not the usual one for the status. */
   readonly reason?: string
 }
 
@@ -27,12 +27,12 @@ export function json(status: number, document: Json): ApiResponse {
   return jsonText(status, spacedJson(document))
 }
 
-/** As `json`, for a document that is serialized already. */
+/** Works like `json` for a document that is serialized already. */
 export function jsonText(status: number, body: string): ApiResponse {
   return { status, shape: 'json', body }
 }
 
-/** The store could not be read in time. Clients see a clear answer instead of a closed connection (spec rest-api.md 21.8). */
+/** The DCS could not be read in time. Clients get a clear answer instead of a closed connection (spec rest-api.md 21.8). */
 export function storeUnavailable(): ApiResponse {
   return text(503, 'DCS is not accessible')
 }
@@ -52,7 +52,7 @@ const PAGES: Readonly<Record<number, readonly [reason: string, explanation: stri
   505: ['HTTP Version Not Supported', 'Cannot fulfil this request with this version of HTTP'],
 }
 
-/** An HTML page of the known shape. `message` stands for the reason phrase in page and status line. */
+/** Builds an HTML error page in the form that Patroni's clients know. `message` replaces the reason phrase in the page and the status line. */
 export function errorPage(status: number, message?: string): ApiResponse {
   const [reason, explanation] = PAGES[status] ?? ['Error', 'The request failed']
   const shown = escapeHtml(message ?? reason)
@@ -73,7 +73,7 @@ export function errorPage(status: number, message?: string): ApiResponse {
   return { status, shape: 'page', body, reason: message ?? reason }
 }
 
-/** Clients tell by the words in this page that a path or method is not known (spec rest-api.md 2.3, 14.3). */
+/** Clients recognize an unknown path or method by the words in this page (spec rest-api.md 2.3, 14.3). */
 export function unsupportedMethod(method: string): ApiResponse {
   return errorPage(501, `Unsupported method ('${method}')`)
 }

@@ -39,14 +39,14 @@ const files = (verifyClient: RestapiConfig['verifyClient'] = 'none', more: Parti
   ...more,
 })
 
-/** The code, or `refused` when there is no answer at all. */
+/** Returns the status code, or `refused` if there is no answer at all. */
 async function code(port: number, line: string, tls: ConnectionOptions): Promise<number | 'refused'> {
   const answer = await exchange(port, line, { tls }).catch(() => null)
   return answer?.status || 'refused'
 }
 
 describe('4.1 TLS', () => {
-  test('the chain of the file is served, with https headers over http headers', () =>
+  test('the certificate chain is served, and https_extra_headers override http_extra_headers', () =>
     withServer(
       files('none', { httpExtraHeaders: { 'X-A': 'http', 'X-B': 'b' }, httpsExtraHeaders: { 'X-A': 'https' } }),
       async ({ port }) => {
@@ -56,7 +56,7 @@ describe('4.1 TLS', () => {
       },
     ))
 
-  test('certificate and key may stand in one file', () =>
+  test('the certificate and the key may be in one file', () =>
     withServer({ certfile: made.combined(server, 'server') }, async ({ port }) => {
       assert.equal(await code(port, 'HEAD /', trusting()), 200)
     }))
@@ -76,7 +76,7 @@ describe('4.1 TLS', () => {
       assert.equal(await code(port, 'HEAD /', trusting(other)), 'refused')
     }))
 
-  test('a self-signed certificate may be certificate, authority and client in one', () => {
+  test('one self-signed certificate may serve as server certificate, CA and client certificate', () => {
     const own = made.selfSigned('own')
     const config = {
       certfile: own.certfile,
@@ -90,7 +90,7 @@ describe('4.1 TLS', () => {
     })
   })
 
-  test('clients that speak no TLS, or stop in the middle of it, harm nobody', () =>
+  test('clients that speak no TLS, or stop in the middle of the handshake, do not disturb others', () =>
     withServer(files(), async ({ port, log }) => {
       await send(port, 'GET / HTTP/1.1\r\n\r\n').catch(() => '')
       const half = connectPlain(port, '127.0.0.1')
@@ -122,7 +122,7 @@ describe('4.1 TLS', () => {
     ['unknown ciphers', () => files('none', { ciphers: 'NONSENSE' }), /cipher/i],
   ]
   for (const [title, config, reason] of BAD)
-    test(`${title}: a clear reason, and the port stays free`, async () => {
+    test(`${title}: the start fails with a clear reason`, async () => {
       const control = fakeAgent()
       const failing = new RestServer(
         { control, clock: realClock, log: keptLog(), openApiFile: null },
@@ -171,13 +171,13 @@ describe('4 verify_client', () => {
             )
           }))
 
-  test('without a cafile no client certificate is good, not even that of a public authority', () =>
+  test('without a cafile no client certificate is accepted, not even one of a public CA', () =>
     withServer(files('required', { cafile: null }), async ({ port }) => {
       assert.equal(await code(port, 'HEAD /', as(client)), 'refused')
     }))
 
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const)
-    test(`${maxVersion}: a session that is taken up again brings no certificate with it that was never shown`, () =>
+    test(`${maxVersion}: a resumed session without a client certificate does not count as having one`, () =>
       withServer(files('optional'), async ({ port }) => {
         const session = await sessionOf(port, { ...anonymous(), maxVersion })
         const again = { ...anonymous(), maxVersion, ...(session ? { session } : {}) }
@@ -185,7 +185,7 @@ describe('4 verify_client', () => {
       }))
 })
 
-/** The last session that the server offered for later. */
+/** Returns the last session ticket that the server has offered. */
 function sessionOf(port: number, options: ConnectionOptions): Promise<Buffer | undefined> {
   const socket: TLSSocket = connect({ port, host: '127.0.0.1', ...options })
   let session: Buffer | undefined
@@ -205,7 +205,7 @@ describe('3 reload of certificates', () => {
     return serialNumber
   }
 
-  test('21.16 new content under the same names is served from the next connection on; open ones end well', () => {
+  test('21.16 new content in the same files is served from the next connection on, and open connections end cleanly', () => {
     const first = made.signed('rotating')
     const config = { certfile: first.certfile, keyfile: first.keyfile }
     return withServer(config, async ({ server: rest, port }) => {
@@ -258,7 +258,7 @@ describe('3 reload of certificates', () => {
     })
   })
 
-  test('from plain to TLS and back on the same port', () =>
+  test('a reload switches from plain HTTP to TLS and back on the same port', () =>
     withServer({}, async ({ server: rest, port }) => {
       await rest.reload(restConfig(files()))
       assert.equal(await code(port, 'HEAD /', trusting()), 200)

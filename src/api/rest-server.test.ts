@@ -12,7 +12,7 @@ const names = (headers: readonly (readonly [string, string])[]) => headers.map((
 const DATE = /^\w{3}, \d{2} \w{3} \d{4} \d{2}:\d{2}:\d{2} GMT$/
 
 describe('2.4 shapes on the wire', () => {
-  test('JSON: headers in order, extra headers after them', () =>
+  test('a JSON answer has its headers in order, and the extra headers after them', () =>
     withServer(
       { httpExtraHeaders: { 'X-Frame-Options': 'DENY' }, httpsExtraHeaders: { 'X-Tls': '1' } },
       async ({ port }) => {
@@ -34,7 +34,7 @@ describe('2.4 shapes on the wire', () => {
       },
     ))
 
-  test('extra headers are appended, not substituted; ones that HTTP forbids are left out with a word in the log', () =>
+  test('extra headers are appended and replace none, and invalid ones are logged and left out', () =>
     withServer({ httpExtraHeaders: { 'Content-Type': 'x/y', 'Bad Name': 'v', Bad: 'a\nb' } }, async ({ port, log }) => {
       const { headers } = await exchange(port, 'GET /primary')
       const types = headers.filter(([name]) => name === 'Content-Type').map(([, value]) => value)
@@ -42,7 +42,7 @@ describe('2.4 shapes on the wire', () => {
       assert.equal(log.lines.filter((line) => line.startsWith('ERROR: Header "')).length >= 2, true)
     }))
 
-  test('text', () =>
+  test('a text answer is text/html and has the extra headers', () =>
     withServer({ httpExtraHeaders: { 'X-A': 'b' } }, async ({ port }) => {
       const { status, headers, body } = await exchange(port, 'POST /reload', { headers: ['Content-Length: 0'] })
       assert.deepEqual([status, body], [202, 'reload scheduled'])
@@ -50,14 +50,14 @@ describe('2.4 shapes on the wire', () => {
       assert.equal(Object.fromEntries(headers)['Content-Type'], 'text/html')
     }))
 
-  test('metrics', () =>
+  test('metrics are text/plain and end with a line break', () =>
     withServer({}, async ({ port }) => {
       const { headers, body } = await exchange(port, 'GET /metrics')
       assert.equal(Object.fromEntries(headers)['Content-Type'], 'text/plain')
       assert.ok(body.endsWith('\n'))
     }))
 
-  test('bare answers carry nothing about us', () =>
+  test('bare answers have no headers that describe the server', () =>
     withServer({ httpExtraHeaders: { 'X-A': 'b' } }, async ({ port }) => {
       for (const line of [
         'HEAD /primary',
@@ -146,7 +146,7 @@ describe('2.2 keep-alive', () => {
       agent.destroy()
     }))
 
-  test('requests in a row without waiting are answered in order', () =>
+  test('pipelined requests are answered in order', () =>
     withServer({}, async ({ port }) => {
       const text = ['/primary', '/patroni', '/metrics', '/replica'].map(
         (path) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`,
@@ -159,7 +159,7 @@ describe('2.2 keep-alive', () => {
     }))
 })
 
-test('who changes something is noted by name and address, who only looks or is turned away is not', () =>
+test('a request that changes something is journalled with its user and address, but a read or a refused one is not', () =>
   withServer({ authentication: { username: 'admin', password: 'b' } }, async ({ port, agent }) => {
     const noted: unknown[] = []
     agent.noteRequest = (request) => noted.push(request)
@@ -222,7 +222,7 @@ describe('2.2 and 2.5 what clients send', () => {
       assert.deepEqual(agent.asked, [['restart', { role: 'replica' }]])
     }))
 
-  test('a chunked body without end is cut off at the limit', () =>
+  test('an endless chunked body is cut off at the limit', () =>
     withServer({}, async ({ port }) => {
       const chunk = `10000\r\n${'x'.repeat(65_536)}\r\n`
       const socket = connect(port, '127.0.0.1')
@@ -244,7 +244,7 @@ describe('2.2 and 2.5 what clients send', () => {
       assert.deepEqual(agent.asked, [['restart', { role: 'replica' }]])
     }))
 
-  test('a client that leaves in the middle of its body has asked for nothing', () =>
+  test('a client that leaves in the middle of its body causes no action', () =>
     withServer({}, async ({ port, agent }) => {
       const socket = connect(port, '127.0.0.1')
       socket.write('POST /restart HTTP/1.1\r\nContent-Length: 100\r\n\r\n{"role"')
@@ -255,15 +255,15 @@ describe('2.2 and 2.5 what clients send', () => {
       assert.equal((await exchange(port, 'HEAD /')).status, 200)
     }))
 
-  test('a body with a read is ignored, and the connection stays usable', () =>
+  test('the body of a GET is ignored, and the connection stays usable', () =>
     withServer({}, async ({ port }) => {
       const text = 'GET /primary HTTP/1.1\r\nContent-Length: 5\r\n\r\nhelloHEAD / HTTP/1.1\r\nConnection: close\r\n\r\n'
       assert.match(await send(port, text), /^HTTP\/1\.1 200/)
     }))
 
   test(
-    '21.14 a request that does not come to an end is cut off, and others are served meanwhile',
-    // With Node's own limits, 60 s for the head and 300 s for the body, it cannot pass.
+    '21.14 a request that never completes is cut off, and others are served meanwhile',
+    // This test would time out with Node's default limits, which are 60 s for the head and 300 s for the body.
     { timeout: 55_000 },
     () =>
       withServer({}, async ({ port }) => {
@@ -278,7 +278,7 @@ describe('2.2 and 2.5 what clients send', () => {
 
   test('clients that come all at once are all accepted at once', { timeout: 120_000 }, () =>
     withServer({}, async ({ port }) => {
-      // While this process is blocked it accepts nothing: a connection that the backlog does not hold is never made.
+      // While this process is blocked it accepts nothing, so only connections that fit into the backlog succeed.
       const script = `let left = 100
         for (let i = 0; i < 100; i += 1) require('node:net').connect(${port}, '127.0.0.1', () => --left || process.exit(0))`
       assert.equal(spawnSync(process.execPath, ['-e', script], { timeout: 60_000 }).status, 0)
@@ -305,7 +305,7 @@ describe('2.2 and 2.5 what clients send', () => {
   )
 })
 
-describe('a fault of ours', () => {
+describe('an exception in a handler', () => {
   test('is a 500, is in the log, and does not stop the server', () => {
     const agent = fakeAgent()
     agent.answers.deleteScheduledRestart = () => Promise.reject(new Error('a bug'))
@@ -333,7 +333,7 @@ describe('a fault of ours', () => {
 describe('4 access control on the wire', () => {
   const authentication = { username: 'admin', password: 'secret' }
   const right = `Authorization: Basic ${Buffer.from('admin:secret').toString('base64')}`
-  test('unsafe requests need the password, safe ones do not', () =>
+  test('requests that change something need the password, and reads do not', () =>
     withServer({ authentication }, async ({ port, agent, log }) => {
       for (const line of ['GET /config', 'GET /patroni', 'HEAD /', 'OPTIONS /replica', 'GET /cluster'])
         assert.notEqual((await exchange(port, line)).status, 401, line)
@@ -357,7 +357,7 @@ describe('4 access control on the wire', () => {
       )
     }))
 
-  test('an unknown operation is 501 before anybody asks for a password', () =>
+  test('an unknown operation is 501, without a request for a password', () =>
     withServer({ authentication }, async ({ port }) => {
       assert.equal((await exchange(port, 'DELETE /config')).status, 501)
     }))
@@ -422,7 +422,7 @@ describe('2.1 listening', () => {
       assert.equal(started.kind, 'listening')
     })
 
-  test('a port that is taken is named', async () => {
+  test('the error names a port that is taken', async () => {
     const other = createServer().listen(0, '127.0.0.1')
     await new Promise((resolve) => other.once('listening', resolve))
     const { port } = other.address() as { port: number }
@@ -434,7 +434,7 @@ describe('2.1 listening', () => {
     assert.match(started.reason, /EADDRINUSE/)
   })
 
-  test('a host that does not exist is named; all interfaces are called *', async () => {
+  test('the error names a host that does not exist, and calls all interfaces *', async () => {
     const gone = await outcome('no-such-host.invalid:0')
     assert.ok(gone.kind === 'failed')
     assert.match(gone.reason, /cannot listen on no-such-host\.invalid:0 \(/)
@@ -448,7 +448,7 @@ describe('2.1 listening', () => {
 })
 
 describe('3 reload', () => {
-  test('what needs no new socket is in force at once, on open connections too', () =>
+  test('settings that need no new socket apply at once, also on open connections', () =>
     withServer({}, async ({ server, port }) => {
       const socket = connect(port, '127.0.0.1')
       const answers = readToEnd(socket)
@@ -473,7 +473,7 @@ describe('3 reload', () => {
       await assert.rejects(exchange(port, 'HEAD /'), /ECONNREFUSED/)
     }))
 
-  test('from one interface to all of them on the same port', () =>
+  test('listen can change from one interface to all, and back, on the same port', () =>
     withServer({}, async ({ server, port }) => {
       assert.equal((await server.reload(restConfig({ listen: `*:${port}` }))).kind, 'listening')
       assert.equal((await exchange(port, 'HEAD /')).status, 200)
@@ -481,7 +481,7 @@ describe('3 reload', () => {
       assert.equal((await exchange(port, 'HEAD /')).status, 200)
     }))
 
-  test('21.15 an address that cannot be had changes nothing', () =>
+  test('21.15 an address that cannot be bound changes nothing', () =>
     withServer({}, async ({ server, port }) => {
       const other = createServer().listen(0, '127.0.0.1')
       await new Promise((resolve) => other.once('listening', resolve))
@@ -541,7 +541,9 @@ describe('stop', () => {
     )
   })
 
-  test('who waits for a switchover is answered, who does not end in time is cut off', { timeout: 60_000 }, (t) => {
+  test('a client that waits for a switchover is answered, and a request that does not end in time is cut off', {
+    timeout: 60_000,
+  }, (t) => {
     const agent = fakeAgent()
     agent.read = async () => viewOf({ ...HEALTHY_KEYS, failover: { leader: 'n1' } })
     const written = t.mock.method(agent.dcs, 'writeFailover').mock
@@ -573,7 +575,7 @@ describe('stop', () => {
   })
 })
 
-test('the server of an ending agent tells its status, and takes no order and no health check', async () => {
+test('the server of an ending agent reports its status, and serves neither actions nor health checks', async () => {
   const server = new RestServer({ control: fakeAgent(), clock: realClock, log: keptLog() }, restConfig())
   const started = await server.startForStatusOnly()
   assert.ok(started.kind === 'listening')

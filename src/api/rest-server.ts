@@ -24,27 +24,27 @@ import type { WaitingAgent } from './waiting.ts'
 
 export type StartOutcome =
   | { readonly kind: 'listening'; readonly address: string; readonly port: number }
-  /** The text is meant for the operator. Whatever served before serves on. */
+  /** The reason is meant for the DBA. The previous configuration stays in service. */
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface RestServerParts {
   readonly control: AgentControl | WaitingAgent | ReadOnlySite
   readonly clock: Clock
   readonly log: Log
-  /** The file that `GET /openapi.yaml` serves; `null`: none. Where absent, the one that is installed with the program. */
+  /** `GET /openapi.yaml` serves this file, or none with `null`. The default is the one that is installed with the program. */
   readonly openApiFile?: string | null
-  /** The page of `GET /dashboard`, likewise. */
+  /** `GET /dashboard` serves this file, with the same rules. */
   readonly pageFile?: string | null
-  /** How host names in the allowlist become addresses; the system's way where absent. */
+  /** This resolves the host names in the allowlist. The default is the system's resolver. */
   readonly names?: Names
 }
 
-/** The REST server of one member: spec rest-api.md. It reads state, hands requests to the agent and decides nothing. */
+/** The REST server of one member (spec rest-api.md). It reads state, hands requests to the agent and decides nothing. */
 export class RestServer {
   readonly #service: AnyService
   #protocol: Protocol | null = null
   #listener: Server | null = null
-  /** What is bound, as configured. */
+  /** The value of `restapi.listen` that is currently bound. */
   #bound = ''
 
   constructor(parts: RestServerParts, config: RestapiConfig) {
@@ -78,20 +78,22 @@ export class RestServer {
     else this.#service = 'status' in control ? serviceOf(control) : { ...transport, agent: control }
   }
 
-  /** Binds and serves. */
   start(): Promise<StartOutcome> {
     return this.#apply(this.#service.config)
   }
 
-  /** In place of `start`, for an agent that is ending: answers `GET /patroni`, and closes the connection of any other request. */
+  /**
+   * An agent that is ending calls this in place of `start`. The server then answers `GET /patroni`, and closes the connection of any other
+   * request.
+   */
   startForStatusOnly(): Promise<StartOutcome> {
     this.#service.isStatusOnly = true
     return this.start()
   }
 
   /**
-   * Takes a new configuration, and certificates whose files have changed, without losing a connection: what is new is
-   * built first and swapped in when it stands. After a failure everything is as before.
+   * Applies a new configuration and changed certificate files without losing a connection. The new parts are built first and then swapped in,
+   * so after a failure everything is as before.
    */
   reload(config: RestapiConfig): Promise<StartOutcome> {
     return this.#apply(config)
@@ -108,7 +110,7 @@ export class RestServer {
     await Promise.race([closed, clock.sleep(graceMs, grace.signal)])
     grace.done()
     this.#protocol?.destroy()
-    // Those whose handshake has not ended are known to nobody else.
+    // The HTTP server does not know the connections whose TLS handshake is unfinished, so they are closed here.
     this.#service.connections.destroy()
     await closed
   }
@@ -117,7 +119,7 @@ export class RestServer {
     const { allowlist, version, log } = this.#service
     const tls = await loadTlsMaterial(config)
     if (tls.kind === 'failed') return { kind: 'failed', reason: tls.reason }
-    // Before anybody can connect: an empty list lets everybody in.
+    // The allowlist is set before any client can connect, because an empty list admits all.
     await allowlist.configure(config.allowlist)
     const bound = await this.#bind(config)
     if (bound.kind === 'failed') {
@@ -170,7 +172,7 @@ export class RestServer {
   }
 }
 
-/** One buffer for all who ask. What could not be read is tried again. */
+/** All requests share one buffer. A failed read is tried again at the next request. */
 function readOnce(file: string | null): () => Promise<Buffer | null> {
   let content: Buffer | null = null
   return async () => {
@@ -179,12 +181,12 @@ function readOnce(file: string | null): () => Promise<Buffer | null> {
   }
 }
 
-/** `docs/openapi.yaml` of the package that the running program, `dist/matriarch.cjs`, belongs to. */
+/** Finds `docs/openapi.yaml` in the package of the running program, `dist/matriarch.cjs`. */
 function installedDescription(program: string | undefined): string | null {
   return program === undefined ? null : join(dirname(program), '..', 'docs', 'openapi.yaml')
 }
 
-/** Beside the running program. Read for each who opens it: the agent keeps no memory for it. */
+/** The page lies beside the running program. It is read for each request, so that it takes no memory in the agent. */
 function installedPage(program: string | undefined): string | null {
   return program === undefined ? null : join(dirname(program), 'dashboard.html.gz')
 }

@@ -8,9 +8,9 @@ export type RestartCheck =
   | {
       readonly kind: 'valid'
       readonly request: RestartRequest
-      /** ISO 8601; `null`: now. */
+      /** The time in ISO 8601, or `null` for an immediate restart. */
       readonly schedule: string | null
-      /** The filters as they were sent, with the schedule: what the member key shows. */
+      /** The member key shows these: the filters as they were sent, and the schedule. */
       readonly raw: JsonObject
     }
   | RestartRefusal
@@ -25,7 +25,7 @@ type Filter =
   | { readonly kind: 'read'; readonly request: RestartRequest; readonly shown: Json; readonly schedule?: string }
   | RestartRefusal
 
-/** Reads the body of `POST /restart`: keys in their order, the first one that is wrong answers (spec rest-api.md 11.1). */
+/** Reads the body of `POST /restart`. Keys are checked in their order, and the first invalid one gives the answer (spec rest-api.md 11.1). */
 export function checkRestart(body: JsonObject, nowWallMs: number): RestartCheck {
   let request: RestartRequest = {}
   let schedule: string | null = null
@@ -63,7 +63,7 @@ function readFilter(key: string, value: Json, nowWallMs: number): Filter {
         : refused('Timeout should be a positive number of seconds')
     }
     case 'restart_pending':
-      // The word is the filter; only a plain "no" takes it back (spec rest-api.md 21.3).
+      // The key's presence turns the filter on. Only a clear false turns it off (spec rest-api.md 21.3).
       return { kind: 'read', request: parseBool(value) === false ? {} : { restartPending: true }, shown: value }
     default:
       return refused(`Unknown filter for the scheduled restart: ${key}`)

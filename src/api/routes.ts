@@ -20,14 +20,14 @@ import { hotBlocks, topUp } from './warm-endpoint.ts'
 
 export interface Route<Control extends ReadingControl = AgentControl> {
   readonly handler: Handler<Control>
-  /** `null`: anybody may. Else whose addresses are let in by `allowlist_include_members` (spec rest-api.md 4). */
+  /** With `null` the route is open to all. Otherwise this says which members `allowlist_include_members` admits (spec rest-api.md 4). */
   readonly guard: 'members-of-view' | 'members-of-failsafe' | 'last-known-members' | null
   readonly readsBody: boolean
-  /** Also with the credentials of `restapi.routers`, which are good for nothing else. */
+  /** The route also accepts the credentials of `restapi.routers`, which no other route does. */
   readonly isForRouters?: true
 }
 
-/** What `matriarch observe` serves in place of `ROUTES`: these paths, and only to GET, HEAD and OPTIONS. */
+/** `matriarch observe` serves these paths in place of `ROUTES`, and only for GET, HEAD and OPTIONS. */
 export interface ReadOnlySite {
   readonly reader: ReadingControl
   readonly routes: ReadonlyMap<string, Route<ReadingControl>>
@@ -45,7 +45,7 @@ function act(handler: Handler, options: { readonly body: boolean } = { body: tru
 
 const NO_BODY = { body: false }
 
-/** Every handler, by the first component of the path (spec rest-api.md 2.3). */
+/** The key is the first component of the path (spec rest-api.md 2.3). */
 export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Route>>>>> = {
   patroni: { GET: read(status) },
   cluster: { GET: read(cluster) },
@@ -72,14 +72,14 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   reinitialize: { POST: act(reinitialize) },
   switchover: { POST: act(switchover), DELETE: act(cancelSwitchover, NO_BODY) },
   failover: { POST: act(failover) },
-  // Who asks here delays a switchover for a moment.
+  // This is guarded, because a switchover waits a moment for every router that has asked here.
   routing: {
     GET: { ...act(routing, NO_BODY), isForRouters: true },
     POST: { ...act(routingAnswer), isForRouters: true },
   },
   'routing-status': { GET: read(routingStatus) },
   citus: { POST: act(workerEvent) },
-  // The same, by another name of its sender's.
+  // Patroni also knows `/citus` under this name.
   mpp: { POST: act(workerEvent) },
   upgrade: { POST: act(followUpgrade, NO_BODY) },
   sigterm: { POST: act(sigterm, NO_BODY) },
@@ -89,9 +89,9 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
 const HEALTH_CHECK = read(healthCheck)
 
 /**
- * Who answers. Reads that have no handler of their own are health checks: an unknown path is unhealthy, never "not
- * found". HEAD and OPTIONS get the code that GET would, so that probes may use either.
- * @returns `null`: no such operation, 501
+ * Finds the handler. A read without its own handler is a health check, so an unknown path is unhealthy and never "not found". HEAD and OPTIONS
+ * get the code that GET would, so that probes may use either.
+ * @returns `null` if there is no such operation, which is a 501
  */
 export function findRoute(method: string, segment: string): Route | null {
   const entry = Object.hasOwn(ROUTES, segment) ? ROUTES[segment] : undefined

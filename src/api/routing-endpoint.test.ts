@@ -6,7 +6,7 @@ import { exchange, withServer } from './testing/wire.ts'
 
 const ANSWER = { router: 'app1', handover: 'n1-a-1', outcome: 'held', open: 0 }
 
-test('GET /routing tells a router where clients can write, as the router reads it', async () => {
+test('GET /routing tells a router where clients can write, in the form that the router parses', async () => {
   const agent = fakeAgent()
   await withServer(
     {},
@@ -20,13 +20,13 @@ test('GET /routing tells a router where clients can write, as the router reads i
   )
 })
 
-test('a router without a name, or with a strange wait, is told what was expected', () =>
+test('a router without a name, or with an invalid wait, gets 400', () =>
   withServer({}, async ({ port }) => {
     for (const query of ['', '?router=', '?router=a%20b', '?router=a&wait=-1', '?router=a&wait=51', '?router=a&wait=x'])
       assert.equal((await exchange(port, `GET /routing${query}`)).status, 400, query)
   }))
 
-test('a stranger without credentials is sent away, so that no switchover waits for it', async () => {
+test('a client without credentials is refused, so that no switchover waits for it', async () => {
   const agent = fakeAgent()
   const authentication = { username: 'router', password: 'secret' }
   await withServer(
@@ -54,7 +54,7 @@ test('GET /routing-status needs no credentials, and registers no router', async 
   assert.deepEqual(agent.asked, [])
 })
 
-test('the user of routers may ask here, and do nothing else', async () => {
+test("the routers' user may call /routing and no other guarded route", async () => {
   const authentication = { username: 'admin', password: 'strong' }
   const routers = { username: 'router', password: 'weak' }
   const authorization = `Basic ${Buffer.from('router:weak').toString('base64')}`
@@ -67,7 +67,7 @@ test('the user of routers may ask here, and do nothing else', async () => {
   })
 })
 
-test('POST /routing takes the answer to a handover; one that is over, or is none, is refused', () =>
+test('POST /routing takes the answer to a handover, and refuses one that is late or malformed', () =>
   withServer({}, async ({ port }) => {
     const cases: readonly (readonly [object, number])[] = [
       [ANSWER, 200],

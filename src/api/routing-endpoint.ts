@@ -10,12 +10,12 @@ import { parseBody } from './body.ts'
 import type { Handler } from './call.ts'
 import { type ApiResponse, errorPage, json, text } from './response.ts'
 
-/** Proxies between a router and this member end requests that are silent for longer. */
+/** The long poll is limited, because proxies between a router and this member end requests that are silent for longer. */
 const WAIT_MAX_S = 50
 
 /**
- * `GET /routing?router=…&scope=…&since=…&wait=…`: where clients can write, for `matriarch router`. Answers as soon as it is another
- * picture than `since`, after `wait` seconds at the latest. Who waits here is waited for before this primary stops.
+ * `GET /routing?router=…&scope=…&since=…&wait=…` tells `matriarch router` where clients can write. It answers as soon as the picture differs
+ * from `since`, and after `wait` seconds at the latest. Before this primary stops, it waits for every router that polls here.
  */
 export const routing: Handler = async ({ query }, { control, signal }) => {
   const router = query.get('router')
@@ -40,11 +40,11 @@ function told(control: Pick<AgentControl, 'status'>, picture: RoutingPicture): A
   return json(200, printRoutingPicture({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
 }
 
-/** `GET /routing-status`: the same picture at once, and without credentials, since no primary waits for this caller. */
+/** `GET /routing-status` returns the same picture at once. It needs no credentials, since no primary waits for this caller. */
 export const routingStatus: Handler = async (_request, { control, signal }) =>
   told(control, await control.routing.currentPicture(signal))
 
-/** `POST /routing`: what came of holding the clients of one pooler, or that they have arrived after an upgrade. */
+/** With `POST /routing` a router reports whether it holds its pooler's clients, or that they have arrived after an upgrade. */
 export const routingAnswer: Handler = (request, { control }) => {
   const body = parseBody(request.body, 'required')
   if (body.kind === 'bad') return errorPage(body.status)

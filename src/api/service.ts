@@ -10,7 +10,7 @@ import type { Observer } from './observer.ts'
 import type { StatusText } from './status-text.ts'
 import type { UnreadAnswers } from './unread.ts'
 
-/** What all requests share. The configuration is swapped as a whole at a reload. */
+/** All requests share this state. A reload replaces the configuration as a whole. */
 export interface Transport {
   readonly version: string
   readonly clock: Clock
@@ -20,15 +20,15 @@ export interface Transport {
   readonly page: () => Promise<Buffer | null>
   readonly connections: Connections
   readonly unread: UnreadAnswers
-  /** Of all bodies that are being read. */
+  /** The size of all request bodies that are being read. */
   bodyBytes: number
   config: RestapiConfig
   headers: HeaderSettings
-  /** No connection is kept any more. */
+  /** If this is set, no connection is kept alive any more. */
   isStopping: boolean
-  /** The agent is ending. Only `GET /patroni` is answered; to balancers and routers this member is gone. */
+  /** The agent is ending. Only `GET /patroni` is answered, so this member is gone for load balancers and routers. */
   isStatusOnly: boolean
-  /** Those who wait for something and must be told when the server stops. */
+  /** These requests wait for something, and are aborted when the server stops. */
   readonly waiting: Set<AbortController>
 }
 

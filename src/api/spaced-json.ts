@@ -1,6 +1,6 @@
 import { isObject, type Json } from '../cluster/text/json.ts'
 
-/** JSON as this API writes it: `, ` and `: ` between items, ASCII only (spec rest-api.md 2.4). */
+/** Serializes JSON as this API does, in ASCII and with a blank after each comma and colon (spec rest-api.md 2.4). */
 export function spacedJson(value: Json): string {
   if (Array.isArray(value)) return `[${(value as readonly Json[]).map(spacedJson).join(', ')}]`
   if (isObject(value)) {

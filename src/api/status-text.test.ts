@@ -10,7 +10,7 @@ import { HEALTHY_KEYS, primarySeen, replicaSeen, settingsFrom, statusOf, viewOf 
 
 const SEEN: Look = { kind: 'observed', observation: primarySeen() }
 
-/** Every single thing that may change about a member. */
+/** Each entry changes one field of a member's status. */
 const CHANGES: readonly Partial<MemberStatus>[] = [
   { name: 'x' },
   { scope: 'x' },
@@ -46,7 +46,7 @@ const CHANGES: readonly Partial<MemberStatus>[] = [
   { logQueue: { size: 5, lost: 1 } },
 ]
 
-test('the kept text is never another than the document as it is now', () => {
+test('the cached text always equals the current document', () => {
   const text = new StatusText()
   const looks: readonly Look[] = [SEEN, { kind: 'observed', observation: replicaSeen() }, FAILED, NOT_ASKED]
   let status = statusOf()
@@ -60,7 +60,7 @@ test('the kept text is never another than the document as it is now', () => {
   }
 })
 
-test('equal values in new objects do not make a new text', () => {
+test('equal values in new objects do not invalidate the cached text', () => {
   const text = new StatusText()
   const settings = settingsFrom({})
   let printed = 0

@@ -2,7 +2,7 @@ import type { MemberStatus } from '../ports/control.ts'
 import { type Look, statusDocument, takePicture } from './picture.ts'
 import { spacedJson } from './spaced-json.ts'
 
-/** Whether the document shows a field; the others change all the time. */
+/** Says whether the document shows a field. The others change all the time, and must not invalidate the cache. */
 const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   name: true,
   scope: true,
@@ -47,10 +47,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
 }
 const SHOWN = (Object.keys(IS_SHOWN) as (keyof MemberStatus)[]).filter((key) => IS_SHOWN[key])
 
-/**
- * The status document as text. The last one is kept: between two changes of this member thousands of checks may ask,
- * and all of them get the same bytes.
- */
+/** Caches the serialized status document, because thousands of health checks may ask between two changes of this member. */
 export class StatusText {
   #kept: { readonly status: MemberStatus; readonly look: Look; readonly text: string } | null = null
 
@@ -68,7 +65,10 @@ function isSameLook(one: Look, other: Look): boolean {
   return one.kind === other.kind
 }
 
-/** By identity first: all values are immutable. The small ones among them the agent makes anew for each who asks. */
+/**
+ * Values are immutable, so identity is enough for most. The small ones are compared by value, because the agent creates them anew for each
+ * call.
+ */
 function isSameStatus(one: MemberStatus, other: MemberStatus): boolean {
   return (
     one === other ||
@@ -84,7 +84,7 @@ const IS_SMALL: ReadonlySet<keyof MemberStatus> = new Set([
   'logQueue',
 ])
 
-/** Key order counts: it is shown. */
+/** The order of keys counts, because it shows in the text. */
 function isSame(one: unknown, other: unknown): boolean {
   if (one === other) return true
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false

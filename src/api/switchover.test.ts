@@ -9,7 +9,7 @@ import { fakeAgent, HEALTHY_KEYS, keptLog, statusOf, viewOf } from './testing/fa
 const WISH = { leader: 'n1', candidate: 'n2' }
 const PENDING = { failover: { leader: 'n1', member: 'n2' } }
 
-/** An agent whose store may be changed while somebody waits. */
+/** Fakes an agent whose DCS keys can be changed while a request waits. */
 function cluster(keys: JsonObject = {}) {
   const agent = fakeAgent()
   const store = { keys: { ...HEALTHY_KEYS, ...keys } }
@@ -50,26 +50,26 @@ describe('13.1 what is refused', () => {
       )
     })
 
-  test('in pause, as the store says it and not as it was', async () => {
+  test('a switchover without a candidate, if the DCS now says that the cluster is paused', async () => {
     const { agent } = cluster({ config: { pause: true } })
     const text = 'Switchover is possible only to a specific candidate in a paused state'
     assert.equal(shown(await ask('POST /switchover', { leader: 'n1' }, { agent })), `400 ${text}`)
   })
 
-  test('when no member can take over', async () => {
+  test('a switchover when no member can take over', async () => {
     const { agent } = cluster()
     const text = 'switchover is not possible: no good candidates have been found'
     agent.answers.switchoverObstacle = async () => text
     assert.equal(shown(await ask('POST /switchover', { leader: 'n1' }, { agent })), `412 ${text}`)
   })
 
-  test('when the key cannot be written', async () => {
+  test('a switchover whose key cannot be written', async () => {
     const { agent } = cluster()
     agent.store.writeFailover = async () => ({ kind: 'unknown', reason: 'time' })
     assert.equal(shown(await ask('POST /switchover', WISH, { agent })), '503 failed to write failover key into DCS')
   })
 
-  test('21.8 when the store cannot be read', async () => {
+  test('21.8 a switchover when the DCS cannot be read', async () => {
     const { agent } = cluster()
     agent.read = async () => null
     assert.equal(shown(await ask('POST /switchover', WISH, { agent })), '503 DCS is not accessible')
@@ -77,7 +77,7 @@ describe('13.1 what is refused', () => {
 })
 
 describe('13.1 what is written', () => {
-  test('a request of the operator of Kubernetes, with the old name and an empty schedule', async () => {
+  test("a request as Zalando's operator sends it, with the old key member and an empty schedule, is accepted", async () => {
     const { agent, store } = cluster()
     const log = keptLog()
     const body = { leader: 'n1', member: 'n2', scheduled_at: '' }
@@ -95,7 +95,7 @@ describe('13.1 what is written', () => {
     assert.equal(log.lines[0], 'INFO: received switchover request with leader=n1 candidate=n2 scheduled_at=None')
   })
 
-  test('a schedule is accepted at once, and nobody is asked whether he could', async () => {
+  test('a scheduled switchover is accepted at once, without checking the candidates', async () => {
     const { agent } = cluster()
     agent.answers.switchoverObstacle = async () => 'nobody'
     const body = { leader: 'n9', scheduled_at: '2030-01-01T10:00:00+0200' }
@@ -139,7 +139,7 @@ describe('13.3 waiting for the result', () => {
     void ask('POST /switchover', WISH, { agent, clock }).then((response) => (answer = shown(response)))
     await settle()
     store.keys = { ...store.keys, leader: 'n2' }
-    // A Patroni that is being promoted, and a primary that waits for its standbys.
+    // The first answer is that of a Patroni in promotion, and the second that of a primary that waits for its standbys.
     for (const notYet of [
       { status: 200, role: 'replica' },
       { status: 503, role: 'primary' },
@@ -171,7 +171,7 @@ describe('13.3 waiting for the result', () => {
     )
   })
 
-  test('a change while the store is being read is not missed', async () => {
+  test('a change while the DCS is being read is not missed', async () => {
     const { agent, store } = cluster()
     const clock = new ManualClock()
     let reads = 0
@@ -190,7 +190,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '200 Successfully switched over to "n2"')
   })
 
-  test('a failover key that was taken back means failure', async () => {
+  test('a failover key that was removed means failure', async () => {
     const { agent, store } = cluster()
     const asked = ask('POST /failover', { candidate: 'n2' }, { agent })
     await settle()
@@ -199,7 +199,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '503 Failover failed')
   })
 
-  test('the leader that takes it back says why', async () => {
+  test('a leader that dismisses the request says why', async () => {
     const { agent, store } = cluster()
     const entry = { kind: 'did', what: 'dismiss request', at: Number.MAX_SAFE_INTEGER, detail: { because: 'busy' } }
     const record = { number: 1, at: 0, until: 0, times: 1, rule: '', text: '', tookMs: 0, entries: [entry] } as const
@@ -211,7 +211,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '503 Switchover failed. busy')
   })
 
-  test('without any word from the store it is read again all the same', async () => {
+  test('the DCS is read again even if no watch event comes', async () => {
     const { agent, store } = cluster()
     const clock = new ManualClock()
     const asked = ask('POST /switchover', WISH, { agent, clock })
@@ -221,7 +221,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '200 Successfully switched over to "n2"')
   })
 
-  test('a store that fails meanwhile does not end the waiting', async () => {
+  test('a DCS that fails meanwhile does not end the wait', async () => {
     const { agent, store } = cluster()
     const clock = new ManualClock()
     const asked = ask('POST /switchover', WISH, { agent, clock })
@@ -241,7 +241,7 @@ describe('13.3 waiting for the result', () => {
     [30, 60],
     [1, 20],
   ] as const)
-    test(`with loop_wait ${loopWait} nobody waits longer than ${seconds} s`, async () => {
+    test(`with loop_wait ${loopWait} the request waits at most ${seconds} s`, async () => {
       const { agent } = cluster()
       agent.current = statusOf({ settings: { ...statusOf().settings, loopWaitMs: loopWait * 1000 } })
       const clock = new ManualClock()
@@ -264,7 +264,7 @@ describe('13.3 waiting for the result', () => {
     )
   })
 
-  test('who hangs up is not waited for, and the listener goes', async () => {
+  test('the wait ends when the client hangs up, and its listener is removed', async () => {
     const { agent } = cluster()
     const client = new AbortController()
     const asked = ask('POST /switchover', WISH, { agent, signal: client.signal })
@@ -281,14 +281,14 @@ describe('13.3 waiting for the result', () => {
 describe('13.4 DELETE /switchover', () => {
   const scheduled = { failover: { leader: 'n1', scheduled_at: '2030-01-01T10:00:00+00:00' } }
 
-  test('a planned one is blanked at the version that was read', async () => {
+  test('a scheduled switchover is cleared with compare-and-set', async () => {
     const { agent } = cluster(scheduled)
     assert.equal(shown(await ask('DELETE /switchover', undefined, { agent })), '200 scheduled switchover deleted')
     const written = { leader: null, candidate: null, scheduledAt: null, version: 'v-failover' }
     assert.deepEqual(agent.asked[1], ['writeFailover', written])
   })
 
-  test('a lost race is 409, no answer 503', async () => {
+  test('a lost race is 409, and a DCS that does not answer is 503', async () => {
     const { agent } = cluster(scheduled)
     agent.store.writeFailover = async () => ({ kind: 'refused', reason: 'version' })
     assert.equal((await ask('DELETE /switchover', undefined, { agent })).status, 409)
@@ -296,7 +296,7 @@ describe('13.4 DELETE /switchover', () => {
     assert.equal((await ask('DELETE /switchover', undefined, { agent })).status, 503)
   })
 
-  test('one under way is left alone', async () => {
+  test('a switchover under way is left alone', async () => {
     for (const keys of [{}, PENDING]) {
       const { agent } = cluster(keys)
       assert.equal(shown(await ask('DELETE /switchover', undefined, { agent })), '404 no switchover is scheduled')

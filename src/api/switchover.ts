@@ -23,11 +23,11 @@ import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from
 import { type ApiResponse, errorPage, storeUnavailable, text } from './response.ts'
 import { topUpCandidates } from './warm-endpoint.ts'
 
-/** Peers get 2 s to answer; the rest is for those who ask them. */
+/** Peers get 2 s to answer, and the rest is for the member that asks them. */
 const PROBE_LIMIT_MS = 4_000
-/** Without a word from the store the view is read again after this time: a watch may have broken silently. */
+/** Without a watch event the view is read again after this time, because a watch may have broken silently. */
 const READ_AGAIN_MS = 2_000
-/** The DCS does not show the moment when a new primary takes writes. */
+/** The new leader is polled, because the DCS does not show the moment when it takes writes. */
 const FIRST_POLL_MS = 30
 const POLL_MAX_MS = 1_000
 
@@ -36,7 +36,7 @@ export const failover: Handler = (request, call) => manual('failover', request.b
 
 type Body = Parameters<typeof parseBody>[0]
 
-/** `POST /switchover` and `/failover`, on any member (spec rest-api.md 13.1). */
+/** Serves `POST /switchover` and `POST /failover`, on any member (spec rest-api.md 13.1). */
 async function manual(asked: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
   const body = parseBody(requestBody, 'required')
   if (body.kind === 'bad') return badRequest(call, body)
@@ -46,7 +46,7 @@ async function manual(asked: ManualAction, requestBody: Body, call: Call): Promi
   return checkAndWrite(asked, raw, call, false)
 }
 
-/** @param isWarm the candidates have been topped up. That takes seconds, so all is checked again afterwards. */
+/** @param isWarm the candidates' caches have been topped up; that takes seconds, so everything is checked again afterwards */
 async function checkAndWrite(
   asked: ManualAction,
   raw: ReturnType<typeof rawRequest>,
@@ -73,7 +73,7 @@ async function checkAndWrite(
   return checkAndWrite(asked, raw, call, true)
 }
 
-/** Why it cannot be done now; `null` when it can (spec rest-api.md 13.2). */
+/** Explains why the request cannot succeed now, or returns `null` if it can (spec rest-api.md 13.2). */
 async function obstacle(
   view: ClusterView,
   settings: ClusterSettings,
@@ -108,7 +108,7 @@ function keyOf({
 
 async function write(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {
   const { control, status } = call
-  // Listening begins before the request is written: whoever answers it may be faster than our own next read.
+  // The subscription begins before the request is written, because the leader may act on it before this member's next read.
   const news = new News(call)
   try {
     const written = await onItsOwn(call, status.settings.retryTimeoutMs, (budget) =>
@@ -123,7 +123,7 @@ async function write(before: ClusterView, request: ManualRequest, call: Call): P
   }
 }
 
-/** Follows the request in the store until it is decided: a look at every change (spec rest-api.md 13.3). */
+/** Follows the request in the DCS until it is decided, and reads the view at every change (spec rest-api.md 13.3). */
 async function outcome(
   request: ManualRequest,
   leaderBefore: string | null,
@@ -154,14 +154,17 @@ async function outcome(
     }
     if (progress?.kind === 'failed') return text(503, `${progress.text}${refusal(call, begunMs, view)}`)
   }
-  // Programs match the text of the answer.
+  // The reason goes only into the log, because programs match the text of the answer.
   if (awaited !== '') call.log.warning(awaited)
   // An agent that stops ends the wait before its limit.
   const waitedSeconds = Math.min(limitSeconds, Math.round(elapsedMs(since, clock.now()) / 1000))
   return text(503, statusUnknown(request.action, waitedSeconds))
 }
 
-/** By the new leader's own answer, else by its member key. @returns `null`: it takes writes, or leads a standby cluster */
+/**
+ * Judges by the new leader's own answer, or else by its member key.
+ * @returns `null` if it takes writes, or leads a standby cluster
+ */
 async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promise<string | null> {
   if (settingsOf(view, call.status).standbyCluster) return null
   const leader = leaderMember(view)?.data
@@ -179,7 +182,7 @@ async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promi
   return isWritable ? null : (published ?? 'GET /leader?writable=true fails there')
 }
 
-/** What the leader had against the request: by this member's journal, else by the DCS. */
+/** Finds why the leader dismissed the request, in this member's journal or else in the DCS. */
 function refusal({ control }: Call, sinceMs: number, view: ClusterView | null): string {
   const steps = control.journal?.(sinceMs).flatMap(({ entries }) => entries) ?? []
   const dismissed = steps.findLast(({ what, at }) => what === 'dismiss request' && at >= sinceMs)
@@ -187,7 +190,7 @@ function refusal({ control }: Call, sinceMs: number, view: ClusterView | null): 
   return typeof because === 'string' ? `. ${because}` : ''
 }
 
-/** Changes in the store as something to wait for. Several changes while nobody waits are one piece of news. */
+/** Lets a caller wait for changes in the DCS. Several changes between two waits count as one. */
 class News {
   readonly #call: Call
   readonly #unsubscribe: () => void
@@ -220,7 +223,7 @@ class News {
   }
 }
 
-/** `DELETE /switchover`: takes back one that waits for its time; one under way is left alone (spec rest-api.md 13.4). */
+/** `DELETE /switchover` cancels a scheduled switchover, and leaves alone one under way (spec rest-api.md 13.4). */
 export const cancelSwitchover: Handler = async (_request, call) => {
   const view = await freshView(call)
   if (!view) return storeUnavailable()

@@ -6,21 +6,21 @@ import type { RestapiConfig } from '../config/types.ts'
 
 export type VerifyClient = RestapiConfig['verifyClient']
 
-/** Certificates and key as they are on disk at one moment. */
+/** Holds the certificates and the key as they were on disk at one moment. */
 export interface TlsMaterial {
   readonly options: SecureContextOptions & { readonly requestCert: boolean; readonly rejectUnauthorized: boolean }
   readonly verifyClient: VerifyClient
-  /** Differs when anything differs that clients could notice; holds no secret. */
+  /** This changes when anything changes that clients could notice. It holds no secret. */
   readonly fingerprint: string
 }
 
 export type TlsMaterialOutcome =
   | { readonly kind: 'tls'; readonly material: TlsMaterial }
   | { readonly kind: 'plain' }
-  /** Names the file and what is wrong with it, never its content. */
+  /** The reason names the file and what is wrong with it, never its content. */
   | { readonly kind: 'failed'; readonly reason: string }
 
-/** Reads what `certfile` and its companions point to, and tries whether it fits together (spec rest-api.md 4.1). */
+/** Reads `certfile` and the related files, and checks that they fit together (spec rest-api.md 4.1). */
 export async function loadTlsMaterial(config: RestapiConfig): Promise<TlsMaterialOutcome> {
   const { certfile, keyfile, keyfilePassword, cafile, ciphers, verifyClient } = config
   if (!certfile) return { kind: 'plain' }
@@ -31,11 +31,11 @@ export async function loadTlsMaterial(config: RestapiConfig): Promise<TlsMateria
     const options: SecureContextOptions = {
       cert,
       key,
-      // An empty list, not an absent one: without a cafile no client certificate is to be trusted, not those of all authorities.
+      // Without a cafile this is an empty list, which trusts no client certificate. An absent one would trust all public CAs.
       ca,
       ...(keyfilePassword ? { passphrase: keyfilePassword } : {}),
       ...(ciphers ? { ciphers } : {}),
-      // A resumed session would be taken for one with a certificate.
+      // Session tickets are off, because a resumed session would be taken for one with a certificate.
       ...(verifyClient === 'none' ? {} : { secureOptions: constants.SSL_OP_NO_TICKET }),
     }
     createSecureContext(options)

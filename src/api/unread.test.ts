@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { ManualClock } from './testing/clocks.ts'
 import { UnreadAnswers } from './unread.ts'
 
-/** A client that has not read so many bytes of its answer. */
+/** Fakes a client that has not read `writableLength` bytes of its answer. */
 function slowClient(unread: UnreadAnswers, writableLength: number) {
   const socket = { writableLength, destroyed: false, destroy: () => void (socket.destroyed = true) }
   const response = new EventEmitter()
@@ -25,7 +25,7 @@ test('a client that does not take its answer in time loses the connection', asyn
   assert.deepEqual([reads.socket.destroyed, never.socket.destroyed], [false, true])
 })
 
-test('when too much waits to be read, those go that have waited longest', () => {
+test('when too many bytes are unread, the clients that have waited longest lose their connections', () => {
   const unread = new UnreadAnswers(new ManualClock(), { timeMs: 1000, bytes: 100 })
   const clients = [60, 30, 10].map((bytes) => slowClient(unread, bytes))
   clients[1]?.hasRead()

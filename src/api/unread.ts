@@ -4,9 +4,9 @@ import { later } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
 export interface UnreadLimits {
-  /** For one answer, to be taken as a whole. */
+  /** A client has this long to read one whole answer. */
   readonly timeMs: number
-  /** Waiting for their clients, all answers together. */
+  /** This limits the unread bytes of all answers together. */
   readonly bytes: number
 }
 
@@ -17,11 +17,11 @@ interface Unread {
   readonly bytes: number
 }
 
-/** Answers that their clients have not taken yet. Those who read too slowly, or not at all, lose their connection. */
+/** Tracks answers that their clients have not read yet. A client that reads too slowly, or not at all, loses its connection. */
 export class UnreadAnswers {
   readonly #clock: Clock
   readonly #limits: UnreadLimits
-  /** Oldest first. */
+  /** The oldest answer comes first. */
   readonly #answers = new Set<Unread>()
   #bytes = 0
 
@@ -30,7 +30,7 @@ export class UnreadAnswers {
     this.#limits = limits
   }
 
-  /** To be called when the answer has been written: most are in the hands of the system by then, and cost nothing. */
+  /** Call this after the answer has been written. Most answers are in the kernel's buffer by then, and need no tracking. */
   watch(socket: Socket, response: ServerResponse): void {
     const bytes = socket.writableLength
     if (bytes === 0 || socket.destroyed) return

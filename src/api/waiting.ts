@@ -1,6 +1,6 @@
 /**
- * What an agent answers while it waits for its Raft group. It has read no key and has not inspected PostgreSQL, which may be running.
- * So no answer says anything about the server: to balancers and to an election this member is as absent as with a closed port.
+ * Answers for an agent that waits for its Raft group. It has read no key and has not inspected PostgreSQL, which may be running. So no answer
+ * says anything about the server: to load balancers and to an election, this member is as absent as with a closed port.
  */
 import { waitingProblem, waitingState } from '../diagnostics/status/raft-wait.ts'
 import type { RaftGroup } from '../ports/insight.ts'
@@ -29,7 +29,7 @@ export async function waitingAnswer(
   if (!['GET', 'HEAD', 'OPTIONS'].includes(method)) return text(503, reason)
   switch (path) {
     case '/liveness':
-      // A restart would not end the wait.
+      // The agent counts as alive, because a restart would not end the wait.
       return bare(200)
     case '/metrics':
       return { status: 200, shape: 'metrics', body: waitingMetrics(agent, code) }
@@ -40,7 +40,7 @@ export async function waitingAnswer(
       if (query.get('live') === '1') return text(503, 'ask without live')
       return jsonText(200, JSON.stringify(waitingState({ name, scope, group, at: wallMs, waitedMs: agent.waitedMs() })))
     default:
-      // A status document at a route of ours would tell routers and matriarchctl that this is Patroni, or an older release.
+      // A status document at one of Matriarch's own routes would tell routers and matriarchctl that this is Patroni, or an older release.
       if (Object.hasOwn(ROUTES, segment) && segment !== 'patroni') return text(503, reason)
       return json(503, { state: 'unknown', problems: [{ code, text: reason }], patroni: { version, scope, name } })
   }

@@ -29,7 +29,7 @@ for (const [origin, host, foreign] of CASES)
     )
   })
 
-test('a foreign web page can read, and can do nothing', () =>
+test('a page of another site can read, but can change nothing', () =>
   withServer({}, async ({ port, agent }) => {
     for (const header of ['Origin: https://evil.example', 'Sec-Fetch-Site: cross-site']) {
       const { status, body } = await exchange(port, 'POST /restart', { headers: [header], body: '{}' })
@@ -42,7 +42,7 @@ test('a foreign web page can read, and can do nothing', () =>
     )
   }))
 
-test('an answer that repeats markup is no HTML', () =>
+test('an answer that echoes markup is not sent as HTML', () =>
   withServer({}, async ({ port }) => {
     const { status, headers, body } = await exchange(port, 'GET /journal?since=<script>alert(1)</script>')
     assert.equal(status, 400)

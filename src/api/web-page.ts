@@ -3,12 +3,12 @@ import { isIP } from 'node:net'
 import { hostOf } from '../cluster/text/host-port.ts'
 
 /**
- * Whether a browser sends this on behalf of a web page that is not ours: a page that an operator has open could else
- * restart PostgreSQL, with the password that the browser knows. Only browsers send these headers.
+ * Detects a cross-site request. Otherwise any page that a DBA has open could restart PostgreSQL, with the password that the browser knows.
+ * Only browsers send these headers.
  *
- * Origin and Host must be the same. That is not enough where the page's own name leads to this server (DNS rebinding:
- * `evil.example` has our address for a moment); so Host must be an address, `localhost`, or a name that we know.
- * @param names hosts by which members are reached
+ * Origin and Host must be the same. That is not enough against DNS rebinding, where `evil.example` resolves to this server for a moment. So
+ * Host must also be an address, `localhost`, or a known member's name.
+ * @param names the hosts by which members are reached
  */
 export function isFromForeignPage(
   { host = '', origin, 'sec-fetch-site': site }: IncomingHttpHeaders,

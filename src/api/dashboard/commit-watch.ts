@@ -7,14 +7,14 @@ export interface Stuck {
 }
 
 /**
- * Whether commits come to an end: clients wait for one, and the WAL on the disk, or what a synchronous standby has confirmed,
- * does not move between two looks. A client that waits for a moment is usual; so it takes two looks to tell.
+ * Detects stuck commits: clients wait for a commit, and the flushed WAL or the position that a synchronous standby has confirmed does not move
+ * between two observations. One observation is not enough, because a short wait is normal.
  */
 export class CommitWatch {
   #last: { readonly at: Instant; readonly since: Instant; readonly on: Stuck['on']; readonly mark: string } | null =
     null
 
-  /** @returns `null`: nothing is stuck, or nobody can say yet */
+  /** @returns `null` if nothing is stuck, or if it is too early to tell */
   note({ at, inRecovery, commitsWaitFor, primaryLsn, walSenders }: Observation): Stuck | null {
     const on = inRecovery ? null : (commitsWaitFor ?? null)
     if (on === null) {
@@ -29,7 +29,7 @@ export class CommitWatch {
     return forMs > 0 ? { forMs, on } : null
   }
 
-  /** Somebody waits, and one look more would tell whether in vain. */
+  /** A client waits for its commit, and one more observation would show whether it is stuck. */
   get isUnsure(): boolean {
     return this.#last !== null && this.#last.since === this.#last.at
   }

@@ -23,7 +23,7 @@ const REPLICA: JsonObject = {
   dashboard: { holds_lock: false },
 }
 
-/** n1 leads and is asked; each other member has a port of its own. */
+/** Fakes the agent of n1, which leads. Each member has its own address. */
 function agentWith(insight: Partial<Insight>, seen = primarySeen()) {
   const keys = ['n1', 'n2', 'n3'].map((name, i): [string, Json] => [
     `members/${name}`,
@@ -40,7 +40,7 @@ const answered = (document: Json, status = 200): MemberReply => ({
 })
 
 describe('GET /dashboard/state', () => {
-  test("has the leader's routers and the age of its last backup, and null where it does not say", async () => {
+  test("has the leader's routers and the age of its last backup, and null where the leader reports none", async () => {
     const told = async (insight: Partial<Insight>, ageSeconds?: number | null): Promise<unknown> => {
       const agent = agentWith({ ask: async () => answered(REPLICA), ...insight })
       if (ageSeconds !== undefined)
@@ -63,7 +63,7 @@ describe('GET /dashboard/state', () => {
     assert.ok(state?.problems.some(({ text }) => text === 'Fast failover is not armed: the agent of n3 is stopping.'))
   })
 
-  test('is one look a second, however many ask', async () => {
+  test('asks the members once a second, however many clients ask', async () => {
     let asked = 0
     const agent = agentWith({
       ask: async () => {
@@ -81,7 +81,7 @@ describe('GET /dashboard/state', () => {
     assert.equal(asked, 4)
   })
 
-  test('tells who is silent, and reads answers of strangers without harm', async () => {
+  test('reports silent members, and does not pass on markup from a bad answer', async () => {
     const agent = agentWith({
       ask: async (url) =>
         url.includes('10.0.0.1') ? { kind: 'silent', reason: 'timed out' } : answered('<img onerror=x>', 500),
@@ -102,13 +102,13 @@ describe('GET /dashboard/state', () => {
     assert.equal(body.includes('<img'), false)
   })
 
-  test('does not take a step of the wall clock for a silent store', async () => {
+  test('does not take a jump of the wall clock for a silent DCS', async () => {
     const agent = fakeAgent(statusOf({ dcsLastSeen: NOW_S - 600 }), primarySeen())
     const { body } = await ask('GET /dashboard/state', undefined, { agent })
     assert.doesNotMatch(body, /nothing from the DCS/)
   })
 
-  test('says that there are two primaries only if it is so twice', async () => {
+  test('reports two primaries only if a second survey confirms it', async () => {
     let asked = 0
     const other = { ...REPLICA, role: 'primary', xlog: { location: 5 } }
     const agent = agentWith({ ask: async () => answered((asked += 1) === 1 ? other : REPLICA) })
@@ -139,7 +139,7 @@ describe('GET /metrics', () => {
     assert.deepEqual(await gauges({ expect_redundancy: false }, 'not-allowed'), ['0', '0'])
   })
 
-  test('tells how many could take over, by the look that the question before has begun', async () => {
+  test('reports the number of successors from the survey that the previous scrape has begun', async () => {
     const fit = ['n2', 'n3'].map((member) => ({ member, verdict: 'fit' as const }))
     const agent = agentWith({ ask: async () => answered(REPLICA), successors: () => fit })
     const [clock, dashboard] = [new ManualClock(), new Dashboard()]
@@ -156,7 +156,7 @@ describe('GET /metrics', () => {
 })
 
 describe('GET /dashboard/state?live=1', () => {
-  test('is a state a second for all who look, and nothing when they have gone', async () => {
+  test('sends every viewer one state a second, and asks no member after the viewers have gone', async () => {
     let asked = 0
     const agent = agentWith({
       ask: async () => {
@@ -185,7 +185,7 @@ describe('GET /dashboard/state?live=1', () => {
     assert.deepEqual([asked, (await open()).status], [4, 200])
   })
 
-  test('comes as it happens', () =>
+  test('streams each state as it is made', () =>
     withServer(
       {},
       async ({ port }) => {
@@ -212,7 +212,7 @@ describe('GET /dashboard/member', () => {
   const waiting = (at: number, flushed: number, commitsWaitFor: 'disk' | 'standby' = 'disk') =>
     primarySeen({ at: at as Instant, primaryLsn: lsn(flushed), commitsWaitFor })
 
-  test('looks twice where a client waits for its commit: what moves is not stuck', async () => {
+  test('observes twice if a client waits for its commit, and reports it as stuck only if the WAL does not move', async () => {
     const stuck = await own([waiting(0, 5), waiting(600, 5)])
     assert.deepEqual([stuck['stuck_on'], stuck['stuck_ms']], ['disk', 600])
     assert.equal('stuck_on' in (await own([waiting(0, 5), waiting(600, 6)])), false)
@@ -221,7 +221,7 @@ describe('GET /dashboard/member', () => {
   })
 })
 
-describe('what is passed on', () => {
+describe('forwarded requests', () => {
   const sent: string[] = []
   const agent = agentWith({
     ask: async (url, { method, endpoint, body }) => {
@@ -230,14 +230,14 @@ describe('what is passed on', () => {
     },
   })
 
-  test('the journal of a member, and of nobody else', async () => {
+  test('a journal is fetched only from a member', async () => {
     await ask('GET /dashboard/journal?member=n2&since=5&limit=7&x=1', undefined, { agent })
     assert.deepEqual(sent.splice(0), ['GET 10.0.0.1:8008 /journal?since=5&limit=7 '])
     const other = await ask('GET /dashboard/journal?member=http://evil.example', undefined, { agent })
     assert.deepEqual([other.status, sent.length], [404, 0])
   })
 
-  test('an order to a member, out of a few', async () => {
+  test('only a few actions are forwarded, and only to a member', async () => {
     const answer = await ask('POST /dashboard?member=n2&action=restart', { restart_pending: true }, { agent })
     assert.deepEqual([answer.status, answer.body], [202, 'done'])
     assert.deepEqual(sent.splice(0), ['POST 10.0.0.1:8008 /restart {"restart_pending":true}'])
@@ -248,7 +248,7 @@ describe('what is passed on', () => {
 })
 
 describe('GET /dashboard', () => {
-  test('is a page that may load nothing from elsewhere, and be put into no other page', async () => {
+  test('is a page that may connect only to members, and cannot be framed', async () => {
     const { status, headers = [] } = await ask('GET /dashboard', undefined, { agent: agentWith({}), page: 'x' })
     const policy = new Map(headers).get('Content-Security-Policy')
     assert.equal(status, 200)
@@ -264,7 +264,7 @@ describe('GET /dashboard', () => {
       const foreign = await exchange(port, line, { headers: ['Origin: https://evil.example'] })
       const nameless = await exchange(port, line)
       assert.deepEqual([foreign.status, nameless.status], [403, 401])
-      // Else the browser would ask for the password itself, and keep it.
+      // With that header, the browser would ask for the password itself and keep it.
       const page = await exchange(port, line, { headers: ['X-Matriarch: page'] })
       const asks = ({ headers }: typeof page) => headers.some(([name]) => name === 'WWW-Authenticate')
       assert.deepEqual([page.status, asks(page), asks(nameless)], [401, false, true])

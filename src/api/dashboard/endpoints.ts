@@ -7,10 +7,10 @@ import { memberDocument } from './member.ts'
 import { memberUrls, passedOn } from './pass-on.ts'
 
 const JOURNAL_LIMIT_MS = 3_000
-/** Restarts end when PostgreSQL is up again. */
+/** A restart is answered only when PostgreSQL is up again. */
 const ACTION_LIMIT_MS = 60_000
 
-/** `GET /dashboard` and what its page asks for. Anything else below it is a health check, as every unknown path. */
+/** Serves `GET /dashboard` and the requests of its page. Any other path below it is a health check, like every unknown path. */
 export const dashboard: ReadingHandler = (request, call) => {
   switch (request.path) {
     case '/dashboard':
@@ -39,7 +39,10 @@ async function page(call: ReadingCall): Promise<ApiResponse> {
   return pageAnswer(await call.page(), members)
 }
 
-/** In the file, a policy allows only the script and the style that are in it. @param members the origins that it may ask */
+/**
+ * The page's file has its own policy, which allows only the script and the style in it.
+ * @param members the origins that the page may call
+ */
 export function pageAnswer(body: Buffer | null, members: readonly string[]): ApiResponse {
   if (body === null) return text(503, 'the page is not installed')
   const policy = `connect-src 'self' ${[...new Set(members)].join(' ')}; frame-ancestors 'none'`
@@ -57,7 +60,7 @@ export function pageAnswer(body: Buffer | null, members: readonly string[]): Api
   }
 }
 
-/** What one member wrote down, passed on as it is: the browser tells the stories. */
+/** Passes on one member's journal unchanged. The browser builds the incidents from it. */
 async function journalOf(request: ApiRequest, call: ReadingCall): Promise<ApiResponse> {
   const member = request.query.get('member')
   if (member === undefined || member === call.status.name) return journal(request, call)
@@ -77,7 +80,7 @@ async function historyOf({ query }: ApiRequest, call: ReadingCall): Promise<ApiR
   return jsonText(200, JSON.stringify({ name: member, samples: call.control.insight.walHistory(Number(since)) }))
 }
 
-/** What may be asked of one member through another: exactly this. */
+/** These are the only actions that one member forwards to another. */
 const ACTIONS: Readonly<Record<string, { readonly method: 'POST' | 'DELETE'; readonly endpoint: string }>> = {
   restart: { method: 'POST', endpoint: 'restart' },
   'cancel-restart': { method: 'DELETE', endpoint: 'restart' },
@@ -85,7 +88,7 @@ const ACTIONS: Readonly<Record<string, { readonly method: 'POST' | 'DELETE'; rea
   reload: { method: 'POST', endpoint: 'reload' },
 }
 
-/** `POST /dashboard?member=…&action=…`: the member gets it from this one, as from any member. */
+/** `POST /dashboard?member=…&action=…` forwards an action, which the target receives like any request from a member. */
 export const act: Handler = async (request, call) => {
   const [member, action] = [request.query.get('member') ?? '', request.query.get('action') ?? '']
   const order = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined

@@ -2,20 +2,20 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { ReadingCall } from '../call.ts'
 import { type ApiResponse, text } from '../response.ts'
 
-/** Between the beginnings of two states. */
+/** A new state is sent at this interval. */
 const EVERY_MS = 1_000
-/** Then the browser asks again: who is long gone, and never said so, costs no longer than this. */
+/** A stream ends after this time and the browser reconnects, so a viewer that has vanished silently costs no longer than this. */
 const LONGEST_MS = 300_000
-/** Who comes later is told to ask for single answers, which cost no more. */
+/** Further viewers are told to poll, which costs no more. */
 const VIEWERS_MAX = 16
 
-/** Those who are shown each change as it happens. Nothing runs here while there are none. */
+/** Streams the cluster's state to live viewers. Nothing runs here while there are none. */
 export class Viewers {
   #count = 0
 
   /**
-   * `GET /dashboard/state?live=1`: the state again and again, a line of JSON each. Who reads slowly misses some of them, and
-   * never waits for an old one.
+   * `GET /dashboard/state?live=1` sends the state repeatedly, as one line of JSON each. A slow reader misses some states, and never gets a
+   * backlog of old ones.
    */
   answer(call: ReadingCall): ApiResponse {
     if (this.#count >= VIEWERS_MAX) return text(503, 'too many live viewers: ask without live')
@@ -25,7 +25,7 @@ export class Viewers {
       body: '',
       headers: [
         ['Cache-Control', 'no-store'],
-        // Else a proxy may keep everything until the end.
+        // Otherwise a proxy may buffer the whole stream.
         ['X-Accel-Buffering', 'no'],
       ],
       more: this.#states(call),
@@ -39,7 +39,7 @@ export class Viewers {
     try {
       while (!signal.aborted && elapsedMs(began, clock.now()) < LONGEST_MS) {
         const asked = clock.now()
-        // An empty line: this member is there, and knows nothing yet.
+        // An empty line means that this member is up but knows nothing yet.
         yield `${(await dashboard.document(call)) ?? ''}\n`
         await clock.sleep(Math.max(0, EVERY_MS - elapsedMs(asked, clock.now())), signal)
       }

@@ -8,14 +8,14 @@ import type { ReadingCall } from '../call.ts'
 import { type Look, statusDocument, takePicture, walHeldFor } from '../picture.ts'
 import type { Stuck } from './commit-watch.ts'
 
-/** Longer a member lets nobody wait: who asks wants to hear of the others too. */
+/** A member waits no longer for its PostgreSQL, because the caller also wants the other members' answers. */
 const PATIENCE_MS = 1_000
-/** The newest reports of diverged WAL: the document has to stay small. */
+/** Only the newest reports of diverged WAL are included, to keep the document small. */
 const DIVERGED_MAX = 10
-/** Between two looks that tell whether commits are stuck. */
+/** Two observations this far apart show whether commits are stuck. */
 const SECOND_LOOK_MS = 600
 
-/** `GET /dashboard/member`: the status document, and under `dashboard` what else is worth knowing of this member. */
+/** `GET /dashboard/member` returns the status document, with further facts about this member under `dashboard`. */
 export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const { observer, clock, control, dashboard, status } = call
   const ports = control.insight.unreachedPorts?.()
@@ -74,7 +74,10 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   }
 }
 
-/** Another member's view of the DCS can be `loop_wait` old, and would promise a fast failover after the leader has disarmed. */
+/**
+ * The leader reports this itself, because another member's view of the DCS can be `loop_wait` old, and would promise a fast failover after the
+ * leader has disarmed.
+ */
 function fastFailoverOf({ control }: ReadingCall): JsonObject {
   const state = control.insight.fastFailover?.()
   if (state === undefined) return {}

@@ -3,7 +3,7 @@ import type { MemberRequest } from '../../ports/insight.ts'
 import { onItsOwn, type ReadingCall } from '../call.ts'
 import { type ApiResponse, jsonText, text } from '../response.ts'
 
-/** Asks another member, by its name, with the credentials that members have among themselves. */
+/** Forwards a request to the member of that name, with the credentials that members use among themselves. */
 export async function passedOn(
   call: ReadingCall,
   member: string,

@@ -14,23 +14,23 @@ import { CommitWatch } from './commit-watch.ts'
 import { Viewers } from './live.ts'
 import { memberDocument } from './member.ts'
 
-/** Who has not answered by then counts as silent. */
+/** A member that has not answered by then counts as silent. */
 const ASK_LIMIT_MS = 1_500
 const SERVER_LIMIT_MS = 800
-/** All who ask within this time get the same answer: sixteen open pages cost as much as one. */
+/** All requests within this time get the same answer, so sixteen open pages cost as much as one. */
 const SHARED_FOR_MS = 900
-/** Whoever watches asks every second or two. */
+/** An open page asks every second or two, so an answer within this time means that the member was asked continuously. */
 const WATCHED_MS = 5_000
-/** Longer ago, and nobody knows. */
+/** An older survey says nothing about the present, and is not used. */
 const LATELY_MS = 180_000
-/** Members that an agent remembers as silent. */
+/** An agent remembers the last answer or the silence of at most this many members. */
 const REMEMBERED_MAX = 1_000
 const REASON_MAX = 300
 
 interface Silence {
   readonly since: Instant
   readonly askedAt: Instant
-  /** `since` is only the first question: the member may have been silent long before. */
+  /** `since` is only the time of the first request, so the member may have been silent for longer. */
   readonly isLowerBound: boolean
 }
 
@@ -39,7 +39,7 @@ interface Answered {
   readonly document: string | null
 }
 
-/** The cluster as this member sees it, for those who look. Nothing runs here while nobody asks. */
+/** Surveys the cluster from this member, for the dashboard and `status`. Nothing runs here between requests. */
 export class Dashboard {
   readonly commits = new CommitWatch()
   readonly #heardAt = new Map<string, Instant>()
@@ -48,7 +48,10 @@ export class Dashboard {
   #seen: { readonly at: Instant; readonly members: readonly MemberState[]; readonly hosts: number } | null = null
   #shared: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
 
-  /** The state of the cluster as JSON. @returns `null`: this member has not read the store yet */
+  /**
+   * Returns the cluster's state as JSON.
+   * @returns `null` if this member has not read the DCS yet
+   */
   document(call: ReadingCall): Promise<string | null> {
     const now = call.clock.now()
     if (this.#shared && elapsedMs(this.#shared.at, now) < SHARED_FOR_MS) return this.#shared.document
@@ -60,9 +63,9 @@ export class Dashboard {
   }
 
   /**
-   * How many members could take over from this one, for those who ask again and again, such as Prometheus: nobody waits for an
-   * answer of another member, each question is answered by the look that the one before has begun.
-   * @returns `null`: there was none lately, there is no other member, or it is unknown whether any could
+   * Counts the members that could take over from this one, for repeated callers such as Prometheus. The call waits for no other member: it
+   * answers from the survey that the previous call has begun.
+   * @returns `null` if there was no recent survey, there is no other member, or it is unknown whether any could
    */
   successors(call: ReadingCall): number | null {
     const seen = this.#seen
@@ -72,7 +75,10 @@ export class Dashboard {
     return able === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : able
   }
 
-  /** The replica is fit, and only the size that the user has accepted rules out a failover. As in `status`, three hosts are not small. */
+  /**
+   * Tells whether the replica is fit, and only the small size that the user has accepted rules out a failover. As in `status`, three hosts are
+   * not small.
+   */
   isNoFailoverAccepted({ status }: ReadingCall): boolean {
     const seen = this.#seen
     if (status.settings.expectsRedundancy !== false || !seen || seen.hosts >= 3) return false
@@ -81,7 +87,7 @@ export class Dashboard {
 
   async #look(call: ReadingCall): Promise<ClusterState | null> {
     const first = await this.#ask(call)
-    // A switchover between two answers looks like two primaries: this is said only if it is so twice.
+    // A switchover between two members' answers looks like two primaries, so that verdict needs a second survey.
     const state = first?.verdict.code === 'two-primaries' ? await this.#ask(call) : first
     if (state)
       this.#seen = {
@@ -142,7 +148,7 @@ export class Dashboard {
     return stateOf(withoutRemoved(facts))
   }
 
-  /** Only where nobody who answers leads. */
+  /** Asks the PostgreSQL of a lock owner whose agent is silent, unless a member that answers holds the lock. */
   async #silentOwner(
     call: ReadingCall,
     members: readonly SeenMember[],
@@ -186,8 +192,8 @@ export class Dashboard {
   }
 
   /**
-   * Counted from its last answer only where it was asked all the time: else it may have answered since.
-   * @param byKeyMs for how long its key in the DCS shows no sign of its agent; 0: the key tells nothing
+   * A silence counts from the member's last answer only if it was asked continuously, because otherwise it may have been up since.
+   * @param byKeyMs for how long its key in the DCS shows no sign of its agent, or 0 if the key tells nothing
    */
   #silence(name: string, now: Instant, byKeyMs: number): Silence {
     const heardMsAgo = elapsedMs(this.#heardAt.get(name) ?? LONG_AGO, now)

@@ -52,7 +52,7 @@ function asText(answer: ApiResponse): TextAnswer {
   return { ...answer, body: String(answer.body) }
 }
 
-/** `200 text`, for answers without a document. */
+/** Prints an answer without a document as `200 text`. */
 export function shown({ status, body }: TextAnswer): string {
   return body === '' ? String(status) : `${status} ${body}`
 }

@@ -1,7 +1,7 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 
-/** Timers of the event loop, for tests with sockets. */
+/** This clock uses the event loop's timers, for tests with sockets. */
 export const realClock: Clock = {
   now: () => performance.now() as Instant,
   wallMs: () => Date.now(),
@@ -40,7 +40,7 @@ interface Timer {
   readonly run: () => void
 }
 
-/** Time that passes only when a test says so. Starts at 0, on 21 November 2026, 12:00 UTC. */
+/** This clock advances only when a test says so. It starts at 0, on 21 November 2026 at 12:00 UTC. */
 export class ManualClock implements Clock {
   #now = 0
   #timers: Timer[] = []
@@ -73,7 +73,7 @@ export class ManualClock implements Clock {
     return follow(parent, abort, () => this.#remove(timer))
   }
 
-  /** Lets time pass, timer by timer, with everything that follows from each. */
+  /** Advances the clock timer by timer, and runs everything that follows from each. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms
     await settle()

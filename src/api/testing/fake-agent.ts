@@ -14,7 +14,7 @@ import type { Insight } from '../../ports/insight.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
 
-/** Keys of a store as documents; text stands for itself. */
+/** Builds a view from DCS keys. A string is stored as it is, and any other value as JSON. */
 export function viewOf(keys: JsonObject): ClusterView {
   const stored = Object.entries(keys).map(([key, value]) => {
     const text = typeof value === 'string' ? value : JSON.stringify(value)
@@ -46,7 +46,7 @@ export const HEALTHY_KEYS: JsonObject = {
   'members/n3': API('n3'),
 }
 
-/** A status with everything as it should be: the primary n1. Change what matters. */
+/** Returns the status of the healthy primary n1, with the test's changes. */
 export function statusOf(changes: Partial<MemberStatus> = {}): MemberStatus {
   return {
     name: 'n1',
@@ -74,7 +74,7 @@ export function statusOf(changes: Partial<MemberStatus> = {}): MemberStatus {
   }
 }
 
-/** The same member as a streaming replica n2. */
+/** Returns the status of the streaming replica n2. */
 export function replicaStatus(changes: Partial<MemberStatus> = {}): MemberStatus {
   return statusOf({ name: 'n2', role: 'replica', holdsLock: false, ...changes })
 }
@@ -113,7 +113,7 @@ export function replicaSeen(changes: Partial<Observation> = {}): Observation {
   })
 }
 
-/** What routers are told. */
+/** The fake agent gives routers this picture. */
 export const ROUTING: RoutingPicture = {
   seq: 'a-1',
   scope: 'demo',
@@ -138,23 +138,23 @@ const IDLE: Activity = {
   unreadable: [],
 }
 
-/** What was asked of the agent or the store, in order: a name and what went with it. */
+/** Records one call to the agent or the DCS, with its name and arguments. */
 export type Asked = readonly [name: string, detail?: unknown]
 
 export interface FakeAgent extends AgentControl {
   current: MemberStatus
-  /** What a look into the server brings; may be replaced by something that hangs. */
+  /** Answers a query of the server. A test may replace it with one that hangs. */
   look: () => Promise<ObservationOutcome>
-  /** What a fresh read of the store brings. */
+  /** Answers a fresh read of the DCS. */
   read: () => Promise<ClusterView | null>
   readonly asked: Asked[]
-  /** Makes the store tell of a change. */
+  /** Makes the DCS report a change. */
   tell(event: StoreEvent): void
   answers: Partial<Omit<AgentControl, 'dcs' | 'status' | 'observe' | 'loadView'>>
   store: Partial<Dcs>
 }
 
-/** An agent made of values: what it answers is set by the test, what it was asked is written down. */
+/** Fakes an agent. The test sets its answers, and it records every call. */
 export function fakeAgent(
   status: MemberStatus = statusOf(),
   seen: Observation = primarySeen(),
@@ -258,7 +258,7 @@ export function fakeAgent(
   return agent
 }
 
-/** A log that keeps lines, level first; as usual, details are not asked for. */
+/** Returns a log that keeps its lines with their levels. Debug logging is off, as by default. */
 export function keptLog(): Log & { readonly lines: string[]; isDebug: boolean } {
   const lines: string[] = []
   const at = (level: string) => (text: string) => {

@@ -15,7 +15,7 @@ export function resolve(document: JsonObject, node: Json | undefined): JsonObjec
   return resolve(document, target)
 }
 
-/** The part of JSON Schema that the description of the API uses. A keyword that is not known is an error, not a pass. */
+/** Validates the subset of JSON Schema that the API's description uses. An unknown keyword is an error, not a pass. */
 export function violations(document: JsonObject, schemaNode: Json | undefined, value: Json, at = '$'): string[] {
   const schema = resolve(document, schemaNode)
   const within = (node: Json | undefined, part: Json, where: string) => violations(document, node, part, where)

@@ -32,12 +32,12 @@ export async function withServer(
 export interface WireAnswer {
   readonly statusLine: string
   readonly status: number
-  /** In the order of the wire, repeated ones included. */
+  /** The headers are in the order of the wire, including repeated ones. */
   readonly headers: readonly (readonly [name: string, value: string])[]
   readonly body: string
 }
 
-/** Sends bytes as they are and reads to the end of the connection; the answer to the last request is the last one. */
+/** Sends raw bytes, and returns all answers until the connection closes. */
 export async function send(port: number, text: string | Buffer, tls?: ConnectionOptions): Promise<string> {
   const socket = tls ? connectTls({ port, host: '127.0.0.1', ...tls }) : connect(port, '127.0.0.1')
   socket.on(tls ? 'secureConnect' : 'connect', () => socket.write(text))
@@ -66,7 +66,7 @@ export function parseAnswer(text: string): WireAnswer {
   return { statusLine, status: Number(statusLine.split(' ')[1]), headers, body: end < 0 ? '' : text.slice(end + 4) }
 }
 
-/** One request on a connection of its own. */
+/** Sends one request on its own connection. */
 export async function exchange(
   port: number,
   line: string,
