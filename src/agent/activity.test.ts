@@ -10,7 +10,7 @@ import { findPlace, type Place } from './devices.ts'
 
 const DISK: Place = { number: '259:1', fileSystem: 'ext4', source: 'nvme0n1p1' }
 
-/** A kernel whose counters grow steadily with the clock. */
+/** A fake kernel whose counters grow steadily with the clock. */
 function world() {
   const clock = new ManualClock()
   const kernel = {
@@ -89,7 +89,7 @@ test('nothing is sampled without a request, and requests share a sample', async 
   assert.deepEqual([kernel.reads, kernel.lookups], [reads, lookups])
 })
 
-test('a new process with the number of an earlier one does not inherit its counters', async () => {
+test('a new process that reuses a PID does not inherit the old counters', async () => {
   const { ask, kernel } = world()
   await ask()
   kernel.startTicks += 1
@@ -123,7 +123,7 @@ test('a directory without a block device says why, and Btrfs is found by its sou
   assert.deepEqual(await shown(), ['ENOENT: /data', 'ENOENT: /data/pg_wal'])
 })
 
-test('a hung disk holds one lookup and no request, and keeps its figures once it is known', async () => {
+test('a hung disk blocks one lookup and no request, and a device that was found earlier keeps its rates', async () => {
   for (const wasKnown of [false, true]) {
     const { ask, kernel } = world()
     if (wasKnown) await ask()

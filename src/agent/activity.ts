@@ -7,19 +7,19 @@ import { BackendMeter } from './backend-use.ts'
 import { DeviceMeter, type Place } from './devices.ts'
 import { COMPARED_MS, Host, readStrictly, type StrictRead } from './host.ts'
 
-/** All who ask within this time get the same answer. */
+/** All requests within this time get the same answer. */
 const SHARED_FOR_MS = 1_000
-/** Rates need two samples. The first request after a pause takes both, so far apart. */
+/** Rates need two samples, so the first request after a pause takes both, this far apart. */
 const FIRST_INTERVAL_MS = 500
 const LOCATE_LIMIT_MS = 250
-/** Every Linux has them. The host's other files depend on the kernel and the control group. */
+/** Every Linux has these files, so a failure to read them is reported. The others depend on the kernel and the control group. */
 const HOST_FILES = ['/proc/stat', '/proc/loadavg', '/proc/meminfo']
 const NEVER = new AbortController().signal
 
 interface Parts {
   readonly clock: Clock
   readonly dataDir: () => string
-  /** `null`: PostgreSQL does not run. */
+  /** The postmaster's PID, or `null` if PostgreSQL does not run. */
   readonly postmaster: () => number | null
   readonly sessions: (signal: AbortSignal) => Promise<SessionList | null>
   readonly read?: StrictRead

@@ -58,14 +58,12 @@ import { answeringMeanwhile } from './waiting.ts'
 import { walWatch } from './wal-watch.ts'
 import { Warming, warmingFacts } from './warming.ts'
 
-/** Requests under way get so long when the agent ends. */
+/** Running REST requests get this long to finish when the agent ends. */
 const API_GRACE_MS = 1000
-/** A store that does not answer at start is asked again so often. */
+/** The pause between two attempts to read a DCS that does not answer at startup. */
 const FIRST_READ_PAUSE_MS = 5000
 
-/**
- * One running agent: reads the cluster, checks that its name is free, then runs cycles until it is told to end.
- */
+/** One running agent. It reads the cluster, checks that its name is free, and then runs cycles until it is told to end. */
 export class Agent {
   readonly #parts: AgentParts
   readonly #ha: Ha
@@ -91,7 +89,7 @@ export class Agent {
   #api: RestServer | null = null
   #reloadAsked = false
   #guardEnded = true
-  /** A cycle has ended without ending the agent. */
+  /** At least one cycle has ended without ending the agent. */
   #hasRun = false
   #dynamicInForce: JsonObject
   #cachedDynamic: JsonObject | null = null
@@ -203,26 +201,26 @@ export class Agent {
     lastView: () => this.#ha.memory.store.view,
   }
 
-  /** SIGHUP, POST /reload. */
+  /** SIGHUP and POST /reload call this. */
   readonly requestReload = (): void => {
     this.#reloadAsked = true
     this.#parts.service.reloadAsked()
     this.#loop.wake()
   }
 
-  /** The lease guard has died, or has done what it is there for. */
+  /** Called when the lease guard has died or has killed PostgreSQL. */
   readonly guardEnded = (): void => {
     this.#guardEnded = true
     this.#loop.wake()
   }
 
-  /** Something happened that the next cycle should see at once. */
+  /** Starts the next cycle at once. */
   readonly wake = (): void => this.#loop.wake()
 
-  /** SIGURG: a package upgrade is about to kill this agent. */
+  /** SIGURG calls this when a package upgrade is about to kill this agent. */
   readonly expectReplacement = (): void => this.#fastFailover.expectReplacement()
 
-  /** SIGTERM, SIGINT. */
+  /** SIGTERM and SIGINT call this. */
   readonly terminate = (): void => this.#end.abort()
 
   /** @returns the exit code */
@@ -338,7 +336,7 @@ export class Agent {
     service.stops()
     this.#backups.end()
     await this.#attempt(this.#fastFailover.end())
-    // The REST server ends before PostgreSQL does, so that balancers see it: routers have to be told before that.
+    // The REST server ends before PostgreSQL does, so that load balancers notice. Routers listen through it, so they are told first.
     await this.#attempt(letClientsWaitForShutdown(this.#ha, new AbortController().signal))
     await this.#attempt(this.#api?.stop(API_GRACE_MS))
     const forSuccessors = successorsMayAsk(this.#ha) ? this.#parts.serve(control) : null
@@ -353,7 +351,7 @@ export class Agent {
     return exit
   }
 
-  /** A step that may fail without keeping those after it from being done. */
+  /** Logs the failure of a step, so that the steps after it still run. */
   async #attempt(step: Promise<unknown> | undefined): Promise<void> {
     try {
       await step
@@ -382,7 +380,7 @@ export class Agent {
     if (this.#reloadAsked) await this.#withDisk(() => this.#reload())
   }
 
-  /** A step that writes into the data directory. While the disk hangs it is left to a later cycle. */
+  /** Runs a step that writes into the data directory. While the disk hangs, the step is left to a later cycle. */
   async #withDisk(step: () => Promise<void>): Promise<void> {
     const { memory, actions } = this.#ha
     if (isDiskStalled(memory) || actions.running?.kind === 'wait-for-disk') return
@@ -407,7 +405,7 @@ export class Agent {
     service.reloaded()
   }
 
-  /** Before the first cycle of an agent also what happened after the end of the one before. */
+  /** Journals a kill by the lease guard. Before the first cycle, this also finds a kill that happened after the previous agent ended. */
   async #tellStrike(): Promise<void> {
     const { newStrike, journal, log } = this.#parts
     this.#guardEnded = false
@@ -496,7 +494,7 @@ export class Agent {
     const before = this.#dynamicInForce
     this.#dynamicInForce = document
     if (JSON.stringify(document) === JSON.stringify(before) || !this.#parts.settings.changeDynamic(document)) return
-    // Clients wait while the record of an upgrade changes, and it has no settings for the server.
+    // A change of only the upgrade record is not applied, because it has no server settings and clients are waiting meanwhile.
     if (JSON.stringify({ ...document, upgrade: null }) !== JSON.stringify({ ...before, upgrade: null }))
       await this.#applyConfiguration({ local: false, sighup: false })
   }
@@ -520,7 +518,7 @@ export class Agent {
     if (local) for (const one of [store, this.#formation]) one.reload(config.store.section)
   }
 
-  /** The copy that a start without a store runs on. */
+  /** Saves the dynamic configuration in the data directory, so that the agent can start without the DCS. */
   async #saveDynamic(): Promise<void> {
     const { server, settings, log } = this.#parts
     const { role } = server.ports.postgres
@@ -531,7 +529,7 @@ export class Agent {
     else log.log('agent').error(problem)
   }
 
-  /** Clients belong to the other side of an upgrade. */
+  /** Whether the other cluster of an upgrade serves the clients. */
   #isClosed(): boolean {
     return this.#upgrade.routed?.isOpen === false
   }

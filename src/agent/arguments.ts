@@ -17,7 +17,7 @@ export interface Arguments {
   readonly configPath: string | null
   readonly ignoreListenPort: boolean
   readonly print: boolean
-  /** Of the running server, for `--generate-config`. */
+  /** The running server's connection string, for `--generate-config`. */
   readonly dsn: string | null
 }
 
@@ -60,10 +60,10 @@ commands:
   raft-controller       be a voter of an embedded Raft group without a PostgreSQL server, for a third site
 `
 
-/** A program of its own in the reference (spec dcs.md 3.8). A file of this name can still be given as `./raft-controller`. */
+/** Patroni has a separate program for this (spec dcs.md 3.8). A configuration file of this name can still be given as `./raft-controller`. */
 const CONTROLLER = 'raft-controller'
 
-/** Reads the command line (spec configuration.md 11.1). @returns a text for stderr when it cannot be understood */
+/** Reads the command line (spec configuration.md 11.1). Returns an error message for bad arguments. */
 export function readArguments(argv: readonly string[]): Arguments | string {
   if (argv[0] === CONTROLLER) {
     const read = readArguments(argv.slice(1))

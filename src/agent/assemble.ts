@@ -27,7 +27,7 @@ import { serviceState } from './systemd.ts'
 
 const WATCHDOG_UNSUPPORTED = 'The mode is required, but the agent cannot use a watchdog on this platform.'
 
-/** How many records of the journal are kept in memory, for those who ask why. */
+/** The number of journal records that are kept in memory for `matriarchctl why`. */
 const JOURNAL_CYCLES = 1000
 /** A disk that hangs must not keep the agent from ending. */
 const JOURNAL_GRACE_MS = 1000
@@ -62,7 +62,7 @@ export async function assemble(
   const selected = selectStore(
     config.store,
     { name, scope, timing, ...own, mode: 'member' },
-    // The store is made before the server, and started after it.
+    // The DCS adapter is created before `host`, but calls it only after its start.
     { ...storeDeps, problems, host: { describe: () => host.describe(), dismiss: (reason) => host.dismiss(reason) } },
   )
   if (selected.kind === 'problems') return selected
@@ -72,7 +72,7 @@ export async function assemble(
       { name, scope, timing, ...place, mode: 'client' },
       { ...storeDeps, log: told },
     )
-    // The same section has made a store above.
+    // This cannot fail in practice, because the same section was accepted above.
     if (other.kind === 'problems') throw new Error(other.problems[0]?.message)
     // Credentials may have changed since the start.
     other.store.reload(settings.config.store.section)

@@ -4,15 +4,15 @@ import { NO_CRASHES, seenRunning } from '../ha/progress/crashes.ts'
 import { type Ha, saw } from '../ha/world.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 
-/** Shorter than the 5 minutes after which the example alerts call for manual action. */
+/** A crash is reported for less than the 5 minutes after which the example alerts call for manual action. */
 const REPORTED_MS = 240_000
 
-/** After the crash of one backend PostgreSQL ends all sessions and recovers by itself, often between two cycles. */
+/** Reports backend crashes. PostgreSQL then ends all sessions and recovers by itself, often unnoticed between two cycles. */
 export class BackendCrashes {
   #known = NO_CRASHES
   #last: { readonly at: Instant; readonly text: string } | null = null
 
-  /** @returns the problem; `null`: there was no crash lately */
+  /** Returns the problem's text, or `null` if there was no recent crash. */
   note(ha: Pick<Ha, 'clock' | 'journal'>, seen: Observation | null): string | null {
     const { clock } = ha
     if (seen?.activity?.checkpointerPid && seen.at !== this.#known.ranAt) {

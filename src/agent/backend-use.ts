@@ -4,10 +4,10 @@ import { type BackendUse, UNMEASURED } from '../ports/activity.ts'
 import { parseStat } from '../postgres/processes/process-table.ts'
 import { COMPARED_MS, type StrictRead } from './host.ts'
 
-/** None of them needs the process's memory map, as `cmdline` does, so a process that waits for a hung disk delays no read. */
+/** Unlike `cmdline`, these files do not need the process's memory map, so a process that waits for a hung disk delays no read. */
 const FILES = ['stat', 'status', 'io'] as const
 
-/** `NaN`: the kernel does not tell. */
+/** A counter is `NaN` if the kernel does not report it. */
 interface Counters {
   readonly startTicks: number | undefined
   readonly cpuMs: number
@@ -44,7 +44,7 @@ export class BackendMeter {
     const counters = new Map(pids.map((pid) => [pid, countersOf(texts(pid))]))
     const last = this.#last && elapsedMs(this.#last.at, now) <= COMPARED_MS ? this.#last : null
     this.#last = { at: now, counters }
-    // A backend may have ended since it was listed, but not all of them.
+    // A missing file is normal for a backend that has ended since it was listed. It is an error only if it is missing for all.
     const reasons = failures.flatMap((all) =>
       (all.length === pids.length ? all : all.filter((text) => !/ENOENT|ESRCH/.test(text))).slice(0, 1),
     )
@@ -69,7 +69,7 @@ function countersOf([stat = '', status = '', io = '']: readonly string[]): Count
 function useOf(before: Counters | undefined, after: Counters | undefined, passedMs: number): BackendUse {
   if (!after) return UNMEASURED
   const known = (value: number): number | null => (Number.isFinite(value) ? value : null)
-  // A new process may have the number of an earlier one.
+  // The start time is compared, because a new process may reuse a PID.
   const perMs = (name: 'cpuMs' | 'readBytes' | 'writtenBytes'): number =>
     before && before.startTicks === after.startTicks ? (after[name] - before[name]) / passedMs : Number.NaN
   return {

@@ -18,10 +18,10 @@ interface Parts {
   readonly log: Log
 }
 
-/** `setting` says `(disabled)` for `archive_command` while `archive_mode` is off. */
+/** This reads `reset_val`, because `setting` says `(disabled)` for `archive_command` while `archive_mode` is off. */
 const ARCHIVE_SETTINGS = `SELECT name, reset_val AS value, (sourcefile LIKE '%/postgresql.auto.conf') IS TRUE AS altered
 FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')`
-/** What keeps `archive_mode` on without an archive. */
+/** These placeholder commands keep `archive_mode` on without an archive. */
 const DOES_NOTHING = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
 
 /** Connects the keeper of pgBackRest's configuration file to this agent. */
@@ -31,7 +31,7 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
     clock: ha.clock,
     log,
     ask: (apiUrl, request, budget) => {
-      // Seldom needed, and no connection that has carried secrets stays open.
+      // Each request gets its own client. Requests are rare, and no connection that has carried secrets stays open.
       const peers = connectPeers(config(), { clock: ha.clock, log })
       return peers.ask(apiUrl, request, budget).finally(() => peers.close())
     },
@@ -71,7 +71,7 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
   })
 }
 
-/** A command of the user's may hold a password, and is not quoted. */
+/** Returns why the agent cannot set up archiving. The text never quotes the user's command, which may hold a password. */
 export function archivingConflict(
   settings: readonly { readonly name: string; readonly value: string; readonly isAltered: boolean }[],
   { local, document }: Pick<Config, 'local' | 'document'>,

@@ -41,7 +41,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       const { password, username } = postgresql.superuser
       return {
         scope,
-        // A standby cluster is backed up where it is written to.
+        // A standby cluster takes no backups, because its primary cluster does.
         plan: memory.settings.standbyCluster || !storage.serves(memory.settings.backup) ? null : memory.settings.backup,
         leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
         tests: testsRestores(ha),
@@ -69,7 +69,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
   })
 }
 
-/** The first of the replicas by name: all members come to the same answer without asking each other. Without any, the leader. */
+/** The first running replica by name tests the restores, so all members agree without asking each other. Without a replica, the leader does. */
 function testsRestores({ memory, name: own, postgres }: Ha): boolean {
   const { view } = memory.store
   if (!view || postgres.state !== 'running') return false

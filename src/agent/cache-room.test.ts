@@ -6,7 +6,7 @@ const HOST = { '/proc/meminfo': 'MemFree: 100 kB\nActive(file): 600 kB\nInactive
 const room = (files: Readonly<Record<string, string>>, hasReaders: boolean, ownBytes = 0): number =>
   cacheRoom((path) => files[path] ?? null, { hasReaders, ownBytes })
 
-test('beside readers, warming leaves their active pages alone, and half of the rest', () => {
+test('if the standby has readers, warming leaves their active pages alone and takes half of the rest', () => {
   assert.equal(room(HOST, false), 750 * 1024)
   assert.equal(room(HOST, true), 200 * 1024)
   assert.equal(room(HOST, true, 200 * 1024), 300 * 1024)

@@ -1,7 +1,7 @@
 import { controlGroups } from '../system/memory.ts'
 import { kilobytes, type Read } from './host.ts'
 
-/** Of a host or a control group, in bytes. */
+/** The memory of a host or a control group, in bytes. */
 interface Memory {
   readonly free: number
   /** Page cache that was used once, or long ago. The kernel evicts it first. */
@@ -12,7 +12,7 @@ interface Memory {
 export interface CacheUse {
   /** Sessions of this standby read more than shared_buffers holds, so the active page cache is their working set. */
   readonly hasReaders: boolean
-  /** The part of the active page cache that warming itself has made so. */
+  /** The part of the active page cache that warming itself has loaded. */
   readonly ownBytes: number
 }
 

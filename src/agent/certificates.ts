@@ -42,7 +42,7 @@ export class CertificateKeeper implements CertificateApi {
     this.#parts = parts
   }
 
-  /** At the start, and around each reload. What is read before the servers reload is never newer than what they use. */
+  /** Runs at the start and around each reload. It reads the files before the servers do, so it never judges a newer file than they use. */
   async load(reloadServers: () => Promise<void>): Promise<void> {
     const uses = certificateUses(this.#parts.document())
     const texts = await readCertificateFiles(uses, readOrNull)

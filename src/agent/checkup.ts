@@ -24,7 +24,7 @@ import { hasGuard } from './guard.ts'
 import { Host } from './host.ts'
 import { PeerPorts } from './peer-ports.ts'
 
-/** A login costs the agent some 10 ms of CPU, so this keeps it near 0.1 % with any number of databases. */
+/** A login costs the agent some 10 ms of CPU, so this pause per database keeps the checkup near 0.1 % with any number of databases. */
 const PER_DATABASE_MS = 10_000
 const ASK_MS = 10_000
 
@@ -33,13 +33,13 @@ interface Parts {
   readonly ask: Insight['ask']
   readonly config: () => Config
   readonly server: LocalPostgres
-  /** Has the member key written. */
+  /** Starts a cycle, which publishes the member key. */
   readonly wake: () => void
   readonly runTask: RunTask
   readonly signal: AbortSignal
 }
 
-/** Checks this member for `matriarchctl doctor`, and repeats what decides its fitness as background tasks. */
+/** Checks this member for `matriarchctl doctor`. The checks that decide whether it is fit to lead also run as background tasks. */
 export class Checkups {
   readonly peerPorts: PeerPorts
   readonly #parts: Parts
@@ -60,7 +60,7 @@ export class Checkups {
     return this.#isPending
   }
 
-  /** Its schedule starts again with each postmaster. */
+  /** The checkup's schedule starts again with each new postmaster. */
   readonly serverJob: Job = {
     key: () => {
       const { postgres } = this.#parts.server.ports
@@ -150,7 +150,7 @@ export class Checkups {
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
   }
 
-  /** Asks the leader what a diverged member asks it before a rewind or a new copy. */
+  /** Tries the login that a diverged member needs on the leader before a rewind or a new copy. Returns the reason if it is refused. */
   async #tryRewindLogin(): Promise<string | null> {
     const { ha, config, server, signal } = this.#parts
     const { name, postgresql } = config()
@@ -172,7 +172,7 @@ export class Checkups {
   }
 }
 
-/** A standby may have no copy of a permanent slot yet. */
+/** The plugins come from the configuration, because a standby may have no copy of a permanent slot yet. */
 function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly string[] {
   const slots = useSlots ? Object.values(permanentSlots) : []
   return slots.flatMap((slot) =>
@@ -180,7 +180,7 @@ function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly 
   )
 }
 
-/** The text of each such problem; `null`: the server does not have it. */
+/** Returns the text for each kind of defect, or `null` if the server does not have that defect. */
 export function defectsIn(
   found: ServerCheckup,
 ): readonly { readonly code: ProblemCode; readonly text: string | null }[] {
@@ -188,7 +188,7 @@ export function defectsIn(
     ['library_missing', 'libraries that functions or slots need are not installed', found.missing_libraries],
     ['collation_mismatch', 'collations differ from their recorded versions', found.changed_collations],
   ] as const
-  // `unfitness` reads these texts, which may be cut: the count comes first.
+  // The count comes before the names, because `unfitness` parses it and the text may be cut.
   return defects.map(([code, what, names]) => ({
     code,
     text: names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`,

@@ -8,7 +8,7 @@ import { Observer } from './observer.ts'
 
 const refuse = () => ({ ok: false, text: 'no' })
 
-/** An agent whose second cycle waits for something that never comes. @returns what its probes say as time goes by */
+/** Starts an agent whose second cycle hangs. Returns a function that advances the clock and reads the health checks. */
 async function hanging(scene: (s: Scene) => void) {
   const s = new Scene()
   scene(s)
@@ -72,14 +72,14 @@ async function hanging(scene: (s: Scene) => void) {
   }
 }
 
-test('rest-api.md 6.4 a primary whose cycle never ends is not live any more after one ttl, nor the leader', async () => {
+test('rest-api.md 6.4 a primary whose cycle hangs is neither live nor the leader after one ttl', async () => {
   const after = await hanging((s) => s.primary())
   assert.deepEqual(after(0), { live: true, leader: true, view: true })
   assert.deepEqual(after(19_000), { live: true, leader: true, view: true })
   assert.deepEqual(after(11_000), { live: false, leader: false, view: false })
 })
 
-test('rest-api.md 6.4 a replica whose cycle never ends is not live any more after two ttl, and knows no cluster after one', async () => {
+test('rest-api.md 6.4 a replica whose cycle hangs drops its view after one ttl, and is no longer live after two', async () => {
   const after = await hanging((s) => s.leader('b'))
   assert.deepEqual(after(0), { live: true, leader: false, view: true })
   assert.deepEqual(after(31_000), { live: true, leader: false, view: false })

@@ -27,9 +27,9 @@ export interface ControlParts {
   readonly observer: Observer
   readonly scope: string
   readonly version: string
-  /** As in the local configuration now, filtered for publication. */
+  /** The tags of the current local configuration, filtered for publication. */
   readonly configuredTags: () => Tags
-  /** Clients belong to the other side of an upgrade. */
+  /** Whether the other cluster of an upgrade serves the clients. */
   readonly isClosed: () => boolean
   readonly cloneProgress: () => CloneProgress | null
   readonly divergedWal?: () => readonly DivergedWal[]
@@ -116,7 +116,7 @@ export function createControl(parts: ControlParts): AgentControl {
   }
 }
 
-/** The REST addresses of all members by name, as the store had them last. */
+/** Returns the REST address of each member, as last read from the DCS. */
 export function knownMembers({ memory }: Ha): Readonly<Record<string, string>> {
   const members = memory.store.lockedView?.members ?? []
   return Object.fromEntries(members.flatMap(({ name, data }) => (data.apiUrl ? [[name, data.apiUrl]] : [])))
@@ -179,7 +179,7 @@ function memberStatus({
     get divergedWal() {
       return divergedWal?.() ?? []
     },
-    // Looked up in the process table, and only by those who want to know: a health check must not cost a file.
+    // This is a getter, because it reads the process table and a health check must not cost a file read.
     get postmasterAlive() {
       return postgres.isAlive()
     },
@@ -189,7 +189,7 @@ function memberStatus({
   }
 }
 
-/** A restart on request: begins between two cycles, and is waited for (spec rest-api.md 11.1). */
+/** Begins a requested restart between two cycles, and waits for its result (spec rest-api.md 11.1). */
 async function restartNow(ha: Ha, request: RestartRequest, signal: AbortSignal): Promise<RestartAnswer> {
   const { unmet, answer } = restartObjections(ha, conditionsOf(request))
   if (answer !== null) {

@@ -2,17 +2,17 @@ import type { JournalEvent } from '../cluster/reports/journal-event.ts'
 import { isObject, type Json } from '../cluster/text/json.ts'
 import type { TimedEntry } from '../ports/journal.ts'
 
-/** Members that were asked, and members that were considered, one by one: nobody reads more of them. */
+/** This many asked members, and this many considered members, get a step of their own. A longer list would not be read. */
 const MEMBERS_MAX = 50
-/** Anything else that was seen or asked: more of it is a cycle gone wild, which must not eat the memory. */
+/** The limit for all other `saw` and `asked` steps, so that a runaway cycle cannot use up the memory. */
 const OTHERS_MAX = 500
 
-/** The steps of one cycle. What was decided and what was done is always kept; steps about many members are summed up. */
+/** The steps of one cycle. `decided` and `did` steps are always kept, and steps about many members are summarized. */
 export class CycleSteps {
   readonly #steps: TimedEntry[] = []
   readonly #members = { asked: 0, considered: 0 }
   #others = 0
-  /** Members with the same outcome, and where their sum stands among the steps. */
+  /** For each outcome, the number of members that had it and the index of their summary among the steps. */
   readonly #sums = new Map<string, { readonly index: number; members: number }>()
 
   get list(): readonly TimedEntry[] {
@@ -44,7 +44,7 @@ export class CycleSteps {
   }
 }
 
-/** What many members can have in common: their positions differ. */
+/** Keeps only the verdict or the answer. Many members can share that, while their WAL positions differ. */
 function outcome(detail: Json | undefined): Json {
   const { verdict, answer = 'reachable' } = isObject(detail) ? detail : {}
   return verdict === undefined ? { answer } : { verdict }

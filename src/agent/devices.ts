@@ -9,7 +9,7 @@ import { COMPARED_MS, type StrictRead } from './host.ts'
 const SECTOR_BYTES = 512
 const DIRECTORIES = ['data', 'wal'] as const
 
-/** Where a directory lies. `number` is `major:minor`. */
+/** The device and file system of a directory. `number` is `major:minor`. */
 export interface Place {
   readonly number: string
   readonly fileSystem: string | null
@@ -27,7 +27,7 @@ interface Counters {
 export class DeviceMeter {
   readonly #read: StrictRead
   readonly #placeOf: (path: string) => Promise<Place>
-  /** A text: why the place is unknown. */
+  /** A string is the reason why the place is unknown. */
   readonly #places = new Map<DeviceActivity['of'], Place | string>()
   #lookup: Promise<void> | null = null
   #last: { readonly at: Instant; readonly devices: readonly Counters[] } | null = null
@@ -37,7 +37,7 @@ export class DeviceMeter {
     this.#placeOf = placeOf
   }
 
-  /** It hangs with the disk. There is one lookup at a time, which holds one I/O thread, and `sample` uses the places found before. */
+  /** A lookup hangs if the disk does. Only one runs at a time, so it holds one I/O thread, and `sample` uses the places found earlier. */
   locate(dataDir: string): Promise<void> {
     const find = async (): Promise<void> => {
       for (const of of DIRECTORIES)
@@ -80,7 +80,7 @@ export class DeviceMeter {
   }
 }
 
-/** Fields are numbered as in the kernel's iostats.rst. @returns `null`: a counter has wrapped around */
+/** Fields are numbered as in the kernel's iostats.rst. Returns `null` if a counter has wrapped around. */
 function ratesOf(before: Counters, after: Counters, passedMs: number): DeviceRates | null {
   const growth = [1, 3, 4, 5, 7, 8, 10].map((field) => (after.fields[field] ?? 0) - (before.fields[field] ?? 0))
   if (passedMs <= 0 || growth.some((one) => one < 0)) return null

@@ -6,7 +6,7 @@ import { DiskTrend, RETAINED } from './disk-trend.ts'
 const HOUR_MS = 3_600_000
 const GB = 1e9
 
-/** Free gigabytes by minute, looked at every ten seconds. */
+/** Samples `freeGb` every ten seconds for that many minutes, and returns the forecast. */
 function after(minutes: number, freeGb: (minute: number) => number): number | null {
   const trend = new DiskTrend()
   for (let second = 0; second <= minutes * 60; second += 10)
@@ -16,7 +16,7 @@ function after(minutes: number, freeGb: (minute: number) => number): number | nu
 
 const hours = (ms: number | null): number | null => ms && Math.round((ms / HOUR_MS) * 10) / 10
 
-test('a disk that fills up is full when the line through what was seen says so', () => {
+test('the time until a disk is full is extrapolated from its samples', () => {
   assert.equal(hours(after(60, (minute) => 100 - minute / 6)), 9)
 })
 
@@ -26,7 +26,7 @@ test('the faster of the last half hour and the last six hours counts', () => {
   assert.ok(slow !== null && slow > 4 && slow < 6, String(slow))
 })
 
-test('nothing is said of a disk that does not fill up, fills up in years, or has just been seen', () => {
+test('there is no forecast for a disk that is not filling, fills in years, or has too few samples', () => {
   assert.deepEqual(
     [after(60, () => 100), after(60, (minute) => 50 + minute), after(60, (minute) => 100 - minute / 1e6)],
     [null, null, null],
@@ -35,7 +35,7 @@ test('nothing is said of a disk that does not fill up, fills up in years, or has
     after(9, (minute) => 100 - minute),
     null,
   )
-  // 15 hours ahead after 15 minutes: a restore that fills the disk for a while.
+  // This disk would be full in 15 hours, which is too far ahead for 15 minutes of samples. A restore fills a disk like that for a while.
   assert.equal(
     after(15, (minute) => 100 - minute / 9),
     null,
@@ -49,7 +49,7 @@ test('the WAL of a new cluster that grows to its usual size is no trend', () => 
   assert.equal(trend.fullInMs(), null)
 })
 
-test('the time that retained WAL leaves is known after two seconds, and only while it grows', () => {
+test('the time until retained WAL fills the disk is known after two seconds, and only while that WAL grows', () => {
   const left = (...roomsGb: readonly number[]): number | null => {
     const trend = new DiskTrend(RETAINED)
     for (const [second, room] of roomsGb.entries()) trend.note((second * 1000) as Instant, room * GB)
@@ -65,7 +65,7 @@ test('a disk that was full and has its space back is not filling up', () => {
   )
 })
 
-test('space that went once, as in an upgrade, is no trend, but a burst that goes on or comes again is', () => {
+test('space that was used up once, as in an upgrade, is no trend, but a burst that continues or repeats is', () => {
   const once = (minute: number): number => 8.4 - Math.min(1, Math.max(0, (minute - 10) / 3))
   assert.deepEqual([after(16, once), after(25, once), after(90, once)], [null, null, null])
   assert.notEqual(after(13, once), null)

@@ -3,20 +3,20 @@ import { elapsedMs, type Instant } from '../cluster/time.ts'
 const MINUTE_MS = 60_000
 
 interface Horizon {
-  /** Between two samples. */
+  /** The least time between two samples. */
   readonly everyMs: number
-  /** Less tells nothing. */
+  /** Samples over a shorter time give no forecast. */
   readonly leastMs: number
   readonly spansMs: readonly number[]
-  /** So many times as far as one looks back one may look ahead. */
+  /** A forecast reaches at most this many times as far ahead as the samples reach back. */
   readonly ahead: number
-  /** Space that went within so many samples, and then stopped going, is no trend. */
+  /** Space that was used up within this many samples, with no loss afterwards, is no trend. */
   readonly burstSamples?: number
 }
 
 /**
- * What fills the disk now, and what has done so all day. A checkpoint, a sort or a backup comes and goes, and a bulk load of ten
- * minutes does not fill a disk tomorrow.
+ * The two spans show what fills the disk now and what has done so for hours. The limits ignore a checkpoint, a sort or a backup, and keep a
+ * bulk load of ten minutes from predicting a full disk tomorrow.
  */
 const LASTING: Horizon = {
   everyMs: MINUTE_MS,
@@ -25,7 +25,7 @@ const LASTING: Horizon = {
   ahead: 24,
   burstSamples: 5,
 }
-/** Retained WAL does not go by itself, and may fill a disk within a minute. */
+/** Retained WAL is not freed by itself, and may fill a disk within a minute. */
 export const RETAINED: Horizon = {
   everyMs: 1000,
   leastMs: 2000,
@@ -36,11 +36,11 @@ export const RETAINED: Horizon = {
 interface Sample {
   readonly at: Instant
   readonly freeBytes: number
-  /** Taken by what grows only to a limit: its growth is no trend. */
+  /** The space of files that grow only to a limit, such as pg_wal. Their growth is no trend. */
   readonly boundedBytes: number
 }
 
-/** When a disk will be full if it goes on as it has. */
+/** Predicts when a disk will be full at the current rate. */
 export class DiskTrend {
   readonly #samples: Sample[] = []
   readonly #horizon: Horizon
@@ -57,7 +57,7 @@ export class DiskTrend {
     if (first && elapsedMs(first.at, at) > Math.max(...this.#horizon.spansMs)) this.#samples.shift()
   }
 
-  /** From the last look on. @returns `null`: it does not fill up, or is not known long enough */
+  /** Returns the time from the last sample until the disk is full, or `null` if it is not filling or the samples are too few. */
   fullInMs(): number | null {
     const last = this.#samples.at(-1)
     if (!last) return null
@@ -69,7 +69,7 @@ export class DiskTrend {
   }
 }
 
-/** By the straight line that comes closest to all samples. */
+/** Extrapolates the least-squares line through the samples. */
 function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead, burstSamples }: Horizon): number | null {
   const [first] = samples
   const seenMs = first ? elapsedMs(first.at, last.at) : 0
@@ -87,7 +87,7 @@ function forecast(samples: readonly Sample[], last: Sample, { leastMs, ahead, bu
   return bytesPerMs < 0 && !hasRecovered && fullInMs < seenMs * ahead ? Math.round(fullInMs) : null
 }
 
-/** Nine tenths of the lost space went in one burst, as in an upgrade, and next to none in the last two samples. */
+/** Whether nine tenths of the lost space went in one burst, as in an upgrade, and almost none in the last two samples. */
 function isPastBurst(levels: readonly number[], length: number): boolean {
   const lost = (levels[0] ?? 0) - (levels.at(-1) ?? 0)
   const hasStopped = (levels.at(-3) ?? 0) - (levels.at(-1) ?? 0) < lost / 100

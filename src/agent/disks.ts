@@ -13,7 +13,7 @@ import { DiskTrend, RETAINED } from './disk-trend.ts'
 
 const MB = 2 ** 20
 const GB = 10 ** 9
-/** PostgreSQL makes WAL in files of 16 MB. */
+/** PostgreSQL creates WAL in segments of 16 MB, so a disk with less free space counts as full. */
 const FULL_BYTES = 16 * MB
 const ALMOST_FULL_BYTES = 64 * MB
 const FEW_INODES = 10_000
@@ -73,7 +73,7 @@ export class Disks {
   }
 }
 
-/** Each file system once, named after the first path on it. That of the WAL is taken from the sample. */
+/** Lists each file system once, named after the first path on it. The figures of the WAL's file system come from the sample. */
 async function spacesOf(
   paths: Readonly<Record<Space['of'], string | null>>,
   wal: WalSample | null,
@@ -100,7 +100,7 @@ const WORDS = {
   raft: ['its Raft log (raft.data_dir)', 'or this member loses the DCS', 'this member loses the DCS'],
 } as const
 
-/** Without figures: it stands in the member key, which would else be written again and again. */
+/** The text has no figures, because it is published in the member key, which would otherwise be rewritten in every cycle. */
 function diskProblem(disks: readonly Space[]): string | null {
   for (const { of, freeBytes, totalBytes } of disks) {
     const [what, effect, risk] = WORDS[of]

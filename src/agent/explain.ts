@@ -15,11 +15,10 @@ import { systemRandom } from '../system/random.ts'
 import { hasGuard } from './guard.ts'
 import { place } from './settings-source.ts'
 
-/** How long the store may take. */
 const STORE_MS = 5000
 const SILENT = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
-/** `matriarch config explain FILE`: each setting in force and where it comes from. @returns the exit code */
+/** Runs `matriarch config explain FILE`, which prints each setting in force and where it comes from. Returns the exit code. */
 export async function explain(path: string | null): Promise<number> {
   const loaded = await loadConfiguration({ path, env: readEnvironment(process.env) })
   if (loaded.kind === 'broken') return complain(loaded.problems)
@@ -59,7 +58,7 @@ interface FoundDynamic {
   readonly warnings: readonly string[]
 }
 
-/** As the store has it; where it does not answer, what the agent would start with. */
+/** Returns the dynamic configuration from the DCS. If the DCS does not answer, it returns what the agent would start with. */
 async function dynamicDocument(config: Config): Promise<FoundDynamic> {
   const stored = await storedDynamic(config)
   if (typeof stored !== 'string') return { document: stored, origin: 'the DCS', isStored: true, warnings: [] }

@@ -33,12 +33,13 @@ export function peerLeasePorts(
       if (witness !== null)
         return store.sendToWitness?.(witness, request, budget) ?? { kind: 'refused', reason: 'the DCS has no witness' }
       const body = JSON.stringify(request)
-      // The primary's messages find the heartbeats' connection open. A replica's open the one that the election uses next.
+      // The primary's messages use the heartbeats' connection, which is already open. A replica's message opens the connection that the
+      // election uses next.
       const reply = await (['enroll', 'heartbeat', 'release'].includes(request.kind)
         ? peers.heartbeat(apiUrl, body, budget)
         : peers.ask(apiUrl, { method: 'POST', endpoint: 'peer-lease', body }, budget))
       if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
-      // A proxy that answers 200 to everything has promised nothing.
+      // The answer must contain the ticket, because a proxy that answers 200 to everything has promised nothing.
       const isTicket = request.kind === 'enroll' ? TICKET.test(reply.body) : reply.body === request.ticket
       if (reply.status === 200 && isTicket) return { kind: 'granted', ticket: reply.body }
       return { kind: 'refused', reason: `HTTP ${reply.status} ${inOneLine(reply.body, 100)}` }
@@ -69,7 +70,7 @@ function withAddress(guard: PeerGuard, address: VirtualAddress): PeerGuard {
       if (!isStarting) address.holdUntil(until)
     },
     async unbind() {
-      // First: a package upgrade kills the agent as soon as it is unbound.
+      // The address is made permanent first, because a package upgrade kills the agent as soon as the guard is unbound.
       await address.holdForGood()
       await guard.unbind()
     },

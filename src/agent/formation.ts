@@ -13,11 +13,11 @@ import type { Insight } from '../ports/insight.ts'
 import type { Log } from '../ports/log.ts'
 import type { LocalPostgres } from '../postgres/postgres.ts'
 
-/** What a member does for the Citus formation that its cluster is a group of. */
+/** A member's work for the Citus formation in which its cluster is a group. */
 export interface Formation {
-  /** As a worker. */
+  /** A worker tells the coordinator about its changes of primary through this. */
   readonly coordinator: Coordinator
-  /** As a member of the coordinator. */
+  /** A member of the coordinator group receives the workers' messages through this. It is `null` on a worker. */
   readonly api: CoordinatorApi | null
   /** To be called after each cycle. */
   notice(): void
@@ -37,16 +37,16 @@ export const NO_FORMATION: Formation = {
 interface Parts {
   readonly config: Config
   readonly clock: Clock
-  /** Another view of the store: what other groups have there. */
+  /** Opens a DCS client for the keys of other groups. */
   readonly open: (place: Pick<StoreIdentity, 'group' | 'prefix'>) => Store
   readonly server: LocalPostgres
   readonly ask: Insight['ask']
   readonly log: Log
-  /** Known as soon as the agent is put together. */
+  /** This is a function, because the HA state is built after the formation. */
   readonly ha: () => Ha
 }
 
-/** Of a member without a section `citus` there is nothing, and nothing is opened. */
+/** A member without a `citus` section has no formation, and opens no further DCS client. */
 export function formationOf(parts: Parts): Formation {
   const { citus } = parts.config
   if (!citus) return NO_FORMATION
@@ -103,7 +103,7 @@ function isWritable(ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>): boolean {
   return isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running'
 }
 
-/** A store that is connected to when it is asked first. */
+/** Wraps a DCS client so that it connects on first use. */
 function opened(store: Store): {
   ask<T>(budget: Budget, question: (store: Store) => Promise<StoreOutcome<T>>): Promise<StoreOutcome<T>>
   reload(section: JsonObject): void

@@ -25,7 +25,7 @@ const viewOf = (keys: Record<string, string>): ClusterView =>
   )
 const N1_LEADS = viewOf({ leader: 'n1', 'members/n1': at('one') })
 
-/** @param primaries by host: the start time of the primary that answers there */
+/** `primaries` has, for each host, the start time of the primary that answers there. */
 async function strays(view: ClusterView, primaries: Record<string, string>, { laterMs = 0, cluster = CLUSTER } = {}) {
   const former = new FormerPrimaries()
   former.note(N1_LEADS, 0 as Instant)

@@ -8,7 +8,7 @@ import type { Budget, Clock } from '../ports/clock.ts'
 import type { Insight, StrayPrimary } from '../ports/insight.ts'
 import type { ServerRole } from '../ports/postgres-recovery.ts'
 
-/** Counted from when the DCS or the server itself last said "primary". Later its address may be another's. */
+/** An entry expires this long after the DCS or the server last reported it as a primary. Later, another server may have its address. */
 const REMEMBERED_MS = 600_000
 
 interface Entry {
@@ -35,11 +35,11 @@ export function primarySearch({ name, identity, memory, clock, recovery }: Ha, a
 }
 
 /**
- * Servers that a member key has called a primary. Asking the members by their keys misses one whose agent is gone, and one whose
- * key a namesake has overwritten.
+ * Remembers the servers that a member key has called a primary, in order to detect split-brain. Asking the members by their keys would miss
+ * a primary whose agent is gone, or whose key another agent of the same name has overwritten.
  */
 export class FormerPrimaries {
-  /** By name and address. */
+  /** The key is the member's name and address. */
   readonly #entries = new Map<string, Entry>()
 
   note(view: ClusterView | null, now: Instant): void {
@@ -52,7 +52,7 @@ export class FormerPrimaries {
     }
   }
 
-  /** Those that are primaries now, except the leader. In a healthy cluster this asks nobody. */
+  /** Returns the remembered servers that are still primaries, except the leader. In a healthy cluster this sends no request. */
   async find(search: PrimarySearch, budget: Budget): Promise<readonly StrayPrimary[]> {
     const found = await Promise.all(
       [...this.#entries.values()].map(async (entry) => {
@@ -80,7 +80,7 @@ async function asStray(member: Member, search: PrimarySearch, budget: Budget): P
   return (await search.roleOf(member, budget.signal)) === 'primary' ? { name, address, isNamesake: false } : null
 }
 
-/** @returns what tells that server from any other; `null`: no running primary of that name and cluster answers there */
+/** Returns the postmaster's start time, which identifies the server. It is `null` unless a running primary of that name and cluster answers. */
 async function primaryAt(
   { apiUrl }: Addresses,
   name: string,

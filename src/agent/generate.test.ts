@@ -8,13 +8,13 @@ import { generateConfiguration } from './generate.ts'
 
 const noTerminal = spawnSync('script', ['--version']).status === 0 ? false : 'there is no `script` to make a terminal'
 
-test('a generated file is closed to others, whatever was there before', async () => {
+test('a generated file is readable only by its owner, whatever the mode of the old file was', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'generated-'))
   const configPath = join(folder, 'patroni.yml')
   try {
     await writeFile(configPath, 'old')
     await chmod(configPath, 0o644)
-    // As root anew for the user of the agent.
+    // When root regenerates the file, it must keep the agent's user as its owner.
     const uid = process.geteuid?.() === 0 ? 65533 : process.geteuid?.()
     await chown(configPath, uid ?? -1, -1)
     process.env['PATRONI_POSTGRESQL_BIN_DIR'] ??= process.env['PGBIN'] ?? '/usr/lib/postgresql/15/bin'

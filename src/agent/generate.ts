@@ -32,7 +32,7 @@ import { binDirOf, recordsOf, SETTINGS, settingsIn } from './running-server.ts'
 const QUERY_MS = 10_000
 const USER_KEYS =
   'user password sslmode sslcert sslkey sslpassword sslrootcert sslcrl sslcrldir gssencmode channel_binding sslnegotiation'
-/** Of keys that older servers do not know. */
+/** The first PostgreSQL version that knows each of these connection parameters. */
 const SINCE: Readonly<Record<string, number>> = {
   channel_binding: 130000,
   sslpassword: 130000,
@@ -46,10 +46,10 @@ const DSN_DEFAULTS = {
   sslnegotiation: 'postgres',
 }
 
-/** A text for the operator, exit code 1. */
+/** An error whose message is for the user. It gives exit code 1. */
 class GenerationError extends Error {}
 
-/** `--generate-sample-config`, `--generate-config` (spec configuration.md 10). @returns the exit code */
+/** Runs `--generate-sample-config` and `--generate-config` (spec configuration.md 10). Returns the exit code. */
 export async function generateConfiguration(args: Arguments): Promise<number> {
   try {
     const environment = readEnvironment(process.env).document
@@ -74,9 +74,9 @@ async function write(path: string | null, text: string): Promise<void> {
   }
   await mkdir(dirname(path), { recursive: true })
   const before = await stat(path).catch(() => null)
-  // It may hold passwords: nobody else may read it, whatever was there before.
+  // The file may hold passwords, so only its owner may read it, whatever the old file's mode was.
   await replaceFile(path, text, 0o600)
-  // Root makes it anew for the agent's user, who had it. Elsewhere the owner may be anybody.
+  // When root replaces the file, the agent's user must keep it. In a shared directory the old owner could be any user, and is not kept.
   if (before && process.geteuid?.() === 0 && (await isPrivateFolder(dirname(path))))
     await chown(path, before.uid, before.gid)
 }
@@ -97,7 +97,7 @@ async function thisHost(): Promise<Host> {
   }
 }
 
-/** With the folder of the server's programs, where neither the operator nor PATH names it. */
+/** Adds `bin_dir` if neither the environment nor PATH leads to PostgreSQL's binaries. */
 function withPrograms(base: JsonObject): JsonObject {
   const postgresql = isObject(base['postgresql']) ? base['postgresql'] : {}
   if ((postgresql['bin_dir'] ?? '') !== '' || postgresql['bin_name'] !== undefined) return base
@@ -178,7 +178,7 @@ async function inspect(dsn: string | null, environment: JsonObject): Promise<Run
   }
 }
 
-/** `PATRONI_SUPERUSER_*`, used where neither the DSN nor `PG*` says anything. */
+/** Returns the `PATRONI_SUPERUSER_*` values, which apply if neither the DSN nor a `PG*` variable has one. */
 function superuserOf(environment: JsonObject): JsonObject {
   const names = ['postgresql', 'authentication', 'superuser']
   return names.reduce<JsonObject>((inner, name) => {
@@ -187,7 +187,7 @@ function superuserOf(environment: JsonObject): JsonObject {
   }, environment)
 }
 
-/** What is typed is not shown. */
+/** Reads the password without echoing it. */
 async function askPassword(user: string): Promise<string> {
   if (!process.stdin.isTTY) return ''
   const silence = new Writable({ write: (_text, _encoding, done) => done() })

@@ -9,9 +9,9 @@ import { processStat } from '../postgres/processes/process-table.ts'
 const RUN_MS = 2000
 
 /**
- * How long the guard takes to get a CPU, search the process table and signal what it finds: the median of three runs.
- * The real program is told to resume an idle shell, which is the work of a suspension and touches no server.
- * @returns milliseconds, or why they are unknown
+ * Measures how long the guard takes to get a CPU, search the process table and signal what it finds, as the median of three runs. The real
+ * guard is told to resume an idle shell, which is as much work as a suspension and touches no server.
+ * @returns milliseconds, or the reason why the measurement failed
  */
 export async function timeGuard(program: string, leaseFile: () => Promise<string>): Promise<number | string> {
   try {

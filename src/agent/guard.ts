@@ -22,20 +22,20 @@ export function hasGuard(config: Config): boolean {
   return config.fence.mode === 'on' && LeaseGuard.isAvailable(guardProgram())
 }
 
-/** What there is of the lease guard in an agent. */
+/** The lease guard, as the agent uses it. */
 export interface GuardParts {
   readonly fence: Fence
   readonly peerGuard: PeerGuard
   readonly timeGuard: () => Promise<number | string>
-  /** Once for each server of this member that the guard has killed; `null`: nothing new. */
+  /** Reports once each kill of this member's server by the guard. Returns `null` if there was no new one. */
   readonly newStrike: () => Promise<Strike | null>
   /** Whether the lease file has a deadline, as it does after the agent of a primary was killed. */
   readonly isArmed: () => Promise<boolean>
-  /** At the end of the agent: its file in memory goes where it is not needed any more. */
+  /** Called when the agent ends. It removes the lease file from shared memory if the file is no longer needed. */
   readonly leave: () => Promise<void>
 }
 
-/** The lease guard, where the configuration wants it and this machine has it. */
+/** Builds the lease guard, if the configuration wants it and this platform has it. */
 export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
   const place = new LeasePlace(config.postgresql.dataDir, deps.log)
   const file = (): Promise<string> => place.path()
@@ -46,7 +46,7 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
       deps,
     ),
     timeGuard: () => timeGuard(guardProgram(), file),
-    // Where there is no place for the file, its start tells.
+    // If there is no place for the lease file, the start of the guard reports that error.
     newStrike: async () => (hasGuard(config) ? file().then(takeStrike, () => null) : null),
     isArmed: async () => hasGuard(config) && hasDeadline(new LeaseFile(file)).catch(() => false),
     leave: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),
@@ -71,12 +71,12 @@ function fenceFor(config: Config, file: () => Promise<string>, deps: LeaseGuardD
   return noFence
 }
 
-/** Beside the bundle: `dist/` and `fence/` are neighbours. */
+/** The guard is in `fence/`, beside the bundle's directory `dist/`. */
 function guardProgram(): string {
   return join(import.meta.dirname, '..', 'fence', `guard-linux-${process.arch}`)
 }
 
-/** The watchdog as configured from now on. */
+/** Builds a watchdog that follows later changes of the configuration. */
 export function watchdogFor(config: () => Config, log: Log, isGuardArmed: GuardParts['isArmed']): Watchdog {
   return new Watchdog({
     settings: () => {
@@ -89,14 +89,14 @@ export function watchdogFor(config: () => Config, log: Log, isGuardArmed: GuardP
     },
     log,
     now: () => systemClock.now(),
-    // The device may also count down for another member on this host, whose agent is dead and whose server needs it.
+    // The device may instead be armed for another member on this host, whose agent is dead. So this member's own guard must be armed too.
     isLeftArmed: async (path) => (await isCountingDown(path)) && isGuardArmed(),
   })
 }
 
 let ioctl: Promise<Ioctl | null> | null = null
 
-/** What makes system calls is loaded where there is a device to make them on. */
+/** The ioctl library is loaded only if the device exists. */
 const openLinuxWatchdog: OpenWatchdog = async (path) => {
   await access(path)
   ioctl ??= systemIoctl()

@@ -12,7 +12,7 @@ const FILES: Record<string, string> = {
   '/proc/pressure/memory': 'some avg10=0.00 avg60=0 avg300=0 total=5\n',
 }
 
-test('shares are those since the look before, if that was just now', () => {
+test('CPU shares are measured since the previous sample, if that is recent', () => {
   const files = { ...FILES }
   const host = new Host((path) => files[path] ?? null)
   const first = host.look(0 as Instant)
@@ -39,7 +39,7 @@ test('a container has the memory of its control group', () => {
   assert.equal(new Host((path) => files[path] ?? null).look(0 as Instant).memory?.totalBytes, 16_384_000_000)
 })
 
-test('the smallest limit of the control groups above the agent counts, in both versions', () => {
+test('the smallest limit of the control groups above the agent counts, in cgroup v1 and v2', () => {
   const memoryWith = (files: Readonly<Record<string, string>>) =>
     new Host((path) => ({ ...FILES, ...files })[path] ?? null).look(0 as Instant).memory
   const second = {
@@ -58,7 +58,7 @@ test('the smallest limit of the control groups above the agent counts, in both v
   for (const files of [second, first]) assert.deepEqual(memoryWith(files), { totalBytes: 1000, freeBytes: 100 })
 })
 
-test('a kernel that says nothing is no reason to fail', () => {
+test('unreadable kernel files give empty figures and no error', () => {
   const { busy, memory, stalled } = new Host(() => null).look(0 as Instant)
   assert.deepEqual([busy, memory, stalled], [null, null, null])
 })

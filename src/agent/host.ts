@@ -3,7 +3,7 @@ import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { HostActivity } from '../ports/activity.ts'
 import { type Read, readKernelFile, smallestControlGroup } from '../system/memory.ts'
 
-/** Two samples further apart say nothing about now. */
+/** Two samples that are further apart give no current rate. */
 export const COMPARED_MS = 10_000
 
 interface Ticks {
@@ -16,11 +16,11 @@ interface Ticks {
 
 export { type Read, readKernelFile }
 
-/** As `Read`, where the reason matters: it throws. */
+/** Like `Read`, but it throws, for callers that report the reason. */
 export type StrictRead = (path: string) => string
 export const readStrictly: StrictRead = (path) => readFileSync(path, 'utf8')
 
-/** The host by what its kernel says. It reads only when it is asked. */
+/** Measures the host from the kernel's files. It reads them only on request. */
 export class Host {
   readonly #read: Read
   #last: Ticks | null = null
@@ -44,7 +44,7 @@ export class Host {
   }
 }
 
-/** `cpu  user nice system idle iowait irq softirq steal …`, in ticks since the host began. */
+/** Parses `cpu  user nice system idle iowait irq softirq steal …`, which counts ticks since boot. */
 function ticksOf(stat: string, at: Instant): Ticks | null {
   const numbers = /^cpu +(.*)$/m.exec(stat)?.[1]?.split(' ').map(Number).slice(0, 8)
   if (!numbers || numbers.length < 8 || numbers.some(Number.isNaN)) return null
@@ -60,7 +60,7 @@ function between(before: Ticks, after: Ticks): HostActivity['busy'] {
   return { work: share('work'), disk: share('disk'), stolen: share('stolen') }
 }
 
-/** Of the control group, where it has less than the host. */
+/** Returns the memory of the control group if its limit is below the host's memory, and otherwise that of the host. */
 function memoryOf(read: Read): HostActivity['memory'] {
   const info = read('/proc/meminfo') ?? ''
   const [totalBytes, freeBytes] = [kilobytes(info, 'MemTotal'), kilobytes(info, 'MemAvailable')]

@@ -8,7 +8,7 @@ export function connUrl(address: string, database: string): string {
   return `postgres://${joinHostPort(host, port)}/${database}`
 }
 
-/** Where clients reach the server, by its parts. */
+/** Splits the address at which clients reach the server into host and port. */
 export function serverAddress(address: string): { readonly host: string; readonly port: number } {
   const { host, port } = splitHostPort(address, POSTGRES_PORT)
   return { host, port: Number(port) }

@@ -19,12 +19,12 @@ interface InsightParts {
   readonly work: Insight['work']
   readonly probe: StoreProbe
   readonly activity: ActivityWatch
-  /** Its process id. */
+  /** The postmaster's PID. */
   readonly postmaster: () => number | null
   readonly ask: Insight['ask']
 }
 
-/** What those see who look at the cluster through this agent. */
+/** Builds the view of the cluster that this agent gives to `status` and the dashboard. */
 export function createInsight(
   { memory, clock, recovery, sql, fastFailover }: Ha,
   { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster }: InsightParts,

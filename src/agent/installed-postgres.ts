@@ -7,16 +7,13 @@ import { dataDirectoryVersion, majorName, parseVersion, type ServerVersion } fro
 
 const VERSION_LIMIT_MS = 10_000
 
-/** Debian and its relatives; then Red Hat and its relatives. Neither puts `postgres` into PATH. */
+/** The first place is that of Debian and its relatives, the second that of Red Hat and its relatives. Neither puts `postgres` into PATH. */
 const PLACES = [
   { folder: '/usr/lib/postgresql', version: /^(\d+)$/ },
   { folder: '/usr', version: /^pgsql-(\d+)$/ },
 ] as const
 
-/**
- * Where the server's programs are if nobody says so.
- * @returns '' where PATH has them; `null`: nowhere
- */
+/** Finds PostgreSQL's binaries when the configuration does not name them. Returns '' if PATH has them, and `null` if none are installed. */
 export function findPostgres(
   path: string,
   places: readonly { folder: string; version: RegExp }[] = PLACES,
@@ -32,7 +29,7 @@ export function findPostgres(
   return found.sort((one, other) => other.major - one.major)[0]?.bin ?? null
 }
 
-/** @throws where this `postgres` does not tell its version, or is too old */
+/** Throws if this `postgres` does not report its version, or is too old. */
 export function supportedVersionOf(program: string): ServerVersion {
   const { version, answer } = askVersion(program)
   if (version === '') throw new Error(`${program}: expected PostgreSQL ${OLDEST_MAJOR} or later, got: ${answer}`)
@@ -42,8 +39,8 @@ export function supportedVersionOf(program: string): ServerVersion {
 }
 
 /**
- * Only reads. Data and programs that are missing are no reason to refuse: they may arrive later.
- * @returns why the agent cannot manage this server; `null`: neither its data nor its programs are too old
+ * Returns why the server is too old for the agent, or `null`. It changes nothing. Missing data or binaries are no reason to refuse, because
+ * they may arrive later.
  */
 export function oldServer({
   dataDir,

@@ -65,7 +65,7 @@ async function syncTree(path: string): Promise<void> {
   await syncDirectory(path)
 }
 
-/** @returns its output */
+/** Stands in for a PostgreSQL program, and returns its output. */
 async function program([name, ...args]: readonly string[]): Promise<string> {
   if (name === 'pg_controldata') return `Database cluster state: shut down\nDatabase system identifier: ${SYSTEM}`
   if (name === 'postgres') return args[0] === '--version' ? 'postgres (PostgreSQL) 15.1' : ''
@@ -76,7 +76,7 @@ async function program([name, ...args]: readonly string[]): Promise<string> {
   }
   if (name === 'delta') for (const file of FILES) await put(join(DATA, file), 'new')
   if (args[0] === '--help') return ''
-  // With the new pg_control it says "no rewind required".
+  // Once pg_control is the new one, pg_rewind says "no rewind required" and changes nothing.
   if (name === 'pg_rewind' && textOf(join(DATA, 'global/pg_control')) !== 'new') {
     // The size changes too, because two writes can have the same time stamp.
     for (const file of FILES.slice(0, -1)) await put(join(DATA, file), 'new\n')
@@ -89,7 +89,7 @@ async function program([name, ...args]: readonly string[]): Promise<string> {
 
 function agent(postgresql: Partial<PostgresqlConfig> = {}) {
   const config = configOf('n1', dirname(DATA), 1, '', { parameters: { fsync: 'on' }, postgresql })
-  // Retries come at once, and nothing is ever watched a second time.
+  // Retries run at once, and the watchers that poll in the background sleep until they are aborted.
   const sleep = async (_: number, signal: AbortSignal) => void (signal === never || (await aborted(signal)))
   const context = createContext({ config: () => config, clock: { ...systemClock, sleep }, log: recordedLog() })
   context.commands.run = (argv) =>
@@ -118,10 +118,10 @@ function agent(postgresql: Partial<PostgresqlConfig> = {}) {
 }
 
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8').trim() : 'missing')
-/** `old` or `new` for data that are whole. */
+/** Returns `old` or `new` if all files are of one generation, and a mixture otherwise. */
 const contents = (dataDir: string): string => [...new Set(FILES.map((file) => textOf(join(dataDir, file))))].join('+')
 
-/** What the next agent would start PostgreSQL on. */
+/** Returns the data on which the next agent would start PostgreSQL. */
 async function started(): Promise<string> {
   const { guard, dataDirectory } = agent()
   if ((await guard.startForbidden(false)) !== null) return 'nothing'
@@ -192,7 +192,7 @@ async function isWholeAndComesBack(isDone: boolean, hadError: boolean): Promise<
   assert.match(await started(), isDone ? /^new$/ : /^(old|new|nothing)$/)
   await copyIfEmpty()
   assert.match(await started(), /^(old|new)$/)
-  // A WAL directory that cannot be noted or made does not prevent a copy.
+  // After an I/O error the WAL may be elsewhere, because a WAL directory that cannot be recorded or created does not prevent a copy.
   if (!hadError) assert.notEqual(textOf(join(WAL, '000000010000000000000001')), 'missing', 'the WAL is on its own disk')
 }
 

@@ -10,9 +10,9 @@ import type { JournalKeeper } from './journal.ts'
 const RECORDS = 'journal.jsonl'
 /** The current file and the older ones that are kept. */
 const GENERATIONS = 4
-/** Bytes of one file that are read; the size that is configured may have been larger before. */
+/** At most this much of a file is read. The configured size is no bound, because it may have been larger before. */
 const READ_MAX = 64 << 20
-/** A disk that hangs must not fill the memory: lines beyond this many wait in vain. */
+/** Lines beyond this many waiting ones are dropped, so that a hung disk cannot fill the memory. */
 const WAITING_MAX = 500
 
 export interface JournalPlace {
@@ -39,7 +39,7 @@ export class JournalFiles implements JournalKeeper {
     this.#log = log
   }
 
-  /** What earlier runs kept, oldest first. */
+  /** Reads the records of earlier runs, oldest first. */
   async read(): Promise<readonly CycleRecord[]> {
     const texts: string[] = []
     for (let generation = GENERATIONS - 1; generation >= 0; generation -= 1)
@@ -47,7 +47,7 @@ export class JournalFiles implements JournalKeeper {
     return parseRecords(texts.join('\n'))
   }
 
-  /** Resolves when all that was kept so far is on its way to the disk. */
+  /** Resolves when all earlier records have been written. It does not fsync. */
   async flush(): Promise<void> {
     await this.#last
   }

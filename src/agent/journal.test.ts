@@ -39,7 +39,7 @@ function journal(): { journal: CycleJournal; kept: CycleRecord[]; pass: (ms: num
   return { journal: made, kept, pass: (ms) => void (now += ms) }
 }
 
-test('cycles in a row that are alike are one record, whatever their details say', () => {
+test('consecutive cycles with the same steps are one record, whatever their details are', () => {
   const { journal: j, kept, pass } = journal()
   for (const lsn of [1, 2, 3]) {
     j.record({ kind: 'asked', what: 'renew lock', detail: { answer: 'done', tookMs: lsn } })
@@ -71,7 +71,7 @@ test('steps between two cycles can be read at once, and are kept when the agent 
   assert.equal(kept.at(-1)?.rule, 'shutdown')
 })
 
-test('a race among 300 members keeps what was decided and done, and sums the members up', () => {
+test('an election among 300 members keeps what was decided and done, and summarizes the members', () => {
   const { journal: j } = journal()
   for (let i = 0; i < 300; i += 1)
     j.record({ kind: 'asked', what: `status of n${i}`, detail: i === 299 ? { answer: 'unreachable' } : FAR })
@@ -92,7 +92,7 @@ test('a race among 300 members keeps what was decided and done, and sums the mem
   )
 })
 
-test('a cycle that goes wild keeps its first 500 steps and what it did, and the journal its last records', () => {
+test('a runaway cycle keeps its first 500 steps and its actions, and the journal keeps its last records', () => {
   const { journal: j } = journal()
   for (let i = 0; i < 600; i += 1) j.record({ kind: 'saw', what: 'store unreachable', detail: { reason: `${i}` } })
   j.record({ kind: 'did', what: 'demote', detail: { mode: 'offline' } })
@@ -102,7 +102,7 @@ test('a cycle that goes wild keeps its first 500 steps and what it did, and the 
   assert.equal(j.records().length, 10)
 })
 
-test('the journal goes on where the run before ended, even after a line that was cut off', async () => {
+test('the journal continues after the previous run, even after a line that was cut off', async () => {
   const dir = await folder()
   const files = new JournalFiles({ dir, size: 1 << 20 }, LOG)
   const first = new CycleJournal({ max: 10, wallMs: () => 1, keeper: files })
@@ -125,7 +125,7 @@ test('the journal goes on where the run before ended, even after a line that was
   assert.equal((await stat(join(dir, 'journal.jsonl'))).mode & 0o777, 0o600)
 })
 
-test('a journal neither reads nor fills a file that others can write, nor one behind a link', async () => {
+test('a journal neither reads nor writes a file that others can write, or a symbolic link', async () => {
   const dir = await folder()
   const elsewhere = join(await folder(), 'precious')
   const line = `${JSON.stringify({ number: 7, at: 1, tookMs: 1, rule: 'forged', text: '', entries: [], times: 1 })}\n`

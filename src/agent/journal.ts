@@ -3,7 +3,7 @@ import type { CycleRecord, Journal, JournalEntry } from '../ports/journal.ts'
 import { REWRITE_MS } from '../ports/journal-records.ts'
 import { CycleSteps } from './cycle-steps.ts'
 
-/** Where records go to outlive the agent. Neither waits nor fails. */
+/** Stores records so that they outlive the agent. `keep` neither waits nor throws. */
 export interface JournalKeeper {
   keep(record: CycleRecord): void
 }
@@ -12,24 +12,24 @@ export interface JournalOptions {
   readonly max: number
   readonly wallMs: () => number
   readonly keeper?: JournalKeeper
-  /** Of earlier runs, oldest first. */
+  /** The records of earlier runs, oldest first. */
   readonly earlier?: readonly CycleRecord[]
 }
 
 /**
- * The last cycles, for the REST server; all of them go to the keeper. Cycles in a row with the same result and the
- * same steps are one record with a count, so that what happened is not buried under what did not.
+ * Holds the last cycles for the REST server, and passes all of them to the keeper. Consecutive cycles with the same result and the same
+ * steps are one record with a count, so that quiet cycles do not bury the events.
  */
 export class CycleJournal implements Journal {
   readonly #options: JournalOptions
   readonly #records: CycleRecord[]
   #steps = new CycleSteps()
   #next: number
-  /** Of the first record of this run: one of an earlier run does not go on. */
+  /** The number of this run's first record. A record of an earlier run is never extended. */
   readonly #first: number
-  /** Since the agent began. */
+  /** The totals since the agent started. */
   readonly totals = { cycles: 0, tookMs: 0 }
-  /** The last record as the keeper has it. */
+  /** The last record that was passed to the keeper. */
   #kept: { number: number; at: number } = { number: 0, at: 0 }
 
   constructor(options: JournalOptions) {
@@ -57,7 +57,7 @@ export class CycleJournal implements Journal {
       if (at - this.#kept.at >= REWRITE_MS) this.#keep(grown)
       return
     }
-    // The count of the one before is final now.
+    // The previous record's count is final now, so it is written once more.
     if (last && last.times > 1 && last.until > this.#kept.at) this.#keep(last)
     const { rule, text, startedAt, endedAt } = result
     const tookMs = Math.round((endedAt - startedAt) * 10) / 10
@@ -68,13 +68,13 @@ export class CycleJournal implements Journal {
     this.#keep(record)
   }
 
-  /** @param sinceMs milliseconds since 1970: records that ended before are left out */
+  /** Leaves out the records that ended before `sinceMs`, which is in milliseconds since 1970. */
   records(sinceMs = 0): readonly CycleRecord[] {
     const ended = this.#records.filter((record) => record.until >= sinceMs)
     return this.#steps.list.length === 0 ? ended : [...ended, this.#unended('unended', '')]
   }
 
-  /** What is not written down yet: the agent ends. */
+  /** Writes what the keeper does not have yet. The agent calls this when it ends. */
   close(): void {
     const last = this.#records.at(-1)
     if (this.#steps.list.length > 0) {
@@ -94,7 +94,7 @@ export class CycleJournal implements Journal {
   }
 }
 
-/** Details may differ from time to time: positions move. */
+/** The details are not compared, because WAL positions change from cycle to cycle. */
 function isRepetition(
   last: CycleRecord,
   { rule, text }: { readonly rule: string; readonly text: string },

@@ -5,7 +5,7 @@ import { viewFromKeys } from '../cluster/keys/view.ts'
 import type { Instant } from '../cluster/time.ts'
 import { LostMembers } from './lost-members.ts'
 
-/** Shows a view every 2 s, with the WAL position of each member that has a key. @returns who is lost for how many seconds */
+/** Feeds a view every 2 s, with the WAL position of each member that has a key. Returns who is lost, and for how many seconds. */
 function lostAfter(seconds: number, positionsAt: (second: number) => Readonly<Record<string, number>>): string {
   const lost = new LostMembers()
   for (let second = 0; second <= seconds; second += 2) {
@@ -19,21 +19,21 @@ function lostAfter(seconds: number, positionsAt: (second: number) => Readonly<Re
   return found.map(({ name, goneForMs }) => `${name} ${goneForMs / 1000}`).join()
 }
 
-test('a lost member counts from its fault, not from the expiry of its key', () => {
+test("a member's absence is counted from its fault, not from the expiry of its key", () => {
   assert.equal(
     lostAfter(36, (second) => (second < 30 ? { a: 0, b: 0 } : { a: 0 })),
     'b 24',
   )
 })
 
-test('before its key expires, it counts from when its position fell behind for good', () => {
+test("before its key expires, a member's absence is counted from when its position stopped following", () => {
   assert.equal(
     lostAfter(24, (second) => ({ a: second, b: Math.min(second, 10) })),
     'b 12',
   )
 })
 
-test('a key that was deleted early does not count from before its last update', () => {
+test('the absence of a member whose key was deleted early is not counted from before its last update', () => {
   assert.equal(
     lostAfter(14, (second) => (second <= 10 ? { a: second, b: second } : { a: second })),
     'b 4',

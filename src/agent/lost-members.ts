@@ -4,13 +4,13 @@ import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { LostMember, RaftGroup } from '../ports/insight.ts'
 
-/** Whoever has been gone for longer was taken away on purpose. */
+/** A member that has been gone for longer is assumed to have been removed on purpose. */
 const REMEMBERED_MS = 24 * 3_600_000
 
 /** What the key of a member tells about when its agent last ran. */
 interface Trace {
   readonly data: MemberData
-  /** The agent ran then; `null`: its position has not changed since the first view. */
+  /** When its position last changed, which proves that its agent ran. It is `null` if the position has not changed since the first view. */
   readonly movedAt: Instant | null
   /** Another member has been ahead since then, and this one, which should follow at once, has published no new position. */
   readonly overdueAt: Instant | null
@@ -18,8 +18,8 @@ interface Trace {
 }
 
 /**
- * Members whose keys have expired or stand still. The DCS forgets a member with its lease, and the operator who is paged later
- * has to learn that it is missing, and since when.
+ * Remembers the members whose keys have expired or no longer change. The DCS forgets a member when its lease ends, but the DBA who is paged
+ * later has to learn that it is missing, and since when.
  */
 export class LostMembers {
   #view: ClusterView | null = null
@@ -31,7 +31,7 @@ export class LostMembers {
     for (const [name, trace] of this.#traces) {
       if (memberNamed(view, name)) continue
       const goneAt = trace.goneAt ?? now
-      // One that said that it stops is not lost, unless it left with the data of another cluster.
+      // A member that published the state `stopped` is not lost, unless it left with the data of another cluster.
       const hasLeft = trace.data.state === 'stopped' && !hasForeignData(trace.data)
       if (hasLeft || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#traces.delete(name)
       else this.#traces.set(name, { ...trace, goneAt })
@@ -59,7 +59,7 @@ export class LostMembers {
         ]
       }
       const overdueMs = elapsedMs(overdueAt ?? now, now)
-      // After more than ttl the key proves that its agent has run since.
+      // A key that still exists after more than ttl proves that its agent has run since.
       return overdueMs > 2 * loopWaitMs && overdueMs <= ttlMs + loopWaitMs
         ? [{ name, apiUrl, goneForMs: overdueMs }]
         : []

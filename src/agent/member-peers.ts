@@ -6,7 +6,7 @@ import { createPeers, type PeersDeps } from '../peers/peers.ts'
 import type { Insight } from '../ports/insight.ts'
 import type { Peers } from '../ports/peers.ts'
 
-/** Other members, called with the credentials and certificates that are configured now. */
+/** Calls the other members with the credentials and certificates that are configured now. */
 export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   #peers: ReturnType<typeof createPeers>
   readonly #deps: PeersDeps
@@ -16,7 +16,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
     this.#peers = connectPeers(config, deps)
   }
 
-  /** Calls that are under way end with the old ones. */
+  /** Closes the old connections, which ends the calls that are under way. */
   reconnect(config: Config): void {
     const old = this.#peers
     this.#peers = connectPeers(config, this.#deps)

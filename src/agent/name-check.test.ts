@@ -18,11 +18,11 @@ interface Case {
   readonly expiresAt?: number
   readonly answersAt?: number
   readonly expiryMs?: null
-  /** The original leads without the DCS, and `b` consents to that until then. */
+  /** The other agent of this name leads without the DCS, and `b` consents to that until this time. */
   readonly failsafeUntil?: number
 }
 
-/** @returns the verdict, and after how many milliseconds */
+/** Returns the verdict, and after how many milliseconds it came. */
 async function check({
   key,
   leader = 'b',

@@ -14,9 +14,9 @@ const POLL_MS = 500
 export interface NameCheck {
   readonly name: string
   readonly own: Addresses
-  /** The longest that a member key outlives its agent; `null`: the DCS ties each name to one pod, and no key expires. */
+  /** The longest time that a member key outlives its agent. It is `null` if the DCS ties each name to one pod, and no key expires. */
   readonly expiryMs: (view: ClusterView) => number | null
-  /** `null`: the agent ends. */
+  /** Returns `null` if the agent is ending. */
   readonly load: () => Promise<ClusterView | null>
   readonly peers: Pick<Peers, 'isAlive' | 'statuses'>
   readonly clock: Clock
@@ -30,8 +30,8 @@ export type NameVerdict =
   | { readonly kind: 'stopped' }
 
 /**
- * Whether another agent runs under our name. An answer from its REST address proves that it does. Silence
- * proves nothing, so a key from another host has to expire first.
+ * Checks whether another agent runs under this member's name. An answer from its REST address proves that it does. Silence proves nothing,
+ * so a key from another host has to expire first.
  */
 export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
   const { name, peers, clock, log, signal } = check
@@ -49,7 +49,7 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     const apiUrl = keyUrl ?? (await failsafeNamesake(view, check))
     if (!apiUrl) return { kind: 'free', view }
     const at = authority(apiUrl) ?? apiUrl
-    // Later questions are short: they must not delay the start once the key is gone.
+    // Later requests get a short timeout, so that they do not delay the start once the key is gone.
     const answerMs = round === 0 ? ANSWER_MS : POLL_MS
     if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
     const limitMs = check.expiryMs(view)
@@ -64,7 +64,10 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
   }
 }
 
-/** A primary in failsafe mode has no keys, so only the members that consent to it know that it runs. @returns its REST address */
+/**
+ * Returns the REST address of a primary of this name that runs in failsafe mode. It has no keys, so only the members that consent to it
+ * know that it runs.
+ */
 async function failsafeNamesake(
   view: ClusterView,
   { name, own, peers, clock, signal }: NameCheck,
@@ -78,7 +81,7 @@ async function failsafeNamesake(
   return answers.some((peer) => peer.kind === 'reachable' && peer.failsafeActive) ? leader.apiUrl : null
 }
 
-/** An agent that has stopped its server and does not lead loses nothing by a takeover, even if it still runs. */
+/** The wait is skipped for an agent that has stopped its server and does not lead. Even if it still runs, it loses nothing with its name. */
 function mustExpire(view: ClusterView, { name, own }: NameCheck): boolean {
   const data = memberNamed(view, name)?.data
   return data !== undefined && isElsewhere(data, own) && (data.state !== 'stopped' || lockOwner(view) === name)

@@ -1,7 +1,7 @@
 import { runTool } from '../pg-tools/tool.ts'
 import type { Log } from '../ports/log.ts'
 
-/** Sends one sd_notify(3) message, a line for each assignment. @throws with the reason */
+/** Sends one sd_notify(3) message, with a line for each assignment. Throws with the reason if that fails. */
 export type SendNotification = (assignments: readonly string[]) => Promise<void>
 
 const AF_UNIX = 1

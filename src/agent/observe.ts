@@ -73,10 +73,10 @@ export async function observe(argv: readonly string[]): Promise<number> {
   const patroniPort = parseListen(config.restapi.listen)?.port ?? 0
   const port = options.port ?? patroniPort + PORT_OFFSET
   if (port > 65535) return refuse(`there is no port ${port}: choose one with --port`)
-  // While Patroni or PostgreSQL is down its port is free, and taking it would keep it from starting again.
+  // While Patroni or PostgreSQL is down its port is free, and an observer on that port would keep it from starting again.
   if (port === patroniPort || config.postgresql.listen.replace(/^[^:]*$/, ':5432').endsWith(`:${port}`))
     return refuse(`port ${port} belongs to Patroni or PostgreSQL: choose another with --port`)
-  // The section `log` is not applied: its files are Patroni's.
+  // The section `log` is not applied, because the files that it names are Patroni's.
   const logging = createLogging(
     { ...EARLY_LOG, level: 'INFO' },
     { wallMs: () => clock.wallMs(), pid: process.pid, fileMode: 0o600 },
@@ -94,7 +94,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
 
 type Given = Pick<ObserverPorts, 'log' | 'get' | 'portOffset'>
 
-/** @returns a text where they cannot be understood */
+/** Returns an error message for bad arguments. */
 export function readObserveOptions(argv: readonly string[]) {
   try {
     const flag = { type: 'boolean', default: false } as const
@@ -174,7 +174,7 @@ async function serve(first: Config, local: LocalConfiguration, given: Given): Pr
   if (listening.kind === 'failed') return refuse(listening.reason)
   log.info(`Observing ${scope} without changing it: ${ownUrl(first, portOffset)}dashboard`)
   for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => end.abort())
-  // For renewed certificates: a restart would discard the measurements.
+  // SIGHUP loads renewed certificates, because a restart would discard the measurements.
   process.on('SIGHUP', () => void rest.reload(restapi).then((one) => one.kind === 'failed' && log.error(one.reason)))
   const started = await reader.start(end.signal)
   if (started.kind === 'ready') await watch.run(end.signal)

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { type TestContext, test } from 'node:test'
 
-/** An agent that does not refuse runs for ever. */
+/** An agent that does not refuse would run for ever, so it is killed after this time. */
 const LIMIT_MS = 30_000
 
 /** A host with stand-ins for the programs, the data, a running server and the DCS. */
@@ -49,7 +49,7 @@ async function hostWith(t: TestContext, versions: { readonly programs: string; r
     },
   }
   writeFileSync(join(root, 'patroni.yml'), JSON.stringify(file))
-  // The agent refuses root first, and another user may be unable to read this checkout.
+  // The agent refuses root before anything else. The user ID is faked, because a real other user may be unable to read this checkout.
   writeFileSync(join(root, 'user.cjs'), 'process.getuid = () => 1000')
   const env = {
     PATH: `${root}:${process.env['PATH']}`,

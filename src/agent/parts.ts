@@ -25,29 +25,29 @@ export interface AgentParts {
   readonly random: Random
   readonly log: Logging
   readonly store: Store
-  /** What other groups of a Citus formation have in the store. */
+  /** Opens a DCS client for the keys of other groups of a Citus formation. */
   readonly openGroup: (place: Pick<StoreIdentity, 'group' | 'prefix'>) => Store
   /** A second connection to this cluster's keys, which logs at level DEBUG only. */
   readonly openQuietClient: () => Store
   readonly server: LocalPostgres
-  /** What a person has to mend at this member. */
+  /** This member's problems, which need a person to repair them. */
   readonly problems: MemberProblems
   readonly peers: Peers & Pick<Insight, 'ask'> & Pick<MemberPeers, 'heartbeat'>
-  /** The credentials and certificates for calls to other members have changed. */
+  /** Called when the credentials or certificates for calls to other members have changed. */
   readonly reconnectPeers: (config: Config) => void
   readonly fence: Fence
   readonly peerGuard: PeerGuard
   readonly timeGuard: () => Promise<number | string>
-  /** The configuration of the fence, or the lease it watches over, has changed. */
+  /** Called when the configuration of the fence, or the lease that it watches, has changed. */
   readonly reconfigureFence: () => Promise<void>
-  /** What the lease guard did since this was asked last, also in the time of an earlier agent. */
+  /** Returns a kill by the lease guard that has not been reported yet, even one from the time of an earlier agent. */
   readonly newStrike: () => Promise<Strike | null>
-  /** Takes away what the lease guard does not need any more. */
+  /** Removes the lease file if the lease guard no longer needs it. */
   readonly leaveGuard: () => Promise<void>
   readonly serve: (control: AgentControl | WaitingAgent) => RestServer
   readonly journal: {
     readonly cycles: CycleJournal
-    /** Writes down what is not written yet; gives up soon where the disk hangs. */
+    /** Flushes the journal, and gives up soon if the disk hangs. */
     readonly close: () => Promise<void>
   }
   readonly service: ServiceState

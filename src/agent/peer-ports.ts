@@ -30,7 +30,7 @@ export class PeerPorts {
     this.#parts = parts
   }
 
-  /** The result of the last check. The question begins the next one. */
+  /** Returns the result of the last check, and starts the next one if it is due. */
   async unreached(): Promise<readonly UnreachedPort[]> {
     const { ha, signal } = this.#parts
     const checked = this.check()

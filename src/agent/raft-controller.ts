@@ -17,14 +17,14 @@ import { systemClock } from '../system/clock.ts'
 import { systemRandom } from '../system/random.ts'
 import { serviceState } from './systemd.ts'
 
-/** How often it looks whether the member has failed. */
+/** The interval at which the witness checks whether its Raft node has failed. */
 const LOOK_MS = 1000
 const WAITING_MS = 5000
 const TELL_AGAIN_MS = 60_000
 
 /**
- * A voter of the group without a PostgreSQL server, for the third of three places (spec dcs.md 3.8). Of the
- * configuration it needs the section `raft` with `self_addr`, and uses `log`. @returns the exit code
+ * Runs a Raft voter without a PostgreSQL server, as in a third site (spec dcs.md 3.8), and returns the exit code. Its configuration needs
+ * only the section `raft` with `self_addr`, and may have `log`.
  */
 export async function runController(configPath: string | null): Promise<number> {
   const environment = readEnvironment(process.env)
@@ -34,7 +34,7 @@ export async function runController(configPath: string | null): Promise<number> 
   return runWitness(loaded.local.document)
 }
 
-/** The same for a file with `raft.witness`, which the packages' service runs in place of an agent. @returns the exit code */
+/** Runs the same voter for a file with `raft.witness`, which the packages' service starts in place of an agent. Returns the exit code. */
 export async function runWitness(document: JsonObject): Promise<number> {
   const store = storeConfig({ raft: document['raft'] ?? {} })
   const parsed = parseRaftOptions(store.section)

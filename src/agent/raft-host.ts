@@ -22,12 +22,12 @@ interface Parts {
 const ANSWER_MS = 1000
 const LOOK_MS = 5000
 const MEASURE_MS = 120_000
-/** The asker comes back sooner than that. A report that is older was made for an earlier command. */
+/** The caller asks again sooner than this, so an older report was made for an earlier command and is discarded. */
 const FRESH_MS = 10_000
 const STOP_MS = 10_000
 const NEVER = new AbortController().signal
 
-/** Works beside the HA cycle, and before the first one: an agent that starts without a Raft majority runs no cycle. */
+/** This runs beside the HA cycle and before the first one, because an agent that starts without a Raft majority runs no cycle. */
 export class AgentRaftHost implements RaftHost {
   readonly #parts: Parts
   #measuring: Promise<{ readonly report: HostReport; readonly at: Instant }> | null = null
@@ -50,7 +50,7 @@ export class AgentRaftHost implements RaftHost {
     return elapsedMs(measured.at, clock.now()) > FRESH_MS ? MEASURING : (measured.report as unknown as Json)
   }
 
-  /** A standby is stopped too: clients and load balancers would read stale data from it. */
+  /** A standby is stopped too, because clients and load balancers would read stale data from it. */
   dismiss(reason: string | null): void {
     const { problems, server, log } = this.#parts
     problems.report('raft_replaced', reason)
@@ -67,7 +67,7 @@ export class AgentRaftHost implements RaftHost {
   async #stop(): Promise<void> {
     const { server, fence } = this.#parts
     const outcome = await server.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: STOP_MS }, NEVER)
-    // The lease will not be renewed, and a watchdog would reset the host.
+    // The fence is disabled, because the lease will not be renewed and a watchdog would reset the host.
     if (outcome === 'stopped') await fence.disable()
   }
 

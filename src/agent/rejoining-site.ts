@@ -10,7 +10,7 @@ import { remoteMember } from '../ha/upstream.ts'
 import { forgetDatabase } from '../ha/view-loading.ts'
 import { inStore, type SiteScope } from '../ha/world.ts'
 
-/** The check for room reads the whole data directory. */
+/** A refusal is remembered for this long, because the check for free space reads the whole data directory. */
 const REFUSAL_LASTS_MS = 30_000
 const UNDER_WAY = 'this site rejoins its partner, and the old data are being set aside'
 
@@ -24,12 +24,12 @@ const UNDER_WAY = 'this site rejoins its partner, and the old data are being set
 export class RejoiningSite {
   #refusal: { readonly reason: string; readonly until: Instant } = { reason: '', until: LONG_AGO }
 
-  /** Takes the next step. @returns why this member must not start; `null`: it may */
+  /** Takes the next step. Returns why this member must not start, or `null` if it may. */
   async step(c: SiteScope): Promise<string | null> {
     const { config } = c.view
     const rejoined = config && c.settings.standbyCluster && rejoinedMembers(config.document)
     const isDue = rejoined && !rejoined.includes(c.name) && !c.settings.paused
-    // The cycle stops a server that runs.
+    // A running server is left to the cycle, which stops it.
     const obstacle = isDue && !c.postgres.isAlive() ? await this.#setAside(c) : null
     const text = obstacle && `it cannot rejoin the partner site yet, and its data are unchanged: ${obstacle}`
     if (c.problems.report('site_rejoin_waits', text)) c.log.error(`This member waits: ${text}`)
@@ -44,7 +44,7 @@ export class RejoiningSite {
     return UNDER_WAY
   }
 
-  /** @returns why the data stay where they are */
+  /** Returns the reason if the data cannot be set aside. */
   async #setAside(c: SiteScope): Promise<string | null> {
     const source = remoteMember(c)
     if (!source || (await c.dataDirectory.look()).kind === 'empty') return null

@@ -168,7 +168,7 @@ test('a server that is started by hand in a closed site is stopped, except in a 
   }
 })
 
-test('a site that returns in a pause is closed too, so that its last leader is not started by advice', async () => {
+test('a site that returns in a pause is closed too, so that status does not advise starting its last leader', async () => {
   const s = returned().config({ ...PARTNER, pause: true })
   assert.ok(await isClosed(s))
   assert.deepEqual([s.problems.list[0]?.code, s.did('stop')], ['site_replaced', false])

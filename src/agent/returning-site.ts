@@ -9,14 +9,14 @@ import type { SiteScope } from '../ha/world.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 
-/** An open site does not ask again, so it cannot see that the cause has gone. */
+/** A doubt is shown only for this long. An open site does not ask again, so it cannot see that the cause has gone. */
 const DOUBT_SHOWN_MS = 3_600_000
-/** Logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
+/** A slow partner is awaited for this long, because logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
 const SLOW_PARTNER_MS = 60_000
 
 type Probe = (host: string, port: number, signal: AbortSignal) => Promise<boolean>
 
-/** What the questions have shown without proof. Servers are named `HOST:PORT`. */
+/** What the requests to the partner have shown, short of proof. Servers are named `HOST:PORT`. */
 interface Hints {
   /** The answers of servers that are a primary, or that run and may be one. */
   readonly doubts: string[]
@@ -34,9 +34,9 @@ interface Hints {
 export class ReturningSite {
   readonly #accepts: Probe
   #isOpen = false
-  /** Proof does not expire: the partner is also silent during its own failovers. */
+  /** Proof of a promotion does not expire, because the partner is also silent during its own failovers. */
   #proof: string | null = null
-  /** A pause can last for days, and a silent partner would hold up each of its cycles. */
+  /** In a pause the partner is asked only once. A pause can last for days, and a silent partner would hold up each of its cycles. */
   #hasAsked = false
   #doubtUntil: Instant = LONG_AGO
   #patientUntil: Instant | null = null
@@ -49,7 +49,7 @@ export class ReturningSite {
     this.#accepts = accepts
   }
 
-  /** @returns why this member must not start; `null`: it may */
+  /** Returns why this member must not start, or `null` if it may. */
   async closure(c: SiteScope): Promise<string | null> {
     if (c.settings.standbyCluster || this.#proof !== null || c.clock.now() > this.#doubtUntil)
       c.problems.report('partner_in_doubt', null)

@@ -7,10 +7,10 @@ import { SERVER_SETTINGS } from '../postgres/monitoring/server-settings.ts'
 import { readPostmasterFile } from '../postgres/processes/postmaster-file.ts'
 import { executableOf } from '../postgres/processes/process-table.ts'
 
-/** What a running server cannot be asked, or does not tell: a text for the operator. */
+/** An error for the user about a running server that cannot be queried, or does not reveal a needed fact. */
 export class UnknownServerError extends Error {}
 
-/** PostgreSQL arrives at the values of these two sources by itself, and will do so again. */
+/** PostgreSQL computes the values of the sources `default` and `override` by itself, and will do so again. */
 export const SETTINGS = `SELECT name, shown AS value, source IN ('default', 'override') AS automatic FROM ${SERVER_SETTINGS} s ORDER BY name`
 
 export function settingsIn(rows: readonly JsonObject[]): readonly ServerSetting[] {

@@ -19,12 +19,12 @@ export interface ConfigOrigin {
 }
 
 /**
- * The configuration in force: the local one as last read, under the dynamic one as last seen. A change that cannot be
- * used leaves everything as it is and says why.
+ * The configuration in force, built from the last local and the last dynamic configuration. An unusable change is logged, and leaves the
+ * configuration as it was.
  */
 export class SettingsSource {
   config: Config
-  /** `postgresql.bin_dir` as the operator wrote it. */
+  /** `postgresql.bin_dir` as the user wrote it. */
   configuredBinDir: string
   #binDir: string | null = null
   #local: LocalConfiguration
@@ -52,19 +52,19 @@ export class SettingsSource {
     this.#report()
   }
 
-  /** The store has another dynamic configuration. @returns whether anything is different now */
+  /** Applies a new dynamic configuration from the DCS. Returns false if it cannot be used. */
   changeDynamic(dynamic: JsonObject): boolean {
     this.#dynamic = dynamic
     return this.#rebuild(this.#local)
   }
 
-  /** After an upgrade in place the data need other programs than the configured ones. `null`: they do not. */
+  /** Overrides `bin_dir`, because after an in-place upgrade the data need other binaries than the configured ones. `null` ends the override. */
   usePrograms(binDir: string | null): void {
     this.#binDir = binDir
     this.config = { ...this.config, postgresql: { ...this.config.postgresql, binDir: binDir ?? this.configuredBinDir } }
   }
 
-  /** Reads the local configuration again (SIGHUP). @returns whether it could be used and differs */
+  /** Reads the local configuration again, as on SIGHUP. Returns whether it is usable and has changed. */
   async reloadLocal(): Promise<boolean> {
     if (this.#origin.path === null) return false
     const loaded = await loadConfiguration({ path: this.#origin.path, env: this.#origin.environment })
@@ -103,17 +103,17 @@ export class SettingsSource {
     return true
   }
 
-  /** Values of the cluster that do not count: every table of its members should say so. */
+  /** Publishes the ignored values of the dynamic configuration as a problem, so that every list of members shows them. */
   #report(): void {
     const { unusable } = this.config
     this.#problems.report('dynamic_configuration', unusable.length === 0 ? null : listed(unusable.map(printProblem)))
   }
 }
 
-/** A member key is read by all others in every cycle: it has room for so much. */
+/** The text is limited, because all other members read the member key in every cycle. */
 const LISTED_MAX = 270
 
-/** As many as there is room for, and how many there are besides. */
+/** Joins as many texts as fit, and counts the rest. */
 function listed(texts: readonly string[]): string {
   let shown = texts[0] ?? ''
   for (const [i, text] of texts.entries()) {
@@ -128,7 +128,7 @@ export function place(): Place {
   return { cwd: process.cwd(), home: homeDirectory(), memoryBytes: usableMemoryBytes() }
 }
 
-/** Tells what was found odd, each as loud as it matters: `error` means that something configured will not be done. */
+/** Logs each finding at its own severity. `error` means that a configured value is not applied. */
 export function tellProblems(log: Log, problems: readonly Problem[]): void {
   for (const problem of problems) log[problem.severity](printProblem(problem))
 }

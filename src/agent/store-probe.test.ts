@@ -36,7 +36,7 @@ function scene() {
   return { clock, store, probe, ask }
 }
 
-test('a watched store that hangs is silent after 3 s, and no longer when it answers again', async () => {
+test('a watched DCS that hangs is reported as silent after 3 s, until it answers again', async () => {
   const { store, probe, ask } = scene()
   await ask(5, 1000)
   assert.equal(probe.silentForMs, null)
@@ -56,20 +56,20 @@ test('many viewers cost one read a second, and nothing when they have left', asy
   assert.deepEqual([store.connections, store.reads, probe.silentForMs], [0, 10, null])
 })
 
-test('the scrapes of Prometheus cost the store nothing', async () => {
+test('Prometheus scrapes cause no reads of the DCS', async () => {
   const { store, ask } = scene()
   await ask(10, 5000)
   assert.equal(store.reads, 0)
 })
 
-test('a connection that has never worked says nothing about the store', async () => {
+test('a connection that has never worked does not report the DCS as silent', async () => {
   const { store, probe, ask } = scene()
   store.hangs = true
   await ask(20, 1000)
   assert.equal(probe.silentForMs, null)
 })
 
-test('a connection that fails for good, as after a change of password, is not believed for ever', async () => {
+test('a connection that fails for good, as after a change of password, is replaced after a minute', async () => {
   const { store, probe, ask } = scene()
   await ask(5, 1000)
   store.hangs = true

@@ -3,22 +3,25 @@ import type { Store } from '../dcs/tree/store.ts'
 import { type Clock, withBudget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 
-/** A person watches when so many questions come within `WATCHED_MS`. Prometheus and a single `status` ask less often. */
+/** This many requests within `WATCHED_MS` mean that a person is watching. Prometheus and a single `status` ask less often. */
 const QUESTIONS = 3
 const WATCHED_MS = 5_000
 const EVERY_MS = 1_000
-/** Enough to try three servers. */
+/** This is long enough to try three DCS servers. */
 const READ_LIMIT_MS = 3_000
 const SILENT_AFTER_MS = 2_500
-/** By then the loop knows of a real outage. A new connection has the credentials of now. */
+/**
+ * A silent connection is closed after this time. By then the HA loop has noticed a real outage, and a new connection gets the current
+ * credentials.
+ */
 const GIVE_UP_MS = 60_000
 
 interface ProbeParts {
   readonly clock: Clock
   readonly log: Pick<Log, 'error'>
-  /** A connection that the lease does not depend on. */
+  /** Opens a separate connection, on which the lease does not depend. */
   readonly open: () => Pick<Store, 'start' | 'load' | 'close'>
-  /** The agent ends. */
+  /** Aborts when the agent ends. */
   readonly signal: AbortSignal
 }
 
@@ -28,7 +31,7 @@ interface ProbeParts {
  */
 export class StoreProbe {
   readonly #parts: ProbeParts
-  /** The last questions, the oldest first. */
+  /** The times of the last requests, oldest first. */
   #askedAt: readonly Instant[] = []
   #isRunning = false
   #answeredAt: Instant | null = null
@@ -38,15 +41,15 @@ export class StoreProbe {
   }
 
   /**
-   * Since the last answer of the store. `null`: it answers, or is not watched, or has never answered on this connection; the fault
-   * may then be this connection's alone.
+   * The time since the DCS last answered. It is `null` if the DCS answers or is not watched. It is also `null` if this connection has never
+   * had an answer, because the fault may then be the connection's alone.
    */
   get silentForMs(): number | null {
     const ms = this.#answeredAt === null ? 0 : elapsedMs(this.#answeredAt, this.#parts.clock.now())
     return ms >= SILENT_AFTER_MS ? ms : null
   }
 
-  /** A page or a command has asked for the state of this member. */
+  /** Called when the dashboard or a command asks for the state of this member. */
   noteQuestion(): void {
     this.#askedAt = [...this.#askedAt, this.#parts.clock.now()].slice(-QUESTIONS)
     if (this.#isRunning || !this.#wasAsked(QUESTIONS)) return

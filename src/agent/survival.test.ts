@@ -4,7 +4,7 @@ import { keptLog } from '../api/testing/fake-agent.ts'
 import type { Instant } from '../cluster/time.ts'
 import { survivor } from './survival.ts'
 
-test('an error that nobody caught is told in one line with its cause, whatever was thrown', () => {
+test('an uncaught error is logged in one line with its cause, whatever was thrown', () => {
   const unprintable = Object.create(null) as object
   const thrown: readonly (readonly [unknown, string])[] = [
     [new RangeError('Maximum call stack size exceeded'), 'RangeError: Maximum call stack size exceeded'],
@@ -22,7 +22,7 @@ test('an error that nobody caught is told in one line with its cause, whatever w
   }
 })
 
-test('an error that comes again and again is told once a minute, with how often it came', () => {
+test('a repeated error is logged once a minute, with its count', () => {
   let nowMs = 0
   const log = keptLog()
   const survive = survivor(log, () => nowMs as Instant)
@@ -35,7 +35,7 @@ test('an error that comes again and again is told once a minute, with how often 
   ])
 })
 
-test('however many different errors there are, few are remembered, and each is told', () => {
+test('each of a thousand different errors is logged', () => {
   const log = keptLog()
   const survive = survivor(log, () => 0 as Instant)
   for (let i = 0; i < 1000; i++) survive(new Error(`number ${i}`))

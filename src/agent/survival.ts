@@ -2,9 +2,9 @@ import type { Instant } from '../cluster/time.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { Log } from '../ports/log.ts'
 
-/** The same error again within this time is counted, not told. */
+/** A repetition of an error within this time is counted, but not logged. */
 const QUIET_MS = 60_000
-/** So many different errors are remembered. */
+/** At most this many different errors are remembered. */
 const KINDS_MAX = 100
 
 interface Told {
@@ -13,11 +13,10 @@ interface Told {
 }
 
 /**
- * The last line of defence: an error that nobody caught, in a callback or a promise. The agent goes on. To end would be
- * worse: the lease would no longer be renewed, and the guard would end a healthy primary. To go on is safe: who may
- * write is decided by the lock alone, and whatever state the error left, a cycle that can not renew it ends the primary
- * as before. A cycle is never in the way of this, because it catches its own errors.
- * @returns what to do with such an error
+ * Returns the handler for uncaught exceptions and rejections, which logs them and lets the agent go on. An exit would be worse, because the
+ * lease would no longer be renewed and the guard would kill a healthy primary. Going on is safe, because only the lock decides who may
+ * write. Whatever state the error left, a cycle that cannot renew the lock still stops the primary. Errors of a cycle never arrive here,
+ * because the cycle catches its own.
  */
 export function survivor(log: Log, now: () => Instant): (error: unknown) => void {
   const told = new Map<string, Told>()
@@ -36,7 +35,7 @@ export function survivor(log: Log, now: () => Instant): (error: unknown) => void
   }
 }
 
-/** One line, of a length that can be read, whatever was thrown. */
+/** Turns any thrown value into one short line. */
 function causeOf(error: unknown): string {
   let text: string
   try {

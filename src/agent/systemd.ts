@@ -8,17 +8,17 @@ import { openNotifySocket, type SendNotification } from './notify-socket.ts'
  */
 const START_GRACE_MS = 10_000
 
-/** Tells systemd how far the agent is, for units of Type=notify and Type=notify-reload. */
+/** Reports the agent's state to systemd, for units of Type=notify and Type=notify-reload. */
 export class ServiceState {
   readonly #send: Promise<SendNotification> | null
   readonly #clock: Clock
   readonly #log: Log
   readonly #starting = new AbortController()
-  /** The order of the messages matters. */
+  /** Messages are chained, because their order matters. */
   #last: Promise<void> = Promise.resolve()
   #isWaiting = false
 
-  /** @param send `null`: systemd has not set NOTIFY_SOCKET */
+  /** `send` is `null` if systemd has not set NOTIFY_SOCKET. */
   constructor(send: Promise<SendNotification> | null, clock: Clock, log: Log) {
     this.#send = send
     this.#clock = clock
@@ -40,14 +40,14 @@ export class ServiceState {
     this.#tell('READY=1', 'STATUS=')
   }
 
-  /** Before the first cycle nothing reloads, and `systemctl reload` would wait. That cycle does it. */
+  /** Confirms a reload at once while the agent is still starting, because `systemctl reload` would wait. The first cycle performs the reload. */
   reloadAsked(): void {
     if (!this.#isWaiting) return
     this.reloads()
     this.reloaded()
   }
 
-  /** systemd ignores it without a time later than its signal. hrtime is CLOCK_MONOTONIC. */
+  /** systemd ignores RELOADING unless its time is later than the signal's. `hrtime` reads CLOCK_MONOTONIC. */
   reloads(): void {
     this.#tell('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
   }

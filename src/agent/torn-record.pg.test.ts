@@ -98,13 +98,13 @@ test('a standby that streams from beyond the fork does not count as having the W
   assert.deepEqual([sender?.writeLsn, sender?.flushLsn, sender?.replayLsn], [fork, fork, fork])
 })
 
-test('it does not tell an election that it is on the new timeline', async () => {
+test('that standby does not tell an election that it is on the new timeline', async () => {
   const { walReceiver } = await look(standby)
   assert.deepEqual([walReceiver?.status, walReceiver?.timeline], ['streaming', null])
   assert.equal(await standby.sql.identifyTimeline(never), 1)
 })
 
-test('it counts again when it has fetched that WAL', async () => {
+test('that standby counts again when it has fetched the WAL', async () => {
   const tornRecords = new TornRecords()
   const pass = async (): Promise<unknown> => {
     await tornRecords.pass(successor.sql, { members: [], seen: await look(successor), log: successor.log }, never)

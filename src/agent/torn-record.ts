@@ -16,7 +16,7 @@ import type { SqlSessions } from '../postgres/connection/sql-sessions.ts'
 const RECORD_MAX_BYTES = 2 ** 30
 const PAGE_MAX_BYTES = 2 ** 16
 
-/** A standby that goes on when the primary's WAL reaches a position. */
+/** A standby that resumes streaming when the primary's WAL reaches `position`. */
 interface Waiting {
   readonly name: string
   readonly position: Lsn
@@ -25,7 +25,7 @@ interface Waiting {
 /** The observation may be old, so the server compares again. */
 const END_SEGMENT = `SELECT pg_catalog.pg_switch_wal() WHERE pg_catalog.pg_current_wal_flush_lsn() < $1::pg_catalog.pg_lsn`
 
-/** A standby that waits for the rest of a record, beyond the end of the primary's WAL. */
+/** Finds a standby that waits for the rest of a record, beyond the end of the primary's WAL. */
 export function waitsBeyond(members: readonly Member[], end: Lsn): Waiting | null {
   for (const { name, data } of members) {
     const { receiveLsn: position, replayLsn: replayed } = data
@@ -36,10 +36,13 @@ export function waitsBeyond(members: readonly Member[], end: Lsn): Waiting | nul
 }
 
 export class TornRecords {
-  /** WAL senders for which a segment was ended. A standby with paused replay looks the same for as long as it is paused. */
+  /**
+   * The WAL senders for which a segment was already ended. Each gets one switch, because a standby with paused replay looks the same for as
+   * long as it is paused.
+   */
   #served: readonly number[] = []
 
-  /** Each call passes one segment. */
+  /** Each call switches to a new WAL segment at most once. */
   async pass(
     sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
     { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },

@@ -24,11 +24,11 @@ test('to an election a waiting agent is unreachable, and does not vouch that its
   assert.deepEqual(readPeerStatus('db1', body), { kind: 'unreachable', name: 'db1' })
 })
 
-test('a router gets the reason, and no document by which it would take the agent for Patroni', async () => {
+test('a router gets the reason, and no document that would make it take the agent for Patroni', async () => {
   assert.match(await ask('/routing', { members: voters(true, false, false) }), /^its agent waits for a Raft majority/)
 })
 
-test('it names the hosts to start, unless starting them would not let it in', async () => {
+test('a waiting agent names the hosts to start, unless starting them would not let it join', async () => {
   const members = voters(true, false, false, false, false)
   assert.match(await ask('/dashboard/state', { members }), /Start 2 of the agents at db2:2380, .* db5:2380/)
   const removed = await ask('/dashboard/state', { members, waiting: 'raft: this member was removed' })

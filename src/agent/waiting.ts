@@ -2,7 +2,7 @@ import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
 import type { AgentParts } from './parts.ts'
 
-/** A group that has its majority answers sooner than this. */
+/** A Raft group that has its majority answers sooner than this. */
 const PATIENCE_MS = 2000
 
 /**

@@ -5,7 +5,7 @@ import type { WalWatch } from '../postgres/wal-space/keeper.ts'
 
 const STARTS: readonly LongActionKind[] = ['start-primary', 'start-replica', 'start-after-demotion', 'promote']
 
-/** What the keeper of the WAL disk sees of the agent. */
+/** Gives the keeper of the WAL disk its view of the agent. */
 export function walWatch(
   { memory, actions }: Pick<Ha, 'memory' | 'actions'>,
   given: Pick<WalWatch, 'wake' | 'onSample' | 'signal'>,

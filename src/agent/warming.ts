@@ -23,14 +23,14 @@ import { PREWARM_OPTIONS, prewarm } from '../postgres/warm/shared-buffers.ts'
 import { type CacheUse, cacheRoom } from './cache-room.ts'
 import { readKernelFile } from './host.ts'
 
-/** A round is followed by a pause of so many times its CPU time. */
+/** The pause after a round is at least this many times the round's CPU time. */
 const COST_FACTOR = 20
 const LIST_LIMIT_MS = 65_000
 /** Sessions that read more blocks than this in one round, outside shared_buffers, depend on the page cache. */
 const FEW_READS = 1_000
 const READERS_REMEMBERED_MS = 3_600_000
 
-/** Replay is not counted in it. */
+/** This count does not include the reads of WAL replay. */
 const BLOCKS_READ = `SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_blocks_fetched(oid) - pg_catalog.pg_stat_get_db_blocks_hit(oid))::float8
   AS blocks FROM pg_catalog.pg_database`
 
@@ -66,16 +66,16 @@ interface Parts {
 interface Round {
   readonly isTopUp: boolean
   readonly stop: AbortController
-  /** `false`: it was stopped. */
+  /** Resolves to false if the round was stopped. */
   readonly ended: Promise<boolean>
 }
 
-/** `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. */
+/** Implements `warm_standbys`. It runs beside the HA cycle, and neither the cycle nor a shutdown ever waits for it. */
 export class Warming implements WarmingApi {
   readonly #parts: Parts
   readonly #buffers: BufferList
   #cache: PageCache
-  /** Whose blocks the rounds load. */
+  /** The member whose hot blocks the rounds load. */
   #leader: string | null = null
   #round: Round | null = null
   #failure: string | null = null
@@ -110,7 +110,7 @@ export class Warming implements WarmingApi {
     stop.abort()
   }
 
-  /** The regular rounds. One that meets a top-up is made up for after the next cycle. */
+  /** Runs the regular rounds. A round that collides with a top-up is repeated after the next cycle. */
   readonly job: Job = {
     key: () => {
       const { clock, facts } = this.#parts
@@ -136,7 +136,7 @@ export class Warming implements WarmingApi {
     this.#cache = new PageCache(this.#parts.clock)
   }
 
-  /** It starts when the round before it has ended, so that a disk that hangs holds one thread at most. */
+  /** A round starts when the previous one has ended, so that a hung disk holds one thread at most. */
   #begin(isTopUp: boolean): Round {
     const before = this.#round
     before?.stop.abort()
@@ -191,7 +191,7 @@ export class Warming implements WarmingApi {
     return complete
   }
 
-  /** @returns a text: why there is no list */
+  /** Returns the leader's hot blocks, or the reason why there is no list. */
   async #fetch({ name, apiUrl }: Source, isUrgent: boolean, signal: AbortSignal): Promise<HotBlocks | string> {
     const { ask, clock } = this.#parts
     const endpoint = isUrgent ? 'warm?urgent=true' : 'warm'
@@ -201,15 +201,15 @@ export class Warming implements WarmingApi {
     const cannot = `${name} does not list its hot blocks`
     if (reply.kind === 'silent') return `${cannot}: ${reply.reason}`
     if (reply.status === 200) return parseHotBlocks(reply.body) ?? `${cannot}: its answer cannot be understood`
-    // They take an unknown path for a health check.
+    // Patroni and older releases treat an unknown path as a health check.
     if (reply.status === 503 && reply.body.startsWith('{')) return `${cannot}: it runs Patroni or an older Matriarch`
     return `${cannot}: ${reply.body.slice(0, 300)}`
   }
 
-  /** In doubt it has. */
+  /** Whether sessions read from this standby. If that is unknown, it is assumed that they do. */
   async #hasReaders(): Promise<boolean> {
     const { sql, clock, signal } = this.#parts
-    // Not the round's signal: an abort would end the connection of the HA cycle.
+    // This is not the round's signal, because an abort would end the connection of the HA cycle.
     const outcome = await sql.query(BLOCKS_READ, [], signal)
     if (outcome.kind !== 'rows') return true
     const [blocks, before, now] = [Number(outcome.rows[0]?.['blocks']), this.#reads, clock.now()]
@@ -224,7 +224,7 @@ interface Source {
   readonly apiUrl: string
 }
 
-/** The leader whose hot blocks this member should have; `null`: it is not to be warmed now. */
+/** Returns the leader whose hot blocks this member should load, or `null` if it is not to be warmed now. */
 function sourceOf({ name, settings, view, role }: WarmingFacts): Source | null {
   const leader = settings.warmsStandbys && role === 'candidate' && view ? leaderMember(view) : null
   return leader?.data.apiUrl && leader.name !== name ? { name: leader.name, apiUrl: leader.data.apiUrl } : null

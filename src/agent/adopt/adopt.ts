@@ -25,7 +25,7 @@ import { ServerOwner } from './server-owner.ts'
 import { checkConfiguration, takeStep } from './take-step.ts'
 import { startsAgentWith } from './units.ts'
 
-/** `matriarch adopt`: a PostgreSQL that runs comes under the agent, without a restart. @returns the exit code */
+/** Runs `matriarch adopt`, which puts a running PostgreSQL under the agent without a restart. Returns the exit code. */
 export async function adopt(argv: readonly string[]): Promise<number> {
   const options = readOptions(argv)
   if (options === null) {
@@ -108,8 +108,6 @@ async function confirm(): Promise<boolean> {
   }
 }
 
-// -- what there is
-
 async function inspectHost(options: AdoptOptions): Promise<Found> {
   const path = resolve(options.config)
   const present = await readDocument(path)
@@ -164,7 +162,7 @@ async function readDocument(path: string): Promise<JsonObject | null> {
 
 const dataDirOf = (document: JsonObject): string => textForm(at(document, 'postgresql')['data_dir'] ?? '')
 
-/** The one that is meant; `null`: none runs. */
+/** Returns the data directory of the running server to adopt, or `null` if none runs. */
 function runningDirectory(given: string | null, present: JsonObject | null): string | null {
   const running = runningDataDirectories()
   const wanted = given ?? (present && running.length > 1 ? dataDirOf(present) : null)
@@ -174,7 +172,7 @@ function runningDirectory(given: string | null, present: JsonObject | null): str
   return running[0] ?? null
 }
 
-/** Where there are no data yet: the user that packages make. */
+/** Returns the owner of the data directory. Without one, it is the user `postgres` that the packages create. */
 async function ownerOf(dataDir: string): Promise<string | { uid: number; gid: number }> {
   const found = await stat(dataDir).catch(() => null)
   if (found) return { uid: found.uid, gid: found.gid }
@@ -183,7 +181,7 @@ async function ownerOf(dataDir: string): Promise<string | { uid: number; gid: nu
   return { uid: Number(line[1]), gid: Number(line[2]) }
 }
 
-/** A store that is there before the first agent. */
+/** Whether the DCS is external, and so can be asked before the first agent runs. */
 function isSharedStore(document: JsonObject): boolean {
   return !isObject(document['raft'])
 }
@@ -201,11 +199,11 @@ function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }:
   const name = options.name ?? hostname()
   if (other) {
     const isKept = server?.isStandby === true
-    // The copy brings settings that name the folder of the data.
+    // With `config_dir`, the copy brings settings that name the path of the data directory.
     const usual = dataDirOf(other)
     if (!server && at(other, 'postgresql')['config_dir'] !== undefined && dataDir !== usual)
       throw new Error(`a new host has its data where the others have them: ${usual}`)
-    // The same version as the leader has, where it is in the same place.
+    // The other member's `bin_dir` is preferred if it exists here, so that this host gets the same version.
     const same = textForm(at(other, 'postgresql')['bin_dir'] ?? '')
     const binDir = server?.running.binDir ?? (existsSync(join(same, 'postgres')) ? same : findPostgres(''))
     if (binDir === null) throw new Error('PostgreSQL is not installed here')

@@ -13,15 +13,15 @@ export const REPLICATION_USER = 'matriarch_replication'
 export interface Place {
   readonly cluster: string
   readonly name: string
-  /** At which the other hosts reach this one. */
+  /** The address at which the other hosts reach this one. */
   readonly address: string
-  /** Whose hosts the agents may come from, as pg_hba.conf writes it. */
+  /** The network from which the agents may log in, in the syntax of pg_hba.conf. */
   readonly network: string
 }
 
 /**
- * The configuration of the first member: that of its running server, with users and passwords of its own.
- * @param environment the document of `PATRONI_*` variables: it counts more
+ * Builds the first member's configuration from its running server, with new roles and passwords for the agents.
+ * @param environment the document of `PATRONI_*` variables, which takes precedence
  * @param secret makes a new password
  */
 export function firstConfiguration(
@@ -68,7 +68,7 @@ export function firstConfiguration(
   }
 }
 
-/** What holds for every member, and what only the store can say: the next member finds it there. */
+/** Returns the dynamic configuration: the settings that all members share, and those that only the DCS can hold. */
 function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[]): JsonObject {
   const { synchronous_standby_names: waitsFor, ...parameters } = at(dcs, 'postgresql', 'parameters')
   const others = server.running.pgHba.filter((rule) => !own.includes(rule))
@@ -76,7 +76,7 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
   const maps = server.identFile === join(dirname(server.configFile), 'pg_ident.conf') ? server.running.pgIdent : []
   return {
     ...synchronousMode(textForm(waitsFor ?? '')),
-    // A slot that no member is known for would be dropped: it belongs to a standby that has not joined yet, or to a program.
+    // The agent would drop a slot that matches no member. Such a slot belongs to a standby that has not joined yet, or to a program.
     ...(server.slots.length > 0 ? { ignore_slots: server.slots.map(({ name, type }) => ({ name, type })) } : {}),
     postgresql: {
       ...at(dcs, 'postgresql'),
@@ -90,23 +90,23 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
 }
 
 /**
- * Whether the agent can write the access rules for all hosts. Not where they lie elsewhere than the configuration, or name
- * further files, which the other hosts do not have.
+ * Whether the agent can write the access rules for all hosts. It cannot if pg_hba.conf is not beside postgresql.conf, or if it refers to
+ * other files, which the other hosts do not have.
  */
 export function managesAccess({ hbaFile, configFile, running }: FoundServer): boolean {
   const refers = /^include|(^|[\s,])@|\\$/
   return hbaFile === join(dirname(configFile), 'pg_hba.conf') && !running.pgHba.some((rule) => refers.test(rule))
 }
 
-/** For the users of the agents. They come first in the file: the first rule that fits decides. */
+/** Returns the pg_hba.conf rules for the agents' roles. They go to the top of the file, because the first matching rule decides. */
 export function accessRulesFor(document: JsonObject, network: string): readonly string[] {
   const networks = network === 'samenet' ? [network] : ['samehost', network]
   const remote = networks.flatMap((from) => [
     `host all ${userOf(document, 'superuser')} ${from} scram-sha-256`,
     `host replication ${userOf(document, 'replication')} ${from} scram-sha-256`,
   ])
-  // pgBackRest logs in by the socket only, where the usual rule (`peer`) refuses a role that is no user of the host. Other roles
-  // than our own keep their way in.
+  // pgBackRest logs in only over the socket, where the usual `peer` rule refuses a role that is no user of the host. A superuser role that
+  // the DBA chose keeps its existing rule.
   return userOf(document, 'superuser') === SUPERUSER ? [...remote, `local all ${SUPERUSER} scram-sha-256`] : remote
 }
 
@@ -114,7 +114,10 @@ export function userOf(document: JsonObject, kind: 'superuser' | 'replication'):
   return textForm(at(document, 'postgresql', 'authentication', kind)['username'] ?? '')
 }
 
-/** Names of standbys change when they join: who waits for the old ones would wait for ever. */
+/**
+ * Turns `synchronous_standby_names` into `synchronous_mode`. Standbys get new names when they join, so commits would wait for the old names
+ * for ever.
+ */
 function synchronousMode(names: string): JsonObject {
   if (names.trim() === '') return {}
   const [, word = '', count = '1'] = /^\s*(?:(ANY|FIRST)\s+)?(\d+)\s*\(/i.exec(names) ?? []
@@ -124,7 +127,7 @@ function synchronousMode(names: string): JsonObject {
   }
 }
 
-/** Where this server has its files and listens. */
+/** Returns the local settings: where this server has its files, and where it listens. */
 function localPart(server: FoundServer, postgresql: JsonObject, address: string): JsonObject {
   const { listen_addresses: addresses, port } = Object.fromEntries(
     server.running.settings.map(({ name, value }) => [name, value]),
@@ -146,7 +149,7 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
   }
 }
 
-/** Other hosts cannot copy a server that only listens inside of its own. */
+/** Adds the host's address if the server listens only on loopback, because other hosts could not copy it. */
 function reachable(listenAddresses: string, address: string): string {
   const hosts = listenAddresses.split(',').map((one) => one.trim())
   const isInside = hosts.every((one) => /^(localhost|::1|127\..*|)$/.test(one))
@@ -154,18 +157,18 @@ function reachable(listenAddresses: string, address: string): string {
   return `localhost,${address}`
 }
 
-/** What a further member has of its own. */
+/** The values in which a joining member differs from the others. */
 export interface JoiningHost {
   readonly name: string
   readonly address: string
-  /** A standby that runs here already; `null`: the agent copies the leader. */
+  /** The standby that already runs here, or `null` if the agent copies the leader. */
   readonly server: FoundServer | null
   readonly dataDir: string
   readonly binDir: string
   readonly voters: readonly string[]
 }
 
-/** The configuration of a further member: that of another one, with this host in its place. */
+/** Builds a joining member's configuration from another member's, with this host's name, addresses and paths. */
 export function joiningConfiguration(other: JsonObject, host: JoiningHost): JsonObject {
   const { server, address } = host
   const postgresql = at(other, 'postgresql')

@@ -1,12 +1,12 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { RunningServer } from '../../config/generated.ts'
 
-/** A PostgreSQL that runs on this host, as it is before anything is changed. */
+/** A PostgreSQL server that runs on this host, before adoption changes anything. */
 export interface FoundServer {
-  /** Settings, access rules and programs: what a configuration is generated from. */
+  /** The settings, access rules and binaries from which the configuration is generated. */
   readonly running: RunningServer
   readonly dataDir: string
-  /** Files that it reads now. */
+  /** The configuration files that the server reads now. */
   readonly configFile: string
   readonly hbaFile: string
   readonly identFile: string
@@ -14,47 +14,47 @@ export interface FoundServer {
   readonly version: string
   readonly systemIdentifier: string
   readonly isStandby: boolean
-  /** The host that a standby receives from; `null`: none is known. */
+  /** The host from which a standby streams, or `null` if none is known. */
   readonly primary: string | null
-  /** The slot that a standby receives through. */
+  /** The replication slot through which a standby streams. */
   readonly ownSlot: string | null
   readonly hasChecksums: boolean
   readonly slots: readonly { readonly name: string; readonly type: string }[]
-  /** Who receives from it, by `application_name`. */
+  /** The `application_name` of each standby that streams from this server. */
   readonly standbys: readonly string[]
-  /** There is a table, a database or a role that somebody has made. */
+  /** The server has a table, a database or a role that initdb did not create. */
   readonly holdsUserData: boolean
   /** The agent may replace files in the folder of `configFile`. */
   readonly mayWriteConfiguration: boolean
-  /** The systemd unit that keeps it; `null`: none. */
+  /** The systemd unit that runs the server, if there is one. */
   readonly unit: string | null
 }
 
-/** The cluster that this host is to belong to, or belongs to already, by what its store says. */
+/** What the DCS says about the cluster that this host joins or already belongs to. */
 export interface FoundCluster {
-  /** `null`: the store knows no such cluster. */
+  /** `null` if the DCS has no such cluster. */
   readonly systemIdentifier: string | null
   readonly members: readonly { readonly name: string; readonly host: string }[]
   readonly leader: { readonly name: string; readonly host: string; readonly port: string } | null
-  /** Why no connection to the leader's server can be made from here; `null`: it can, or nobody leads. */
+  /** Why this host cannot connect to the leader's PostgreSQL. It is `null` if it can, or if there is no leader. */
   readonly leaderSilence: string | null
-  /** Addresses of the voters, where the members are the store. */
+  /** The addresses of the voters, if the DCS is the built-in Raft. */
   readonly voters: readonly string[]
 }
 
 export interface Facts {
   readonly server: FoundServer | null
-  /** Without a server: what is in the data directory. */
+  /** Whether the data directory has any content. This matters only if no server runs. */
   readonly data: 'empty' | 'there'
   readonly file: {
     readonly path: string
-    /** It was there before: an earlier attempt made it, or a person. */
+    /** The file already exists, from an earlier attempt or from the DBA. */
     readonly isThere: boolean
     readonly document: JsonObject
   }
-  /** `null`: there is no store yet that could be asked. */
+  /** `null` if there is no DCS to ask yet. */
   readonly cluster: FoundCluster | null
-  /** The operator has named a member whose cluster this host is to join. */
+  /** The user has passed `--join`, so this host joins an existing cluster. */
   readonly joins: boolean
   /** An agent with this file answers. */
   readonly agentRuns: boolean

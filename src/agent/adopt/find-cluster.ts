@@ -26,7 +26,7 @@ const say = (): void => {}
 const silent: Log = { debug: say, info: say, warning: say, error: say, critical: say }
 const deps = { clock: systemClock, random: systemRandom, log: silent }
 
-/** Asks the store that the configuration names, as a client that takes no part. @throws where it does not answer */
+/** Reads the cluster from the configured DCS, as a client that is no member. Throws if the DCS does not answer. */
 export async function findCluster(document: JsonObject): Promise<FoundCluster> {
   const view = await readStore(document)
   const leader = view.members.find(({ name }) => name === view.leader?.name)
@@ -95,7 +95,7 @@ async function votersOf(document: JsonObject): Promise<readonly string[]> {
   }
 }
 
-/** @returns why no connection can be made; `null`: it can */
+/** Returns why a TCP connection fails, or `null` if it succeeds. */
 export function silenceOf(host: string, port: number): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: CONNECT_MS })
@@ -109,12 +109,12 @@ export function silenceOf(host: string, port: number): Promise<string | null> {
   })
 }
 
-/** What the agent of this configuration says about its server; `null`: none answers. */
+/** Returns the status document of the agent that runs with this configuration, or `null` if none answers. */
 export async function agentReport(document: JsonObject): Promise<JsonObject | null> {
   const restapi = at(document, 'restapi')
   const { host, port } = splitHostPort(textForm(restapi['connect_address'] ?? ''), 8008)
   const scheme = restapi['certfile'] === undefined ? 'http' : 'https'
-  // Only its state is read: who answers at this address is not asked for a proof.
+  // The certificate is not verified, because this request only reads the agent's state.
   const client = createHttpClient(
     { userAgent: `Matriarch/${VERSION}`, tls: () => ({ kind: 'tls', settings: { rejectUnauthorized: false } }) },
     systemClock,

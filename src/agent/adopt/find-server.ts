@@ -27,7 +27,7 @@ export function runningDataDirectories(): readonly string[] {
   return [...new Set(found)].sort()
 }
 
-/** Asks the server over its socket, as its own user; `PGUSER` and `PGPASSWORD` count where that is not enough. */
+/** Connects over the server's socket as the owner of the data directory. `PGUSER` and `PGPASSWORD` can name another login. */
 export function connectLocally(dataDir: string, owner: string): SqlConnection {
   const file = readPostmasterFile(dataDir)
   if (!file) throw new UnknownServerError(`No PostgreSQL runs on ${dataDir}`)
@@ -60,11 +60,11 @@ const ABOUT = `SELECT current_setting('is_superuser') = 'on' AS super, current_s
 const RECEIVER = `SELECT current_setting('primary_conninfo') AS conninfo, current_setting('primary_slot_name') AS slot`
 const SLOTS = 'SELECT slot_name AS name, slot_type AS type FROM pg_replication_slots ORDER BY 1'
 const STANDBYS = `SELECT DISTINCT application_name AS name FROM pg_stat_replication WHERE state = 'streaming' ORDER BY 1`
-/** A new cluster has the objects that initdb makes; theirs have lower numbers. */
+/** The objects that initdb creates have OIDs below 16384, so any higher one was created by a user. */
 const MADE_BY_SOMEBODY = `SELECT EXISTS (SELECT FROM pg_database WHERE oid >= 16384)
   OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384) OR EXISTS (SELECT FROM pg_authid WHERE oid >= 16384) AS used`
 
-/** Reads all that the plan needs. @throws UnknownServerError where the server cannot be asked */
+/** Reads all that the plan needs. Throws an UnknownServerError if the server cannot be queried. */
 export async function findServer(dataDir: string, connection: SqlConnection): Promise<FoundServer> {
   const one = async (sql: string): Promise<JsonObject> => (await rowsOf(connection, sql))[0] ?? {}
   const names = async (sql: string): Promise<readonly string[]> =>
@@ -110,7 +110,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   }
 }
 
-/** By the user that we act as; `access` would ask for root, who began this. */
+/** Tests for the effective user. `access` would test for the real user, which is root. */
 function isWritable(folder: string): boolean {
   const { uid, mode } = statSync(folder)
   return uid === process.geteuid?.() && (mode & 0o200) !== 0

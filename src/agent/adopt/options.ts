@@ -7,7 +7,7 @@ export interface AdoptOptions {
   readonly name: string | null
   readonly address: string | null
   readonly network: string
-  /** Configuration file of a member whose cluster this host joins. */
+  /** The configuration file of a member whose cluster this host joins. */
   readonly join: string | null
   readonly dataDir: string | null
   readonly config: string
@@ -37,7 +37,7 @@ Without an etcd of yours the agents keep the cluster's state themselves. With on
 PGUSER and PGPASSWORD name a superuser, where the owner of the data directory may not log in as one without a password.
 `
 
-/** @returns a text where they cannot be understood; `null`: help is wanted */
+/** Returns an error message for bad arguments, and `null` for `--help`. */
 export function readOptions(argv: readonly string[]): AdoptOptions | string | null {
   try {
     const text = { type: 'string' } as const

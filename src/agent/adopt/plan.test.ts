@@ -11,7 +11,7 @@ const SETTINGS = { listen_addresses: 'localhost', port: '5432', wal_log_hints: '
 const settings = (values: Readonly<Record<string, string>>): FoundServer['running']['settings'] =>
   Object.entries(values).map(([name, value]) => ({ name, value }))
 
-/** As Debian makes it. */
+/** A primary as Debian's package creates it. */
 const PRIMARY: FoundServer = {
   running: {
     settings: settings(SETTINGS),
@@ -56,7 +56,7 @@ function facts(changes: Partial<Facts> = {}): Facts {
   return { server, data: 'there', file, cluster: null, joins: false, agentRuns: false, hasService: true, ...changes }
 }
 
-/** `document` as the file of db2. */
+/** The facts of db2, which joins with a copy of the first member's file. */
 function joining(server: FoundServer | null, changes: Partial<Facts> = {}): Facts {
   const dataDir = PRIMARY.dataDir
   const host = { name: 'db2', address: '192.0.2.12', server, dataDir, binDir: '/bin', voters: CLUSTER.voters }
@@ -73,7 +73,7 @@ test('a primary gets its file, users and rules first, then the agent, and only t
   assert.deepEqual(steps(facts()), ['write configuration', 'create roles', 'let roles in', 'start agent', 'release'])
 })
 
-test('what an interrupted command has done is not done again, and what is left is', () => {
+test('a repeated command skips the steps that an interrupted one has done, and takes the rest', () => {
   const { file, ...rest } = facts()
   const again = { ...rest, file: { ...file, isThere: true } }
   assert.deepEqual(steps(again), ['create roles', 'let roles in', 'start agent', 'release'])
@@ -81,7 +81,7 @@ test('what an interrupted command has done is not done again, and what is left i
   assert.deepEqual(steps({ ...again, agentRuns: true, server: { ...PRIMARY, unit: null } }), [])
 })
 
-test('a standby keeps its data, and its old slot goes when it has a new one', () => {
+test('a standby keeps its data, and its old slot is dropped once it has a new one', () => {
   assert.deepEqual(steps(joining(STANDBY)), [
     'write configuration',
     'let roles in',
@@ -95,7 +95,7 @@ test('a standby keeps its data, and its old slot goes when it has a new one', ()
   )
 })
 
-test('a host without data copies the leader; a new, empty server makes room, one with data never does', () => {
+test('a host without data copies the leader, and a new, empty server is moved aside for the copy', () => {
   assert.deepEqual(steps(joining(null)), ['write configuration', 'start agent'])
   // Machines that were copied from one image have the same identifier.
   for (const systemIdentifier of ['71', '72']) {
@@ -148,7 +148,7 @@ for (const [what, given, expected] of REFUSED)
     assert.match(verdict.kind === 'refused' ? verdict.reasons.join('\n') : 'a plan', expected)
   })
 
-test('an agent that runs learns of the members that have joined since', () => {
+test('the file of a running agent gets the addresses of the members that have joined since', () => {
   const voters = ['192.0.2.13:2380', '192.0.2.11:2380', '192.0.2.12:2380']
   const verdict = planAdoption(
     facts({ agentRuns: true, cluster: { ...CLUSTER, voters }, server: { ...PRIMARY, unit: null } }),
@@ -170,7 +170,7 @@ test('settings that wait for a restart are named, with what they are good for', 
   assert.match(verdict.kind === 'plan' ? planText(verdict) : '', /until then no other host can copy this server/)
 })
 
-test('the file is that of the server: its folder, its rules for all hosts, its slots and its synchronous standbys', () => {
+test("the generated file has the server's directory, access rules, slots and synchronous mode", () => {
   const found = { ...SETTINGS, synchronous_standby_names: 'ANY 2 (a, b, c)', config_file: PRIMARY.configFile }
   const running = { ...PRIMARY.running, settings: settings(found) }
   const document = first({ ...PRIMARY, running, slots: [{ name: 'cdc', type: 'logical' }] })
@@ -188,19 +188,19 @@ test('the file is that of the server: its folder, its rules for all hosts, its s
   assert.equal(at(dcs, 'postgresql', 'parameters')['synchronous_standby_names'], undefined)
 })
 
-test('rules that name further files stay with their host', () => {
+test('access rules that refer to other files stay out of the dynamic configuration', () => {
   for (const rule of ['host all @admins samenet md5', 'include_if_exists more.conf', 'host all all \\']) {
     const running = { ...PRIMARY.running, pgHba: [rule] }
     assert.equal(at(first({ ...PRIMARY, running }), 'bootstrap', 'dcs', 'postgresql')['pg_hba'], undefined, rule)
   }
 })
 
-test('a store of the operator takes the place of the one among the agents', () => {
+test('an etcd in the environment replaces the built-in Raft', () => {
   const document = first(PRIMARY, { etcd3: { hosts: ['192.0.2.21:2379'] } })
   assert.deepEqual([document['raft'], document['etcd3']], [undefined, { hosts: ['192.0.2.21:2379'] }])
 })
 
-test('a further host has the file of the first, with itself in its place', () => {
+test("a joining host gets the first member's file, with its own name and addresses", () => {
   const document = joining(null).file.document
   assert.equal(document['name'], 'db2')
   assert.deepEqual(at(document, 'raft'), {
@@ -214,11 +214,11 @@ test('a further host has the file of the first, with itself in its place', () =>
   assert.deepEqual(at(document, 'postgresql', 'authentication'), at(first(PRIMARY), 'postgresql', 'authentication'))
 })
 
-test('what is shown has no password in it', () => {
+test('the printed configuration contains no password', () => {
   assert.doesNotMatch(JSON.stringify(withoutSecrets(first(PRIMARY))), /generated/)
 })
 
-test('where the old slot of a standby is not dropped, after an interruption or without systemd, that is said', () => {
+test("a note warns if a standby's old slot is not dropped, as after an interruption or without systemd", () => {
   const facts = joining(STANDBY)
   const document = { ...facts.file.document, bootstrap: { dcs: { ignore_slots: [{ name: 'old', type: 'physical' }] } } }
   const isSaid = (more: Partial<Facts>): boolean => {

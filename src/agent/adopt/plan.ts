@@ -5,18 +5,18 @@ import { textForm } from '../../cluster/text/values.ts'
 import { accessRulesFor, at, managesAccess, partners, userOf } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 
-/** Each can be taken again, and whatever ends the command between two of them leaves PostgreSQL running. */
+/** Each step can be repeated, and an interruption between two steps leaves PostgreSQL running. */
 export type Step =
   | { readonly kind: 'write configuration'; readonly path: string }
   | { readonly kind: 'name partners'; readonly path: string; readonly addresses: readonly string[] }
   | { readonly kind: 'create roles'; readonly names: readonly string[] }
   | { readonly kind: 'let roles in'; readonly file: string; readonly rules: readonly string[] }
-  /** A new, empty PostgreSQL, as packages make it: it makes room for a copy of the leader. */
+  /** Moves away a new, empty server, as packages create it, to make room for a copy of the leader. */
   | { readonly kind: 'stop and move aside'; readonly dataDir: string; readonly unit: string | null }
   | { readonly kind: 'start agent' }
-  /** From here on systemd neither starts nor stops the server. */
+  /** After this step systemd neither starts nor stops the server. */
   | { readonly kind: 'release'; readonly unit: string }
-  /** The slot through which a standby received before it had an agent: it would keep WAL for ever. */
+  /** Drops the slot through which a standby streamed before its adoption, which would retain WAL for ever. */
   | { readonly kind: 'drop slot'; readonly slot: string }
 
 export interface SettingChange {
@@ -30,13 +30,13 @@ export type Verdict =
   | {
       readonly kind: 'plan'
       readonly steps: readonly Step[]
-      /** In force after a restart of PostgreSQL, whenever that is. */
+      /** The settings that take effect at the next restart of PostgreSQL. */
       readonly afterRestart: readonly SettingChange[]
-      /** What else the operator has to know. */
+      /** Further remarks for the DBA. */
       readonly notes: readonly string[]
     }
 
-/** @param network whose hosts the roles of the agents may come from, as pg_hba.conf writes it */
+/** `network` is where the agents' roles may log in from, in the syntax of pg_hba.conf. */
 export function planAdoption(facts: Facts, network: string): Verdict {
   const reasons = refusals(facts)
   if (reasons.length > 0) return { kind: 'refused', reasons }
@@ -98,12 +98,12 @@ function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name:
 }
 
 /**
- * As packages make it. Its system identifier says nothing: machines that were copied from one image with a PostgreSQL in it
- * have the same.
+ * Whether the server is as a package created it. The system identifier does not tell, because machines that were cloned from one image with
+ * a PostgreSQL in it share that identifier.
  */
 const isNew = (server: FoundServer): boolean => !server.isStandby && !server.holdsUserData
 
-/** This host has a new server without anything in it, and is to get a copy of the cluster. */
+/** Whether this host has a new, empty server that is to be replaced by a copy of the cluster. */
 export function makesRoom({ server, joins, agentRuns }: Facts): boolean {
   return joins && !agentRuns && server !== null && isNew(server)
 }
@@ -113,7 +113,7 @@ function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[
   const raft = at(file.document, 'raft')
   const wanted = partners(cluster?.voters ?? [], textForm(raft['self_addr'] ?? ''))
   const known = new Set(Array.isArray(raft['partner_addrs']) ? raft['partner_addrs'] : [])
-  // Those that are missing only: a member may be named that is away.
+  // Addresses are only added, never removed, because the file may name a member that is away.
   if (wanted.every((address) => known.has(address))) return []
   const addresses = [...new Set([...known, ...wanted].map((one) => textForm(one)))].sort()
   return [{ kind: 'name partners', path: file.path, addresses }]
@@ -135,7 +135,7 @@ function accessSteps({ file }: Facts, server: FoundServer, network: string): rea
   const rules = accessRulesFor(file.document, network)
   const missing = rules.filter((rule) => !server.running.pgHba.includes(rule))
   return [
-    // A standby has those of its primary.
+    // A standby gets the roles from its primary.
     ...(server.isStandby ? [] : [{ kind: 'create roles', names } as const]),
     ...(missing.length > 0 ? [{ kind: 'let roles in', file: server.hbaFile, rules } as const] : []),
   ]
@@ -147,7 +147,7 @@ function oldSlot({ server, file, hasService, agentRuns }: Facts): readonly Step[
   return slot === null || isOwn || !hasService || agentRuns ? [] : [{ kind: 'drop slot', slot }]
 }
 
-/** Only what PostgreSQL reads at its start; the rest counts at once. */
+/** Lists the changes that need a restart of PostgreSQL. All others take effect at once. */
 function settingsAfterRestart(server: FoundServer, document: JsonObject): readonly SettingChange[] {
   const current = new Map(server.running.settings.map(({ name, value }) => [name, value]))
   const wanted = at(document, 'bootstrap', 'dcs', 'postgresql', 'parameters')
@@ -157,10 +157,10 @@ function settingsAfterRestart(server: FoundServer, document: JsonObject): readon
     .filter((one): one is SettingChange => one.from !== undefined && one.from !== one.to && !LATER.has(one.name))
 }
 
-/** They count after a reload. */
+/** These settings need only a reload. */
 const LATER = new Set(['wal_keep_size', 'wal_keep_segments'])
 
-/** Slots that the primary had when it was adopted: no agent ever drops them. */
+/** Whether the primary had slots when it was adopted. They are in `ignore_slots`, so no agent ever drops them. */
 function hadSlots(document: JsonObject): boolean {
   return at(document, 'bootstrap', 'dcs')['ignore_slots'] !== undefined
 }
@@ -172,7 +172,7 @@ function notes(facts: Facts): readonly string[] {
     found.push(
       `Nothing here can start the agent. Start it as the owner of the data directory: matriarch ${file.path}. And see to it that nothing else starts or stops this PostgreSQL`,
     )
-  // Only a run that starts the agent itself, and is not interrupted, knows the old slot when it is free.
+  // Only an uninterrupted run that starts the agent itself still knows the old slot's name when the slot becomes free.
   if (server?.isStandby && hadSlots(file.document) && (agentRuns || !hasService))
     found.push(
       'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, check there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',

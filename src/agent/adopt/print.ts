@@ -3,7 +3,6 @@ import { textForm } from '../../cluster/text/values.ts'
 import type { Facts } from './facts.ts'
 import { makesRoom, type SettingChange, type Step, type Verdict } from './plan.ts'
 
-/** What was found, in a line. */
 export function foundText(facts: Facts): string {
   const { server, agentRuns, file } = facts
   if (!server) return 'No PostgreSQL runs here: this host will copy the leader.\n'
@@ -62,7 +61,7 @@ export function stepText(step: Step): string {
 
 const SECRET = /password|secret|token|key$/i
 
-/** The document with stars in place of what nobody should read over a shoulder. */
+/** Replaces passwords and keys with stars, so that the document can be shown on a screen. */
 export function withoutSecrets(document: JsonObject): JsonObject {
   const hidden = (key: string, value: Json): Json => {
     if (isObject(value)) return withoutSecrets(value)

@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 
 /**
- * What is done in folders of the server's user is done as that user: he could have put a link there, and root would follow
- * it. Root is used for systemd and for /etc alone.
+ * Works in the directories of the server's user as that user, because the user could have put a symbolic link there that root would follow.
+ * Only systemd and /etc are handled as root.
  */
 export class ServerOwner {
   readonly name: string
@@ -12,7 +12,7 @@ export class ServerOwner {
   readonly #groups: readonly number[]
   readonly #isRoot = process.getuid?.() === 0
 
-  /** @param path that belongs to him */
+  /** `path` is a path that the user owns, or the user's IDs. */
   constructor(path: string | { readonly uid: number; readonly gid: number }) {
     const { uid, gid } = typeof path === 'string' ? statSync(path) : path
     this.#uid = uid
@@ -22,7 +22,7 @@ export class ServerOwner {
     this.#groups = id('-G').split(' ').map(Number)
   }
 
-  /** From here on we are this user, as far as files and sockets go. */
+  /** Sets the effective user and groups, which decide the access to files and sockets. */
   become(): void {
     if (!this.#isRoot) return
     process.setgroups?.([...this.#groups])
@@ -30,7 +30,7 @@ export class ServerOwner {
     process.seteuid?.(this.#uid)
   }
 
-  /** @throws where we are not root, and `work` needs it */
+  /** Runs `work` as root. If the command was not started as root, `work` runs as it is and may fail. */
   async asRoot<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#isRoot) return work()
     process.seteuid?.(0)

@@ -26,7 +26,7 @@ import type { ServerOwner } from './server-owner.ts'
 import { AGENT_UNIT, forget, startFileOf, systemctl } from './units.ts'
 
 const POLL_MS = 500
-/** An agent that joins may have to wait for a turn of the others. */
+/** The limit is long, because a joining agent may have to wait for a cycle of the other members. */
 const LEAD_MS = 120_000
 const SLOT_MS = 60_000
 const never = new AbortController().signal
@@ -34,11 +34,11 @@ const never = new AbortController().signal
 export interface Means {
   readonly facts: Facts
   readonly owner: ServerOwner
-  /** To the server that runs here, as its superuser. */
+  /** A superuser connection to the server on this host. */
   readonly connection: SqlConnection | null
 }
 
-/** @throws with a text for the operator: the steps before stay done, and the command can be given again */
+/** Throws with a message for the DBA. The earlier steps stay done, and the command can be repeated. */
 export async function takeStep(step: Step, means: Means): Promise<void> {
   const { facts, owner } = means
   const { document } = facts.file
@@ -76,13 +76,13 @@ async function writeConfiguration(path: string, document: JsonObject, owner: Ser
   await checkConfiguration(path)
 }
 
-/** What is wrong is printed. @throws where an agent could not start with it */
+/** Prints the errors of the file, and throws if an agent could not start with it. */
 export async function checkConfiguration(path: string): Promise<void> {
   const status = await validateConfiguration({ configPath: path, ignoreListenPort: true, print: false })
   if (status !== 0) throw new Error(`${path} cannot be used. Correct it, or remove it, and give this command again`)
 }
 
-/** A file that its user alone may read. Root makes it where only root may, as in /etc. */
+/** Writes a file that only the server's user may read. Root writes it if that user does not own the directory, as in /etc. */
 async function replaceAsOwner(path: string, text: string, owner: ServerOwner): Promise<void> {
   const folder = dirname(path)
   const isOwners = await stat(folder).then(
@@ -108,7 +108,7 @@ async function namePartners(
 }
 
 async function createRoles(document: JsonObject, connection: SqlConnection): Promise<void> {
-  // The server gets a hash: there is no password that it could log.
+  // The server gets a hash, so that it cannot log the password.
   const secret = (password: string): string => scramSecret(password) ?? password
   const authentication = at(document, 'postgresql', 'authentication')
   for (const [kind, right] of [
@@ -144,7 +144,7 @@ async function letIn(
   throw new Error(`The agent could not log in, so ${file} is as it was before. ${reason}`)
 }
 
-/** Logs in as the agent will. The new rules count some moments after the reload. */
+/** Logs in as the agent will. It retries, because the new rules take effect a moment after the reload. */
 async function loginFailure(document: JsonObject, { facts }: Means): Promise<string | null> {
   const settings = new Map(facts.server?.running.settings.map(({ name, value }) => [name, value]))
   const { password } = at(document, 'postgresql', 'authentication', 'superuser')
@@ -181,7 +181,7 @@ async function moveAside(
   if (unit === null) throw new Error(`Stop the empty PostgreSQL in ${dataDir} and remove it, then come back`)
   await keepFromBoot(unit, owner)
   await owner.asRoot(() => systemctl('stop', unit))
-  // A mount point, or a folder of a container's image, cannot be renamed.
+  // A mount point, or a directory of a container's image, cannot be renamed and is copied instead.
   const isMoved = await rename(dataDir, aside).then(
     () => true,
     () => false,
@@ -204,7 +204,7 @@ async function startAgent(document: JsonObject, owner: ServerOwner): Promise<voi
     throw new Error('The agent has not taken PostgreSQL over yet; PostgreSQL runs on. See journalctl -u matriarch')
 }
 
-/** It leads, or receives from who does. */
+/** Whether the member is the primary or a streaming replica. */
 function hasPlace(report: JsonObject): boolean {
   return report['role'] === 'primary' || report['role'] === 'master' || report['replication_state'] === 'streaming'
 }
@@ -225,7 +225,7 @@ async function keepFromBoot(unit: string, owner: ServerOwner): Promise<void> {
   await replaceFile(path, text.replace(/^\s*(auto|manual|disabled)\b.*$/m, 'manual'), mode & 0o777)
 }
 
-/** @throws with the statement to give by hand, where the slot stays in use */
+/** If the slot stays in use, this throws with the statement to run by hand. */
 async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   if (!cluster?.leader) return
   const { host, port } = cluster.leader

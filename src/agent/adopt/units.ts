@@ -13,7 +13,7 @@ export function hasSystemd(): boolean {
   return existsSync('/run/systemd/system')
 }
 
-/** The service that a process belongs to; `null`: none, such as a session of a person. */
+/** Returns the systemd service of a process, or `null` if it has none, as in a login session. */
 export function unitOf(pid: number): string | null {
   try {
     const groups = readFileSync(`/proc/${pid}/cgroup`, 'utf8').split('\n')
@@ -25,7 +25,7 @@ export function unitOf(pid: number): string | null {
   }
 }
 
-/** @throws with what systemctl said */
+/** Throws with the error output of systemctl. */
 export async function systemctl(...args: readonly string[]): Promise<string> {
   try {
     return (await promisify(execFile)('systemctl', args, { timeout: COMMAND_MS })).stdout.trim()
@@ -42,10 +42,10 @@ export async function startsAgentWith(path: string): Promise<boolean> {
   return command.split(/[\s;]/).includes(path)
 }
 
-/** Instead of a command that stops the server, and of signals to its processes; and systemd would delete its file. */
+/** This drop-in lets a unit stop without a stop command, without signals to its processes, and without deleting the PID file. */
 const NOTHING_TO_STOP_BY = '[Service]\nExecStop=\nPIDFile=\nKillMode=none\nSendSIGKILL=no\nRestart=no\n'
 
-/** Makes systemd forget a server that runs on: its unit is stopped, with nothing to stop the server by. Root. */
+/** Stops a unit while its server keeps running, so that systemd no longer manages the server. This needs root. */
 export async function forget(unit: string): Promise<void> {
   const folder = `/run/systemd/system/${unit}.d`
   const dropIn = join(folder, 'matriarch.conf')
@@ -60,7 +60,7 @@ export async function forget(unit: string): Promise<void> {
   }
 }
 
-/** The file by which Debian decides at boot whether a cluster gets a unit; `null`: another system. */
+/** Returns the start.conf by which Debian decides whether a cluster starts at boot, or `null` on another system. */
 export function startFileOf(unit: string): string | null {
   const [, version, name] = /^postgresql@(\d+)-(.+)\.service$/.exec(unit) ?? []
   const path = `/etc/postgresql/${version}/${name}/start.conf`

@@ -8,7 +8,7 @@ import type { NewCluster } from './member-file.ts'
 const restAddresses = ({ hosts }: NewCluster): readonly string[] =>
   hosts.map(({ address }) => joinHostPort(address, '8008'))
 
-/** For each host with a PgBouncer, whose paths are those of Debian's package. */
+/** Writes the router's configuration for each host with a PgBouncer. The paths are those of Debian's package. */
 export function routerFile(cluster: NewCluster, partner: JsonObject | null): string {
   const ca = join(cluster.configDir, TLS_FILES.ca)
   const route = {

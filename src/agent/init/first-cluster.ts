@@ -11,11 +11,11 @@ import { TLS_FILES } from '../../system/host-files.ts'
 
 /** The cluster that a new standby cluster follows. Its files are only read. */
 export interface FirstCluster {
-  /** Of one member's file. */
+  /** The path of the member's file that was read. */
   readonly path: string
   readonly file: JsonObject
   readonly dynamic: JsonObject
-  /** The PostgreSQL version of this host's data. `null`: the host has none, and `dynamic` is the file's `bootstrap.dcs`. */
+  /** The PostgreSQL version of this host's data. If the host has no data, it is `null` and `dynamic` is the file's `bootstrap.dcs`. */
   readonly major: string | null
   /** The members that the files name. */
   readonly names: readonly string[]
@@ -31,8 +31,8 @@ interface MemberFile {
 const FILE = 'patroni.yml'
 
 /**
- * The directory that `init` wrote shows the cluster's first day. So a member on this host comes first: it has today's passwords,
- * hosts and settings. @throws with the reason
+ * Prefers the files of a member on this host, which have today's passwords, hosts and settings. The directory that `init` wrote shows only
+ * the cluster's first day. Throws with the reason if neither can be used.
  */
 export async function readFirstCluster(directory: string, configDir: string, ca: string): Promise<FirstCluster> {
   if (!existsSync(join(directory, TLS_FILES.ca)))
@@ -64,7 +64,7 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
 function memberIn(directory: string): readonly MemberFile[] {
   const path = join(directory, FILE)
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return []
-  // Unlike `existsSync` this fails where we may not look, so that old files never stand in for unreadable ones.
+  // Unlike `existsSync`, this throws if access is denied, so that old files never stand in for unreadable ones.
   if (!statSync(path, { throwIfNoEntry: false })) return []
   const parsed = parseYaml(readFileSync(path, 'utf8'))
   if (parsed.kind === 'error')

@@ -39,23 +39,23 @@ import {
   standbyObstacle,
 } from './standby-files.ts'
 
-/** Content by relative path. */
+/** The content of each file, by relative path. */
 type Files = ReadonlyMap<string, string>
 
 interface ClusterTls {
   readonly authorities: string
-  /** Of a new CA. The key of the user's own CA is not copied. */
+  /** The key of a new CA. The key of the user's own CA is not copied. */
   readonly caKey: string | null
   readonly certificates: ReadonlyMap<Host, HostCertificate>
 }
 
-/** Without them a client waits for a suspended or lost primary, and never tries the next host. */
+/** Without these timeouts a client waits for a suspended or lost primary, and never tries the next host. */
 export const CLIENT_TIMEOUTS = 'connect_timeout=3 keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000'
 
 const NEXT_LINE = `\n${' '.repeat(16)}`
 const HEADER = '# bootstrap.dcs is read once, at the first start. Afterwards use: matriarchctl edit-config\n'
 
-/** `matriarch init`. @returns the exit code @throws when a certificate is refused, PostgreSQL is missing or the files cannot be written */
+/** Runs `matriarch init` and returns the exit code. Throws if a certificate is refused, PostgreSQL is missing or a file cannot be written. */
 export async function init(argv: readonly string[]): Promise<number> {
   const options = readInitOptions(argv)
   if (options === null) {
@@ -120,7 +120,7 @@ function installedBinDir(): string {
   const found = findPostgres(path)
   if (found === null) throw new Error('PostgreSQL is not installed on this host: install it, or pass --bin-dir')
   if (found !== '') return found
-  // The service will have another PATH than this shell.
+  // The directory is written into the file, because the service will have another PATH than this shell.
   const directory = path.split(delimiter).find((one) => findPostgres(one, []) === '') ?? ''
   return dirname(realpathSync(join(directory, 'postgres')))
 }

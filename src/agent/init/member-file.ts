@@ -5,7 +5,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Host, suitsStrictMode, synchronousCount, TLS_FILES } from '../../system/host-files.ts'
 import type { InitOptions, ReplicationMode } from './options.ts'
 
-/** What is the same on all hosts. */
+/** The settings that all hosts share. */
 export interface NewCluster
   extends Omit<InitOptions, 'out' | 'binDir' | 'dataDir' | 'ca' | 'days' | 'onlyCheck' | 'standbyOf'> {
   readonly replication: ReplicationMode
@@ -35,7 +35,10 @@ export function replicationSettings(cluster: NewCluster): JsonObject {
 
 export const clientRule = (from: string): string => `hostssl all all ${from} scram-sha-256`
 
-/** The `patroni.yml` of one host. @param hasLocalhost its certificate has that name, by which the agent reaches a server that listens everywhere */
+/**
+ * Builds the `patroni.yml` of one host.
+ * @param hasLocalhost its certificate has the name localhost, by which the agent reaches a server that listens on all addresses
+ */
 export function memberFile(cluster: NewCluster, { name, address }: Host, hasLocalhost: boolean): JsonObject {
   const { configDir, hosts, passwords } = cluster
   const cacert = join(configDir, TLS_FILES.ca)
@@ -55,7 +58,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host, hasLoca
       certfile: cert,
       keyfile: key,
     },
-    // Makes the agents verify each other.
+    // This makes the agents verify each other's certificates.
     ctl: { cacert },
     raft: {
       self_addr: joinHostPort(address, '2380'),

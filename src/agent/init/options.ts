@@ -22,17 +22,17 @@ export type ReplicationMode = keyof typeof REPLICATION_MODES
 
 export interface InitOptions {
   readonly cluster: string
-  /** `null`: that of the first cluster. */
+  /** `null` for a standby cluster that takes the mode of the first cluster. */
   readonly replication: ReplicationMode | null
   /** The directory of the first cluster, for a standby cluster. */
   readonly standbyOf: string | null
   readonly fastFailover: boolean
-  /** Those with PostgreSQL. */
+  /** The hosts that run PostgreSQL. */
   readonly hosts: readonly Host[]
   readonly witnesses: readonly Host[]
   /** Networks of the applications, as pg_hba.conf writes them. */
   readonly clients: readonly string[]
-  /** With the company's CA or certificates; `null`: a new CA is made. */
+  /** The directory with the company's CA or certificates. If it is `null`, a new CA is made. */
   readonly ca: string | null
   readonly days: number
   readonly onlyCheck: boolean

@@ -11,9 +11,9 @@ import type { FirstCluster } from './first-cluster.ts'
 import { clientRule, type NewCluster, replicationSettings } from './member-file.ts'
 import type { InitOptions, ReplicationMode } from './options.ts'
 
-/* How the files of a standby cluster follow from those of the first cluster. Pure. */
+/* Derives the files of a standby cluster from those of the first cluster. This module is pure. */
 
-/** The state of the first cluster, and what belongs to its own consumers and its backups. */
+/** These keys are not copied. They hold the first cluster's state, or belong to its consumers and its backups. */
 const OWN_SETTINGS = [
   'pause',
   'upgrade',
@@ -30,7 +30,10 @@ const OWN_SETTINGS = [
   'acknowledged_slot_gaps',
   'backup',
 ]
-/** A repository has one writer, and a promoted site must neither archive into it nor replay what the lost site left there. */
+/**
+ * These settings are not copied. A repository has one writer, and a promoted site must neither archive into it nor replay what the lost
+ * site left there.
+ */
 const ARCHIVE_SETTINGS = [
   'archive_mode',
   'archive_command',
@@ -46,7 +49,7 @@ const serversOf = ({ dynamic }: FirstCluster): readonly string[] => hostsIn(rule
 const portOf = (file: JsonObject, path: readonly string[], usual: number): number =>
   Number(splitHostPort(textAt(file, path), usual).port)
 
-/** @returns why this cluster cannot get such a standby cluster; `null`: it can */
+/** Returns why the first cluster cannot get this standby cluster, or `null` if it can. */
 export function standbyObstacle(first: FirstCluster, { cluster, hosts, witnesses }: InitOptions): string | null {
   const { path, file, dynamic, names } = first
   const scope = textAt(file, ['scope'])
@@ -66,7 +69,7 @@ export function standbyObstacle(first: FirstCluster, { cluster, hosts, witnesses
   if (!useSlots) return `${scope} has postgresql.use_slots off, and the standby cluster needs a replication slot`
   if (cluster === scope) return `--cluster "${cluster}": expected a name of its own; the first cluster has this one`
   const taken = [...servers, ...raftAddresses(first).map((address) => splitHostPort(address, null).host)]
-  // A witness of the first cluster has the files and the Raft port too.
+  // The first cluster's witnesses count too, because they occupy the same configuration paths and Raft port.
   const twice = [...hosts, ...witnesses].find(({ address }) => taken.includes(address))
   if (twice) return `host "${twice.name}=${twice.address}": expected an address of its own; ${scope} has this one`
   const namesake = hosts.find(({ name }) => [...names, OTHER_SITE_SLOT].some((one) => slotName(one) === slotName(name)))
@@ -81,8 +84,8 @@ export function replicationOf(dynamic: JsonObject): ReplicationMode {
 }
 
 /**
- * The roles arrive with the data, so their passwords are the first cluster's. Those of the REST API are shared too, so that the same
- * tools and routers reach both sites. Raft gets a new one: no agent can then join the wrong group.
+ * The roles arrive with the data, so their passwords are the first cluster's. The REST passwords are shared too, so that the same tools and
+ * routers reach both sites. Raft gets a new password, so that no agent can join the wrong group.
  */
 export function standbyFile(file: JsonObject, cluster: NewCluster, first: FirstCluster): JsonObject {
   const login = (...path: string[]): JsonObject => {
@@ -102,7 +105,7 @@ export function standbyFile(file: JsonObject, cluster: NewCluster, first: FirstC
   return { ...merged, bootstrap: { ...sectionOf(file, 'bootstrap'), dcs: standbySettings(cluster, first) } }
 }
 
-/** The first cluster's settings, so that a swap changes nothing for the application. */
+/** Copies the first cluster's settings, so that a swap changes nothing for the application. */
 function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   const { hosts, clients, fastFailover, replication } = cluster
   const postgresql = sectionOf(first.dynamic, 'postgresql')
@@ -136,14 +139,14 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   return { ...fromOtherSite(settings, addresses), standby_cluster: source, partner_site: { ...source } }
 }
 
-/** The first cluster in the new site's `router.yml`, so that its routers follow a swap. */
+/** Returns the first cluster's entry in the new site's `router.yml`, so that its routers follow a swap. */
 export function routerPartner(first: FirstCluster): JsonObject {
   const port = String(portOf(first.file, ['restapi', 'connect_address'], 8008))
   const members = serversOf(first).map((address) => `https://${joinHostPort(address, port)}`)
   return { cluster: textAt(first.file, ['scope']), members }
 }
 
-/** The file's own list may name hosts that have left since, and lack those that were added. */
+/** The servers come from pg_hba, because `raft.partner_addrs` may name hosts that have left since, and lack those that were added. */
 function raftAddresses(first: FirstCluster): readonly string[] {
   const port = portOf(first.file, ['raft', 'self_addr'], 2380)
   const listed = at(first.file, ['raft', 'partner_addrs'])
@@ -151,7 +154,7 @@ function raftAddresses(first: FirstCluster): readonly string[] {
   return [...new Set([...servers, ...(first.major === null && Array.isArray(listed) ? textItems(listed) : [])])]
 }
 
-/** With it `matriarchctl` reaches the first cluster, as `swap-clusters` must. @param own the file of the server that gets it */
+/** Builds the file with which `matriarchctl` reaches the first cluster, as `swap-clusters` must. `own` is the file of the server that gets it. */
 export function otherSiteFile(own: JsonObject, first: FirstCluster): JsonObject {
   const { scope = null, namespace } = first.file
   const { cacert = null, cert = null, key = null } = sectionOf(own, 'raft')

@@ -37,7 +37,7 @@ before(() => {
     )
 })
 
-/** This host as the member db2, with an edited file. @returns the options that say so */
+/** Sets this host up as the member db2 with an edited file, and returns the options that make `init` read it. */
 function member(name: string, edit: JsonObject, settings: JsonObject = {}, major = '18'): readonly string[] {
   cpSync(path('orders/db2'), path(name), { recursive: true })
   const file = yaml('orders/db2/patroni.yml')

@@ -7,10 +7,10 @@ import type { NetworkTools } from './virtual-address.ts'
 
 const run = promisify(execFile)
 const LIMIT_MS = 2000
-/** Nobody listens there. */
+/** The packet goes to the discard port, where no service is expected to listen. */
 const DISCARD_PORT = 9
 
-/** The program `ip`, which needs the capability CAP_NET_ADMIN. */
+/** These tools run the program `ip`, which needs the capability CAP_NET_ADMIN. */
 export function networkTools(random: Random): NetworkTools {
   const batch = new IpBatch()
   const ip = async (action: string, address: VirtualIpConfig): Promise<unknown> => {
@@ -36,7 +36,7 @@ function words(action: string, { ip, prefix, device }: VirtualIpConfig): readonl
   return ['address', action, `${ip}/${prefix}`, 'dev', device]
 }
 
-/** One `ip` process for many commands: starting one each second would cost more CPU than the rest of the agent. */
+/** Keeps one `ip` process for many commands, because starting one each second would cost more CPU than the rest of the agent. */
 class IpBatch {
   #running: { readonly child: ChildProcess; readonly ended: Promise<void> } | null = null
 
@@ -52,10 +52,10 @@ class IpBatch {
     await running?.ended
   }
 
-  /** It exits when the agent does, and after a failed command, whose error goes to the agent's output. */
+  /** The process exits with the agent, and after a failed command, whose error goes to the agent's output. */
   #start(): { readonly child: ChildProcess; readonly ended: Promise<void> } {
     const child = spawn('ip', ['-batch', '-'], { stdio: ['pipe', 'ignore', 'inherit'] })
-    // A command that is lost with the process is followed by the next one in time.
+    // Write errors are ignored. If a command is lost with the process, the next one follows in time.
     child.stdin.on('error', () => {})
     const ended = new Promise<void>((resolve) => {
       const forget = (): void => {
@@ -69,8 +69,8 @@ class IpBatch {
 }
 
 /**
- * Linux tells nobody that an address has moved. To reach a neighbour that it does not know it asks the whole subnet, in the name
- * of the sender: whoever hears that corrects his table.
+ * Linux sends no gratuitous ARP when an address moves. But to reach an unknown neighbour it broadcasts an ARP request with the sender's
+ * address, and every host that hears the request updates its ARP cache.
  */
 function sendFrom(from: string, to: string): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -85,12 +85,12 @@ function sendFrom(from: string, to: string): Promise<void> {
   })
 }
 
-/** Any other address of the subnet; most are free, and three different ones are tried. */
+/** Picks another address of the subnet at random. Most are unused and so need an ARP request, and each of the three announcements picks anew. */
 export function neighbour({ ip, prefix }: Pick<VirtualIpConfig, 'ip' | 'prefix'>, random: Random): string {
   const own = ip.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   const size = 2 ** (32 - prefix)
   const network = own - (own % size)
-  // Neither the network itself nor its broadcast address.
+  // The network address and the broadcast address are excluded.
   const any = network + 1 + Math.floor(random.next() * (size - 2))
   const other = any === own ? (any + 1 < network + size - 1 ? any + 1 : network + 1) : any
   return [24, 16, 8, 0].map((shift) => Math.floor(other / 2 ** shift) % 256).join('.')

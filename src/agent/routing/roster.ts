@@ -1,9 +1,9 @@
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 
-/** Nobody waits for more. */
+/** Routers beyond this number are not recorded, and no stop waits for them. */
 const ROUTERS_MAX = 64
-/** A router that has just got an answer comes back at once. */
+/** A router that has just got an answer asks again at once, so it still counts as present for this long. */
 const AWAY_MS = 1000
 
 interface Visit {
@@ -11,7 +11,7 @@ interface Visit {
   answeredAt: Instant
 }
 
-/** The routers that listen now. Nobody registers, so that nobody is left over: who has a request open is there. */
+/** The routers that are connected now. A router is present while it has a request open, so there is no registration that could go stale. */
 export class RouterRoster {
   readonly #visits = new Map<string, Visit>()
   readonly #clock: Clock
@@ -20,7 +20,7 @@ export class RouterRoster {
     this.#clock = clock
   }
 
-  /** A request has come. @returns what to call at its end; `answered`: the router is there to get the answer */
+  /** Records a request, and returns the function to call at its end. `answered` is true if the router was still there to get the answer. */
   enter(router: string): (answered: boolean) => void {
     const visit = this.#visits.get(router) ?? { open: 0, answeredAt: LONG_AGO }
     if (this.present().length >= ROUTERS_MAX && !this.#isPresent(visit)) return () => {}

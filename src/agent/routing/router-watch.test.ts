@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import { RouterWatch } from './router-watch.ts'
 
-/** @returns the seconds at which there is a problem */
+/** Returns the seconds at which a problem is reported. */
 function reported(routersAt: Readonly<Record<number, readonly string[]>>): readonly string[] {
   const watch = new RouterWatch()
   return Object.entries(routersAt).flatMap(([second, names]) =>
@@ -11,7 +11,7 @@ function reported(routersAt: Readonly<Record<number, readonly string[]>>): reado
   )
 }
 
-test('the last router is missed until one is back, for 15 minutes at most', () => {
+test('the loss of the last router is reported until one is back, for 15 minutes at most', () => {
   assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 30: [], 900: [], 930: [] }), ['30', '900'])
   assert.deepEqual(reported({ 0: ['a'], 10: ['a'], 20: [], 30: [], 40: ['b'] }), ['30'])
 })
@@ -27,7 +27,7 @@ test('a router whose PgBouncer is still starting is no problem, and one that kee
   assert.deepEqual([at(0, 'a'), at(10, 'a', 'b'), at(20, 'a', 'b'), at(25), at(40, 'a')], ['', '', 'a', '', ''])
 })
 
-test('of two routers that have gone, only the one that did not sign off is missed', () => {
+test('of two routers that have gone, only the one that did not sign off is reported', () => {
   const watch = new RouterWatch()
   const at = (second: number, ...present: string[]): string | null => watch.see(present, (second * 1000) as Instant)
   at(0, 'a', 'b')

@@ -1,32 +1,32 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 
-/** `router check` visits for less than this, and a router that restarts is away for less. */
+/** A shorter presence or absence is ignored, such as that of `router check` or of a router that restarts. */
 const SETTLED_MS = 5000
-/** A router that was removed on purpose may not have signed off. */
+/** The report ends after this time, because a router that was removed on purpose may not have signed off. */
 const REMEMBERED_MS = 900_000
-/** A new router starts before its PgBouncer. */
+/** A failing pooler is reported only after this time, because a new router starts before its PgBouncer. */
 const POOLER_START_MS = 20_000
 
-/** Notices that the last router of a cluster has gone. Names change with each rollout, so one that leaves among others is no news. */
+/** Reports when the last router of a cluster has gone. Names change with each rollout, so the loss of one among several is not reported. */
 export class RouterWatch {
   #presentSince: Instant | null = null
   #failingSince: ReadonlyMap<string, Instant> = new Map()
   #last: { readonly names: readonly string[]; readonly goneSince: Instant | null } | null = null
   readonly #leaving = new Set<string>()
 
-  /** With each request of a router. One that has signed off is not missed. */
+  /** Called with each request of a router. A router that has signed off is not reported as missing. */
   noteLeaving(router: string, isLeaving: boolean): void {
     if (isLeaving) this.#leaving.add(router)
     else this.#leaving.delete(router)
   }
 
-  /** @param failing the routers that cannot control a pooler now @returns those for which that has lasted */
+  /** Takes the routers that cannot control a pooler now, and returns those that have failed for long enough to be reported. */
   lasting(failing: readonly string[], now: Instant): readonly string[] {
     this.#failingSince = new Map(failing.map((router) => [router, this.#failingSince.get(router) ?? now]))
     return failing.filter((router) => elapsedMs(this.#failingSince.get(router) ?? now, now) >= POOLER_START_MS)
   }
 
-  /** @returns the problem; `null`: there is none */
+  /** Returns the problem's text, or `null` if there is none. */
   see(present: readonly string[], now: Instant): string | null {
     for (const router of this.#leaving)
       if (!present.includes(router) && !this.#last?.names.includes(router)) this.#leaving.delete(router)

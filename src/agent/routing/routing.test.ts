@@ -42,7 +42,7 @@ function member() {
   return { clock, server, routing, ask }
 }
 
-test('a router is answered at once the first time, then when something changes, then when its time is over', async () => {
+test("a router's first request is answered at once, and later ones on a change or at their timeout", async () => {
   const { clock, server, routing, ask } = member()
   const first = await ask()
   assert.deepEqual([first.server, first.timeline, first.handover], ['writable', 1, null])
@@ -82,7 +82,7 @@ test('a new primary is writable when its server says so, not when it has the loc
   assert.equal((await next).server, 'writable')
 })
 
-test('a primary that stops waits for every router that is there, and for none that is not', async () => {
+test('a primary that stops waits for every connected router, and for no other', async () => {
   const { clock, routing, ask } = member()
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
   const { seq } = await ask()
@@ -115,10 +115,10 @@ test('a router that does not answer delays a stop for the limit and no longer', 
   assert.equal(tookMs, 5000)
 })
 
-test('who only says that he is a router delays one stop for the limit, not each; other routers are waited for as ever', async () => {
+test('a client that only poses as a router delays one stop for the full limit, and real routers are still waited for', async () => {
   const { clock, routing, ask } = member()
   const { seq } = await ask()
-  /** Asks again and again, as a router does. */
+  /** Polls in a loop, as a router does. */
   const listen = async (router: string, since: string): Promise<void> =>
     listen(router, (await ask(since, NEVER, router)).seq)
   void listen('app1', seq)
@@ -143,7 +143,7 @@ test('who only says that he is a router delays one stop for the limit, not each;
   assert.equal(await stop(3000), 3000)
 })
 
-test('after the stop clients are not sent back to the server that has ended, whatever was seen before', async () => {
+test('after a stop, clients are not sent back to the stopped server, whatever state was seen before', async () => {
   const { server, routing, ask } = member()
   const { seq } = await ask()
   void ask(seq)
@@ -179,7 +179,7 @@ test('a router has arrived when it says so for the present epoch', async () => {
   assert.deepEqual(await missing, ['elsewhen', 'silent'])
 })
 
-test('the last router is not missed after it has said that it is leaving, also between two cycles', async () => {
+test('the last router is not reported as missing after it has signed off, even between two cycles', async () => {
   const afterLeaving = async (...requests: readonly boolean[]): Promise<string | null> => {
     const { clock, routing, ask } = member()
     const gone = new AbortController()

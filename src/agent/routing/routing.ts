@@ -8,30 +8,30 @@ import { RouterWatch } from './router-watch.ts'
 import { type SeenServer, ServerWatch, type ServerWatchParts } from './server-watch.ts'
 import type { VirtualAddress } from './virtual-address.ts'
 
-/** What the picture says besides what is found out here. */
+/** The parts of the routing picture that the agent supplies. This class adds the rest. */
 export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 'timeline' | 'handover'> {
-  /** Clients belong to the other side of an upgrade, although this server could be written to. */
+  /** The other cluster of an upgrade serves the clients, although this server would take writes. */
   readonly isClosed: boolean
 }
 
 export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres' | 'sql'> {
   readonly random: Random
   readonly facts: () => RoutingFacts
-  /** Another member has the lock: what clients write here, say after a promotion by hand, is discarded. */
+  /** Whether another member has the lock. What clients write here then, as after a promotion by hand, is discarded later. */
   readonly isLedByAnother: () => boolean
-  /** Moves with the primary. */
+  /** The virtual IP, which moves with the primary. */
   readonly virtualAddress: VirtualAddress | null
 }
 
-/** Nobody may write to it. */
+/** Routers are shown this state for a writable server that must get no writes. */
 const CLOSED: SeenServer = { server: 'standby', timeline: null }
-/** The first who asks waits for the first look. */
+/** The first request waits up to this long for the first query of the server. */
 const FIRST_LOOK_MS = 2000
-/** A router that has gone is not waited for; one that went between two requests is found out so soon. */
+/** While a stop waits for routers, it checks at this interval whether one has gone between two requests. */
 const ROSTER_MS = 200
-/** For routers of which nobody knows that they answer, once one has been waited for in vain. */
+/** Once a stop has waited for a router in vain, routers that have never answered are awaited only this long. */
 const STRANGER_MS = 1000
-/** A router that is refused polls every second. */
+/** A router without valid credentials polls every second, and counts as interested for this long after each poll. */
 const POLLED_MS = 5000
 
 /** Tells routers where clients can write, and asks them to hold clients before this primary stops. */
@@ -40,7 +40,7 @@ export class Routing implements Routers, RoutingApi {
   readonly #roster: RouterRoster
   readonly #server: ServerWatch
   readonly #news: News
-  /** Tells this run of the agent from others, whose numbers were the same. */
+  /** Distinguishes this run of the agent from earlier ones, which used the same sequence numbers. */
   readonly #run: string
   #seq = 0
   #told = ''
@@ -54,9 +54,12 @@ export class Routing implements Routers, RoutingApi {
   readonly #arrivals = new Map<string, number>()
   /** Routers that answered when they were last asked, in time or not. */
   readonly #reliable = new Set<string>()
-  /** Without credentials for the REST server anybody can say that he is a router: he delays one stop, not each. */
+  /**
+   * Set once a router has failed to answer. If the REST API needs no credentials, any client can pose as a router, and it must delay only
+   * one stop.
+   */
   #isWary = false
-  /** Routers that cannot control a pooler of theirs. */
+  /** The routers that cannot control one of their poolers. */
   #failing: readonly string[] = []
   readonly #watch = new RouterWatch()
 
@@ -85,7 +88,7 @@ export class Routing implements Routers, RoutingApi {
     signal: AbortSignal,
   ): Promise<RoutingPicture> {
     const { clock, facts } = this.#parts
-    // A router of another cluster holds no clients of this one: nobody waits for it.
+    // A router of another cluster holds no clients of this one, so it is not recorded and no stop waits for it.
     if (scope !== null && scope !== facts().scope) return this.#picture()
     const leave = this.#roster.enter(router)
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
@@ -122,7 +125,7 @@ export class Routing implements Routers, RoutingApi {
   }
 
   arrive({ router, epoch }: Arrival): void {
-    // The roster bounds the names that are kept.
+    // Only the routers in the roster are kept, which bounds the size of the map.
     const { present } = this
     for (const known of this.#arrivals.keys()) if (!present.includes(known)) this.#arrivals.delete(known)
     this.#arrivals.set(router, epoch)
@@ -142,7 +145,10 @@ export class Routing implements Routers, RoutingApi {
     return this.#roster.present()
   }
 
-  /** To be called in each cycle, also on replicas: the next leader has to know of a router that left before. @returns what is wrong with them */
+  /**
+   * Returns the problem with the routers, if any. Replicas call it in each cycle too, because the next leader has to know of a router that
+   * left earlier.
+   */
   watchRouters(): string | null {
     const { present } = this
     const gone = this.#watch.see(present, this.#parts.clock.now())
@@ -183,18 +189,18 @@ export class Routing implements Routers, RoutingApi {
   release(): void {
     if (this.#handover === null) return
     this.#handover = null
-    // Else clients would be let go to the server that has just ended.
+    // Without this, routers would release their clients to the server that has just ended.
     this.#server.doubt()
     this.#news.tell()
   }
 
-  /** Something about the server has changed. */
+  /** Called when the server's role or state has changed. */
   readonly noticeServer = (): void => {
     this.#server.notice()
     this.#moveAddress()
   }
 
-  /** It leaves before the server has ended: somebody else may be primary by then. */
+  /** The address is removed before the server has ended, because another member may be the primary by then. */
   #moveAddress(): void {
     const { virtualAddress, postgres } = this.#parts
     const isLeaving =
@@ -202,7 +208,7 @@ export class Routing implements Routers, RoutingApi {
     void virtualAddress?.follow(!isLeaving)
   }
 
-  /** Something about the cluster may have changed. */
+  /** Called when the cluster's state may have changed. */
   readonly noticeCluster = (): void => {
     if (this.#server.seen.server === 'writable') this.#moveAddress()
     this.#news.tell()
@@ -212,7 +218,7 @@ export class Routing implements Routers, RoutingApi {
     return `${this.#parts.facts().member}-${this.#run}-${this.#handovers}`
   }
 
-  /** Who is there, has not answered, and is worth waiting for after that time. */
+  /** Returns the connected routers that have not answered, and that are still worth waiting for after `waitedMs`. */
   #awaited(waitedMs: number): readonly string[] {
     const present = this.#roster.present()
     const isPatient = (router: string): boolean => !this.#isWary || this.#reliable.has(router) || waitedMs < STRANGER_MS

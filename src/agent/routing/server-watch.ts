@@ -7,7 +7,7 @@ import type { ServerSql } from '../../ports/postgres-sql.ts'
 
 export interface SeenServer {
   readonly server: ServerSeen
-  /** Of a writable server. */
+  /** Only a writable server has one. */
   readonly timeline: number | null
 }
 
@@ -15,23 +15,23 @@ export interface ServerWatchParts {
   readonly clock: Clock
   readonly postgres: Pick<LocalServer, 'role' | 'state' | 'isAlive'>
   readonly sql: Pick<ServerSql, 'look'>
-  /** Nobody is asked while nobody wants to know. */
+  /** The server is queried only while this returns true. */
   readonly isWanted: () => boolean
   readonly onChange: () => void
-  /** A look has ended, with or without a change. */
+  /** Called when the queries have ended, with or without a change. */
   readonly onLooked: () => void
 }
 
 const LOOK_MS = 2000
-/** Between two looks while the server should be about to take writes: PostgreSQL tells nobody. */
+/** The first pause between two queries of a server that is about to take writes. PostgreSQL sends no notification, so it is polled. */
 const PAUSE_MS = 10
 const PAUSE_MAX_MS = 1000
 const AWAY: SeenServer = { server: 'away', timeline: null }
 const NEVER = new AbortController().signal
 
 /**
- * Whether this server can be written to, by its own word. A leader has the lock some time before its server has left recovery,
- * and a primary that comes back may do so as a standby.
+ * Finds out whether this server takes writes by querying it. The role does not tell, because a leader has the lock some time before its
+ * server leaves recovery, and a primary that comes back may do so as a standby.
  */
 export class ServerWatch {
   readonly #parts: ServerWatchParts
@@ -49,7 +49,7 @@ export class ServerWatch {
     return this.#seen
   }
 
-  /** Role or state have changed, or the server has ended. */
+  /** Called when the role or the state has changed, or the server has ended. */
   notice(): void {
     if (!this.#parts.postgres.isAlive()) this.#set(AWAY)
     this.#isOutdated = true
@@ -57,13 +57,13 @@ export class ServerWatch {
     if (this.#parts.isWanted()) this.look()
   }
 
-  /** What was seen counts no more, until the next look says it again. */
+  /** Treats the server as away until the next query shows otherwise. */
   doubt(): void {
     this.#set(AWAY)
     this.notice()
   }
 
-  /** @returns whether what was seen is outdated, so that `onLooked` is worth waiting for */
+  /** Starts a query if the known state is outdated, and returns whether it is. Only then is `onLooked` worth waiting for. */
   look(): boolean {
     if (!this.#isOutdated) return false
     if (this.#isLooking) return true
@@ -80,7 +80,7 @@ export class ServerWatch {
     while (this.#isOutdated && this.#parts.isWanted()) {
       this.#isOutdated = false
       const found = await this.#find()
-      // It has changed while we looked.
+      // The state changed during the query, so the result is outdated.
       if (this.#hasChanged()) continue
       if (found) this.#set(found)
       if (this.#isAsExpected()) return
@@ -94,7 +94,7 @@ export class ServerWatch {
     return this.#isOutdated
   }
 
-  /** @returns `null`: nothing new can be said */
+  /** Returns `null` if the known state should stay. */
   async #find(): Promise<SeenServer | null> {
     const { clock, postgres, sql } = this.#parts
     if (!postgres.isAlive()) return AWAY
@@ -102,7 +102,7 @@ export class ServerWatch {
     const { signal, done } = clock.deadline(later(clock.now(), LOOK_MS))
     try {
       const look = await sql.look(signal)
-      // A server that is too busy to answer us has not gone.
+      // A server that is too busy to answer the agent has not gone.
       if (look.kind !== 'observed') return null
       const { inRecovery, timeline } = look.observation
       return inRecovery ? { server: 'standby', timeline: null } : { server: 'writable', timeline }
@@ -111,7 +111,7 @@ export class ServerWatch {
     }
   }
 
-  /** On its way from one state to another: the next change will tell. */
+  /** Whether the server is starting or stopping. The end of that calls `notice`, so no polling is needed. */
   #isBetween(): boolean {
     return ['starting', 'starting after custom bootstrap', 'restarting', 'stopping'].includes(
       this.#parts.postgres.state,

@@ -21,7 +21,7 @@ function address(fails = false) {
   return { done, clock, log, virtual: new VirtualAddress(ADDRESS, tools, { clock, log }) }
 }
 
-test('the address comes with the primary, is announced three times, and goes with it', async () => {
+test('the address is added on the primary, announced three times, and removed when the server is no longer writable', async () => {
   const { virtual, done, clock } = address()
   await virtual.follow(false)
   assert.deepEqual(done, ['remove'], 'what an earlier agent left behind')
@@ -55,7 +55,7 @@ test('with a peer lease the address has a lifetime that covers the lease, and no
   assert.deepEqual(done, ['limit 2', 'remove'])
 })
 
-test('the last word counts, however fast the server changes', async () => {
+test("the last request wins, however fast the server's state changes", async () => {
   const { virtual, done } = address()
   void virtual.follow(true)
   void virtual.follow(false)
@@ -67,14 +67,14 @@ test('the last word counts, however fast the server changes', async () => {
   )
 })
 
-test('without the right to do it there is one line for each change', async () => {
+test('a missing privilege is logged once for each change', async () => {
   const { virtual, log } = address(true)
   await virtual.follow(true)
   await virtual.follow(true)
   assert.equal(log.lines.filter((line) => line.includes('cannot be added to eth0: Operation not permitted')).length, 1)
 })
 
-test('the neighbour is another address of the subnet, whatever chance says', () => {
+test('the neighbour is another address of the subnet, whatever the random number is', () => {
   for (const at of [0, 0.3, 0.4, 0.99999])
     for (const [ip, prefix] of [
       ['192.0.2.100', 24],

@@ -4,37 +4,37 @@ import type { VirtualIpConfig } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 
-/** What is done to the network of this host. */
+/** The operations on this host's network. */
 export interface NetworkTools {
   /** Adds the address, without a lifetime. */
   add(address: VirtualIpConfig): Promise<void>
-  /** The kernel removes the address after so long. Cheap enough for every second. A later `add` or `remove` has the last word. */
+  /** Makes the kernel remove the address after that time. It is cheap enough to call every second. A later `add` or `remove` overrides it. */
   limit(address: VirtualIpConfig, seconds: number): void
-  /** Takes it away, if it is there. */
+  /** Removes the address, if it is there. */
   remove(address: VirtualIpConfig): Promise<void>
-  /** Makes the neighbours learn where the address is now. */
+  /** Makes the neighbours update their ARP caches. */
   announce(address: VirtualIpConfig): Promise<void>
 }
 
-/** A host that was busy, or a switch that has just learned something else, hears it the next time. */
+/** The announcement is repeated, because a busy host may miss it and a switch may just have learned something else. */
 const ANNOUNCEMENTS = 3
 const ANNOUNCE_AGAIN_MS = 1000
-/** A lifetime exceeds the peer lease by at least so much, so that not every heartbeat has to renew it. */
+/** The address's lifetime exceeds the peer lease by at least this much, so that not every heartbeat has to renew it. */
 const LIFETIME_MARGIN_MS = 500
 const NEVER = new AbortController().signal
 
-/** An address that is at this host while its server takes writes. */
+/** The virtual IP, which this host has while its server takes writes. */
 export class VirtualAddress {
   readonly #address: VirtualIpConfig
   readonly #tools: NetworkTools
   readonly #clock: Clock
   readonly #log: Log
-  /** `null`: an earlier agent may have left it here. */
+  /** It is `null` while unknown, because an earlier agent may have left the address here. */
   #isHere: boolean | null = null
   #isWanted = false
   #hasFailed = false
   #work: Promise<void> | null = null
-  /** When the kernel removes the address; `null`: never. */
+  /** When the kernel removes the address, or `null` if it has no lifetime. */
   #expiresAt: Instant | null = null
 
   constructor(address: VirtualIpConfig, tools: NetworkTools, parts: { readonly clock: Clock; readonly log: Log }) {
@@ -44,7 +44,7 @@ export class VirtualAddress {
     this.#log = parts.log
   }
 
-  /** @returns when the last wish is fulfilled, or cannot be */
+  /** Resolves when the address is in the state that was last asked for, or the change has failed. */
   follow(isWritable: boolean): Promise<void> {
     this.#isWanted = isWritable
     this.#work ??= this.#adjust().finally(() => {
@@ -53,7 +53,7 @@ export class VirtualAddress {
     return this.#work
   }
 
-  /** With a peer lease the address ends by itself: a dead or frozen agent would leave it answering ARP beside the next primary. */
+  /** With a peer lease the address expires by itself. Otherwise a dead or frozen agent would leave it answering ARP beside the next primary. */
   holdUntil(leaseEnd: Instant): void {
     if (this.#work || !this.#isHere || this.#hasFailed || leaseEnd <= (this.#expiresAt ?? LONG_AGO)) return
     const now = this.#clock.now()
@@ -63,7 +63,7 @@ export class VirtualAddress {
     this.#tools.limit(this.#address, seconds)
   }
 
-  /** The peer lease is over and this member is still the primary: the address has to outlive the agent again. */
+  /** Removes the lifetime when the peer lease ends and this member is still the primary, so that the address outlives the agent again. */
   async holdForGood(): Promise<void> {
     if (this.#expiresAt === null) return
     await this.#work

@@ -35,7 +35,7 @@ interface Parts {
   readonly ha: Ha
   readonly settings: SettingsSource
   readonly server: Server
-  /** How programs of PostgreSQL reach that server. */
+  /** The login with which PostgreSQL's programs reach that server. */
   readonly login: () => Login
   readonly log: Log
   /** Aborts when the agent ends. */
@@ -44,12 +44,12 @@ interface Parts {
 
 const PROMISE_LIMIT_MS = 30_000
 const POLL_MS = 1000
-/** The leader keeps no WAL for the way back, and no reader is sent to it. */
+/** These tags mark the replica that is kept as the way back. The leader retains no WAL for it, and no reader is sent to it. */
 const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: true }
 
 /**
- * Does this member's duty in an upgrade in place. It works in the slot for long actions: meanwhile the cycle keeps the lock and the member
- * key, and neither starts nor promotes the server.
+ * Does this member's duty in an in-place upgrade. It runs as the long action, so meanwhile the cycle renews the lock and the member key,
+ * and neither starts nor promotes the server.
  */
 export class InPlaceUpgrade {
   readonly #parts: Parts
@@ -80,12 +80,12 @@ export class InPlaceUpgrade {
     return inPlaceRecordOf(this.#parts.ha.memory.store.dynamicConfig)?.step ?? 0
   }
 
-  /** Published on top of the configured ones. */
+  /** The tags that are published in addition to the configured ones. */
   get tags(): Tags {
     return this.#isWayBack ? WAY_BACK_TAGS : {}
   }
 
-  /** Before the agent first inspects its server. */
+  /** Must be called before the agent first inspects its server. */
   async start(view: ClusterView): Promise<void> {
     this.#view = view
     await this.#usePrograms(this.#recordOf(view))
@@ -102,12 +102,12 @@ export class InPlaceUpgrade {
     this.#isAtRest = record === null && kind === 'serve'
     if (kind === 'serve') return
     if (kind === 'prepare' && record) return void this.#prepare(record)
-    // A copy or a restart may end first as long as the old version counts.
+    // A running copy or restart may finish while the old version is still in force. After that it is cancelled.
     if (record && record.phase !== 'called off' && !canBeCalledOff(record)) await actions.cancel()
     actions.begin(longAction('upgrade'), (signal) => this.#work(signal))
   }
 
-  /** A store that was wiped has no configuration: the agent's copy counts. */
+  /** A DCS that was wiped has no configuration, so the agent's own copy is used then. */
   #recordOf({ config }: ClusterView): InPlaceRecord | null {
     return inPlaceRecordOf(config?.valid ? config.document : this.#parts.ha.memory.store.dynamicConfig)
   }
@@ -138,7 +138,7 @@ export class InPlaceUpgrade {
     return duty
   }
 
-  /** @returns the system identifier of the data by which they were chosen */
+  /** Chooses the binaries that fit the data, and returns the system identifier of those data. */
   async #usePrograms(record: InPlaceRecord | null): Promise<string | null> {
     const own = record && (await peekSystemIdentifier(this.#dataDir))
     const fitting =
@@ -227,7 +227,7 @@ export class InPlaceUpgrade {
     }
   }
 
-  /** Beside the cycle, which goes on managing the primary. */
+  /** Runs beside the cycle, which goes on managing the primary. */
   async #prepare(record: InPlaceRecord): Promise<void> {
     const { ha, server, log, signal } = this.#parts
     this.#isPreparing = true
@@ -286,7 +286,7 @@ export class InPlaceUpgrade {
     })
   }
 
-  /** Ends the work when the upgrade is called off: clients wait for it. */
+  /** Aborts the work when the upgrade is called off, because clients are waiting. */
   async #whileConverting<T>(parent: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, memory } = this.#parts.ha
     const ending = new AbortController()

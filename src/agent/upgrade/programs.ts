@@ -15,7 +15,7 @@ export class Programs {
     this.#log = log
   }
 
-  /** The configured programs come first. @throws {Error} where this host has none of that version */
+  /** Tries the configured binaries first. Throws if this host has none of that version. */
   async find({ major, binDir }: Generation, signal: AbortSignal): Promise<Installation> {
     const own = this.#settings.configuredBinDir
     const configured = own === '' ? (process.env['PATH'] ?? '').split(delimiter) : [own]
@@ -26,7 +26,7 @@ export class Programs {
     throw new Error(`PostgreSQL ${major} is not installed${binDir === null ? '' : ` in ${binDir}`}`)
   }
 
-  /** @param generation `null`: the configured programs */
+  /** A `generation` of `null` selects the configured binaries. */
   async use(generation: Generation | null, signal: AbortSignal): Promise<void> {
     const own = this.#settings.configuredBinDir
     const wanted = generation ? `${generation.major} ${own}` : ''

@@ -26,10 +26,10 @@ interface Parts {
 }
 
 const STATEMENT_LIMIT_MS = 5000
-/** Longer than the limits that such statements set for themselves. */
+/** This is longer than the timeouts that the statements of `rowsApart` set for themselves. */
 const APART_LIMIT_MS = 1_200_000
 
-/** What keeps this side of an upgrade as it should be, with the eyes of this agent. */
+/** Builds the keeper of this cluster's side of a logical upgrade, on this agent's server, routers and DCS. */
 export function upgradeKeeper(parts: Parts): UpgradeKeeper {
   const { ha, config, log, routers, onChange } = parts
   const { memory, clock, postgres } = ha
@@ -56,7 +56,7 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
   return keeper
 }
 
-/** As a client: each read asks the store for its latest state, also of this cluster. Opened by the first who needs them. */
+/** Opens a DCS client for a cluster on first use. Even this cluster is read through such a client, so that each read gets the latest state. */
 function openTrees({ ha, config, log, userAgent }: Parts): (scope: string, budget: Budget) => Promise<Store> {
   const opened = new Map<string, Promise<Store>>()
   const open = async (scope: string, budget: Budget): Promise<Store> => {
@@ -92,7 +92,7 @@ export function ownLogin({ ports }: LocalPostgres): Login {
   return { host, port, user, password, security }
 }
 
-/** The server beside this agent: one connection to each database that is asked. */
+/** Gives the upgrade access to this agent's server, with one connection to each database that it queries. */
 export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server {
   const { connector } = server.ports.sql
   const connections = new Map<string, SqlConnection>()

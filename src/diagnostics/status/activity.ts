@@ -4,7 +4,7 @@ import type { Activity, BackendUse, DeviceActivity, HostActivity, Session, Sessi
 import { Fields } from './fields.ts'
 import { type Placed, treesOf } from './trees.ts'
 
-/** Reads what an agent says at `GET /activity`. @returns `null`: it is no such document */
+/** Reads an agent's answer to `GET /activity`. Returns `null` if the document is something else. */
 export function readActivity(document: Json | undefined): Activity | null {
   const all = new Fields(document)
   if (!all.has('host')) return null

@@ -7,7 +7,7 @@ import { readForecast, readTakeover, readWitness } from './read-forecast.ts'
 import type { ClusterState, MemberState } from './state.ts'
 import { verdictCode } from './verdict-codes.ts'
 
-/** Reads what another agent says of the cluster. @returns `null`: it is no such document */
+/** Reads the cluster state that another agent sends. Returns `null` if the document is something else. */
 export function readState(document: Json | undefined): ClusterState | null {
   const all = new Fields(document)
   const [at, teller, scope] = [all.number('at'), all.text('teller'), all.text('scope')]
