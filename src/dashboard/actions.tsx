@@ -4,7 +4,7 @@ import { ask, signIn } from './ask.ts'
 import { type Asked, change, current, type Model } from './model.ts'
 import { SignIn, signInFields, textOf } from './sign-in.tsx'
 
-/** A switchover is waited for; a restart takes as long as PostgreSQL needs. */
+/** The limit is long, because a switchover is answered only when it is over, and a restart takes as long as PostgreSQL needs. */
 const LIMIT_MS = 90_000
 
 export function ClusterActions({ state }: { readonly state: ClusterState }) {
@@ -110,7 +110,7 @@ async function run(action: Action): Promise<void> {
   const { method, path, body } = action.request
   change({ asked: { action, step: 'running', answer: '' } })
   const answer = await ask(path, { method, body: body === null ? null : JSON.stringify(body), limitMs: LIMIT_MS })
-  // Who has closed the dialog sees on the page what came of it.
+  // A user who has closed the dialog sees the result on the page itself.
   if (current().asked?.action !== action) return
   if (answer === null)
     return change({
@@ -122,7 +122,7 @@ async function run(action: Action): Promise<void> {
   change({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : plain(answer.text) } })
 }
 
-/** Some refusals come as a page. */
+/** Some refusals come as an HTML error page, from which this takes the message. */
 function plain(text: string): string {
   const message = /Message: (.*)/.exec(text)?.[1]
   return (message ?? text).replaceAll(/<[^>]*>/g, '')

@@ -26,7 +26,7 @@ import { SignIn, signInFields } from './sign-in.tsx'
 const EVERY_MS = 2_000
 const LIMIT_MS = 5_000
 
-/** What one host and its sessions do. Members collect it only while this part is open. */
+/** Shows the activity of one host and its sessions. Members collect it only while this section is open. */
 export function HostAndSessions({
   model: { activity },
   state,
@@ -197,7 +197,7 @@ function UseCells({
   )
 }
 
-/** A phone has no room for these columns. */
+/** A phone has no room for these columns, so they become a line of text there. */
 function NarrowUse({ use: { memoryBytes, readBytesPerSecond, writtenBytesPerSecond } }: { readonly use: BackendUse }) {
   const parts = [
     memoryBytes && `memory ${bytesText(memoryBytes)}`,
@@ -270,10 +270,10 @@ function submit(event: SubmitEvent): void {
   watch(activity.member)
 }
 
-/** Counts up: what was shown before asks no more. */
+/** Each new watch increments this, which ends the polling of the previous one. */
 let turn = 0
 
-/** Asks again and again while this member is shown, and the page is visible. */
+/** Polls a member's activity while it is shown and the page is visible. */
 function watch(member: string): void {
   const begun = { member, found: null, isOpen: false, needsPassword: false, trouble: '' }
   change({ activity: begun })

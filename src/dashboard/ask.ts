@@ -1,7 +1,7 @@
-/** Where this page is: at a member, or below an address of matriarchctl dashboard. */
+/** The page is served at `/` by a member, or below a path of `matriarchctl dashboard`. */
 export const BASE = location.pathname.replace(/[^/]+\/?$/, '')
 
-/** Kept by this tab alone, for as long as it is open. */
+/** Only this tab keeps the credentials, and only while it is open. */
 let authorization: string | null = null
 
 export function signIn(name: string, password: string): void {
@@ -16,7 +16,7 @@ export interface Answer {
 
 /**
  * Reads lines as they come, until nothing has come for `silenceMs` or the signal aborts.
- * @returns the status; `null`: there was no answer, or it ended before its time
+ * @returns the status, or `null` if there was no answer or it broke off
  */
 export async function follow(
   path: string,
@@ -54,7 +54,7 @@ export async function follow(
   }
 }
 
-/** @returns `null`: no answer in time */
+/** @returns `null` if there was no answer in time */
 export async function ask(
   path: string,
   options: {

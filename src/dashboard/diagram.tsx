@@ -11,7 +11,10 @@ const LINKS: Readonly<Record<LinkKind, string>> = {
   none: 'not streaming',
 }
 
-/** Each replica below its upstream member. Nested lists, so that a screen reader gets the same tree; the style sheet draws the arrows. */
+/**
+ * Draws each replica below its upstream member. The lists are nested, so that a screen reader gets the same tree; the style sheet draws the
+ * arrows.
+ */
 export function Diagram(props: Pick<ClusterState, 'members' | 'lockOwner'> & { readonly maximumLag: number }) {
   return (
     <section aria-labelledby="replication" class="diagram">

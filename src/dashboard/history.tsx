@@ -16,10 +16,10 @@ const RANGES = [
   { label: '6 h', ms: 21_600_000 },
   { label: '24 h', ms: 86_400_000 },
 ] as const
-/** The newest ones get a button. Each has its own under "Last incident". */
+/** Only the newest incidents get a button here. Every one has a link under "Last incident". */
 const BUTTONS_MAX = 4
 
-/** Roles, replication lag and WAL rate on one time axis. */
+/** Shows roles, replication lag and WAL rate on one time axis. */
 export function History({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
   const zoom = model.zoom ?? firstZoom(model, state)
   const span = 'lastMs' in zoom ? { from: state.at - zoom.lastMs, until: state.at } : zoomedSpan(zoom, model, state)
@@ -73,7 +73,7 @@ function isIncident({ kind }: Story): boolean {
   return kind !== 'start' && kind !== 'refusal'
 }
 
-/** The last hour; less where that shows the last incident better, or nothing older is known. */
+/** The first view is the last hour, or less if that shows the last incident better or nothing older is known. */
 function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
   const last = lastThatMatters(stories)
   const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
@@ -82,7 +82,7 @@ function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Z
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
-/** An incident that is still being written grows. */
+/** The span grows with an incident that is still going on. */
 function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
   const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
   return { from, until: Math.max(incident.until, Math.min(until, at)) }

@@ -8,11 +8,11 @@ import { change, current } from './model.ts'
 
 export const DAY_MS = 24 * 3_600_000
 const AGAIN_MS = 60_000
-/** What belongs to a change is written down bit by bit. */
+/** The journals are read more often for this long after a change, because its records come one by one. */
 const SETTLING_MS = 30_000
 const WHILE_SETTLING_MS = 4_000
 const LIMIT_MS = 5_000
-/** Half a megabyte each. */
+/** At most this many pages of half a megabyte are read from each journal. */
 const PIECES_MAX = 4
 
 let readAt = 0
@@ -20,7 +20,7 @@ let changedAt = 0
 let known = ''
 let isReading = false
 
-/** Reads what happened when something has changed, and once a minute; never on its own. */
+/** Reads the members' journals when the cluster has changed, and otherwise once a minute. It has no timer of its own. */
 export async function followJournals(): Promise<void> {
   const { state } = current()
   if (!state || isReading) return

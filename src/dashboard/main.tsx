@@ -21,7 +21,7 @@ else if (root) {
   new Watch().start()
 }
 
-/** Title and icon say it too, for who has many tabs. */
+/** The tab's title and icon show the verdict too, for a user with many tabs. */
 function tellTab(model: Model): void {
   const { state, silentMs } = model
   if (!state) return

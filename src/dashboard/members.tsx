@@ -41,7 +41,7 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
   )
 }
 
-/** Each below the one from which it gets its WAL. */
+/** Orders the members as a tree, with each below the member from which it gets its WAL. */
 function inOrderOfWal(members: readonly MemberState[]): readonly Placed<MemberState>[] {
   const trees = treesOf(
     members,
@@ -51,7 +51,7 @@ function inOrderOfWal(members: readonly MemberState[]): readonly Placed<MemberSt
   return trees.toSorted((a, b) => Number(b[0]?.item.isLeader ?? 0) - Number(a[0]?.item.isLeader ?? 0)).flat()
 }
 
-/** In front of something that stands below something else. */
+/** Draws the indentation and the corner in front of a child row. */
 export function Branch({ depth }: { readonly depth: number }) {
   return depth === 0 ? null : <span aria-hidden="true">{`${'\u2002'.repeat(Math.min(depth, 6) - 1)}└ `}</span>
 }
@@ -122,7 +122,7 @@ function rateText(rate: number | null): string {
   return rate === null ? '' : `${bytesText(rate)}/s`
 }
 
-/** What it has not received, and what it has not replayed; when it will have caught up. */
+/** Describes a replica's receive lag, its replay lag, and when it will have caught up. */
 function behindText({ receivedBehind, replayedBehind }: MemberState, rate: number | null, leader: number): string {
   if (receivedBehind === null) return ''
   if (receivedBehind === 0 && (replayedBehind ?? 0) === 0) return '0 B'

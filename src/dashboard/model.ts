@@ -9,23 +9,23 @@ import type { Activity } from '../ports/activity.ts'
 /** What the page shows. */
 export interface Model {
   readonly state: ClusterState | null
-  /** For how long no answer has come; 0: they come. */
+  /** For how long no answer has come. It is 0 while answers come. */
   readonly silentMs: number
   /** Bytes of WAL a second, by member. */
   readonly rates: ReadonlyMap<string, number>
-  /** How those who act are known here; `open`: by nothing, so the page does not act. `read-only`: the server takes no action at all. */
+  /** With `open` the API has no authentication, so the page offers no actions. With `read-only` the server accepts none at all. */
   readonly access: 'open' | 'guarded' | 'read-only'
   readonly stories: readonly Story[]
   readonly events: readonly JournalEvent[]
-  /** Of the members whose journals were read. */
+  /** Holds the roles over time of the members whose journals were read. */
   readonly lanes: ReadonlyMap<string, readonly Stretch[]>
   readonly histories: Histories
-  /** `null`: the user has not chosen one. */
+  /** It is `null` until the user chooses a range. */
   readonly zoom: Zoom | null
   /** Where the pointer is on the time axis, from 0 to 1. */
   readonly cursor: number | null
   readonly asked: Asked | null
-  /** `null`: that part is closed. */
+  /** It is `null` while that section is closed. */
   readonly activity: ShownActivity | null
   readonly copied: string | null
 }
@@ -33,17 +33,16 @@ export interface Model {
 /** The time axis shows the recent past, or an incident. */
 export type Zoom = { readonly lastMs: number } | Span
 
-/** What one member and its host do. */
 export interface ShownActivity {
   readonly member: string
   readonly found: Activity | null
-  /** The members know nobody, and so show no queries. */
+  /** The API has no authentication, so the members show no query texts. */
   readonly isOpen: boolean
   readonly needsPassword: boolean
   readonly trouble: string
 }
 
-/** An action in its dialog. */
+/** Holds the state of an action's dialog. */
 export interface Asked {
   readonly action: Action
   readonly step: 'asked' | 'password' | 'running' | 'done' | 'refused'

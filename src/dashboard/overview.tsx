@@ -9,7 +9,7 @@ const EVERY_MS = 2_000
 const LIMIT_MS = 20_000
 const SHOWN_PROBLEMS = 3
 
-/** All clusters, the worst first. */
+/** Lists all clusters, the worst first. */
 function Overview({ clusters }: { readonly clusters: readonly ClusterSummary[] }) {
   return (
     <>
@@ -38,7 +38,7 @@ function Overview({ clusters }: { readonly clusters: readonly ClusterSummary[] }
   )
 }
 
-/** Asks for all clusters while somebody looks. */
+/** Polls all clusters while the page is visible. */
 export async function watchClusters(show: (page: VNode) => void): Promise<never> {
   let shown: readonly ClusterSummary[] | null = null
   for (;;) {

@@ -21,7 +21,7 @@ import { change, type Model } from './model.ts'
 import { TONES, toneOf } from './tone.ts'
 import { otherPages } from './watch.ts'
 
-/** What somebody needs who was just woken, in the order in which he asks. */
+/** Shows what a DBA needs who was just woken up, in the order of the likely questions. */
 export function Page({ model }: { readonly model: Model }) {
   const { state } = model
   if (!state) return <p>{model.silentMs > 2_000 ? 'This member is unreachable.' : 'Loading …'}</p>
@@ -43,7 +43,7 @@ export function Page({ model }: { readonly model: Model }) {
   )
 }
 
-/** An agent that waits for its Raft group knows none of this. */
+/** An agent that waits for its Raft group knows none of this, so its page leaves it out. */
 function Cluster({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
   return (
     <>
@@ -68,7 +68,7 @@ function Verdict({ model, state }: { readonly model: Model; readonly state: Clus
   const shown = isLost ? 'NO CONTACT' : word
   return (
     <section class={`verdict ${tone}`} aria-label="Can clients write?">
-      {/* Only the word is read aloud when it changes: the sentence changes every second. */}
+      {/* A screen reader announces only the word when it changes, because the sentence changes every second. */}
       <strong role="status">
         <span aria-hidden="true">{TONES[tone].sign} </span>
         <span>{shown}</span>
@@ -154,7 +154,7 @@ function ToDo({ state }: { readonly state: ClusterState }) {
 function Last({ model: { stories, copied, state } }: { readonly model: Model }) {
   const last = lastThatMatters(stories)
   if (!last || !state) return null
-  // While something goes on, its story is not written yet.
+  // An incident that is still going on has no story yet, so the last story is then an earlier one.
   const { canWrite } = VERDICTS[state.verdict.code]
   const others = stories
     .filter((story) => story !== last)
@@ -202,7 +202,7 @@ function chatText({ scope, verdict }: ClusterState, story: Story): string {
   return `${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}\n${storyTitle(story)}\n${reasonWords(story)}`
 }
 
-/** Browsers offer a clipboard to pages of https only. */
+/** Browsers offer the clipboard API only to HTTPS pages, so there is a fallback. */
 async function copy(text: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text)

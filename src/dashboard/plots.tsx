@@ -5,9 +5,9 @@ import { clock } from './clock.ts'
 import { current } from './model.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 
-/** The style sheet has so many pairs of a colour and a dash pattern. */
+/** The style sheet has this many pairs of a colour and a dash pattern. */
 const LINES_MAX = 6
-/** Else the heartbeat of an idle cluster would fill the plot. */
+/** Without a minimum for the axis, the trickle of WAL in an idle cluster would fill the plot. */
 const TOP_MIN = 10_000
 
 interface PlotProps {
@@ -119,14 +119,14 @@ function topOf(peak: number): number {
   return ([1, 2, 4, 6].find((factor) => factor * power >= peak) ?? 10) * power
 }
 
-/** The figures of a plot as text: the value under the pointer, else the last one and the peak. */
+/** Prints a plot's figures: the value under the pointer, or else the last value and the peak. */
 function readout(points: readonly Point[], { cursor }: Scale, unit: string): string {
   const text = (point: Point | undefined): string => (point ? bytesText(Math.round(point.value)) + unit : 'no sample')
   if (cursor === null) return `last ${text(points.at(-1))}, peak ${bytesText(Math.round(peakOf(points)))}${unit}`
   return `${text(points.find(({ from, until }) => from <= cursor && cursor <= until))} at ${clock(cursor)}`
 }
 
-/** Splits the points where a sample is missing: a line across the gap would claim values. */
+/** Splits the points where a sample is missing, because a line across the gap would suggest values. */
 function runsOf(points: readonly Point[]): readonly (readonly Point[])[] {
   const runs: Point[][] = []
   for (const point of points) {

@@ -12,7 +12,7 @@ export interface Scale extends Span {
   readonly marks: readonly { readonly at: number; readonly number: number }[]
 }
 
-/** From 0 to 100 within the span. */
+/** Returns the position of a time within the span, from 0 to 100. */
 export function percentAt({ from, until }: Span, ms: number): number {
   return Math.round(((ms - from) / (until - from)) * 10_000) / 100
 }
@@ -38,7 +38,7 @@ export function Canvas(props: { readonly scale: Scale; readonly label: string; r
     const { left, width } = currentTarget.getBoundingClientRect()
     change({ cursor: (clientX - left) / width })
   }
-  // A finger leaves as soon as it is lifted, and would hide what it pointed at.
+  // A touch fires `leave` as soon as the finger is lifted, which would hide what it pointed at.
   const leave = ({ pointerType }: PointerEvent): void =>
     pointerType === 'touch' ? undefined : change({ cursor: null })
   return (

@@ -13,7 +13,7 @@ const PARTS: Readonly<Record<Stretch['part'], { readonly word: string; readonly 
   down: { word: 'down', height: 76 },
 }
 
-/** The role of each member over time. */
+/** Shows the role of each member over time. */
 export function Timeline(props: { readonly model: Model; readonly state: ClusterState; readonly scale: Scale }) {
   const { model, state, scale } = props
   return (

@@ -6,7 +6,7 @@ import { change, current } from './model.ts'
 
 const AGAIN_MS = 5_000
 const LIMIT_MS = 5_000
-/** Then the page starts over with the agent's condensed history. */
+/** Beyond this many samples, the page starts over with the agent's condensed history. */
 const SAMPLES_MAX = 3_000
 
 let readAt = Number.NEGATIVE_INFINITY

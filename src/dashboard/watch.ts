@@ -4,14 +4,14 @@ import type { ClusterState } from '../diagnostics/status/state.ts'
 import { ask, BASE, follow } from './ask.ts'
 import { change, current } from './model.ts'
 
-/** A member says something every second, and takes two where others do not answer it. */
+/** A member sends a state every second, but takes two seconds if other members do not answer it. */
 const SILENCE_MS = 4_000
 const AGAIN_MS = 1_000
-/** Then the member that served this page is given up. */
+/** After this silence the page gives up the member that served it. */
 const PATIENCE_MS = 4_000
 const PROBE_MS = 2_000
 
-/** Hears from this member all the time while the page is visible. A hidden tab costs nothing. */
+/** Follows the member's live stream while the page is visible. A hidden tab costs nothing. */
 export class Watch {
   #looking: AbortController | null = null
   #heardAt = performance.now()
@@ -36,7 +36,7 @@ export class Watch {
       const began = performance.now()
       const status = await follow('dashboard/state?live=1', { silenceMs: SILENCE_MS, signal }, this.#take)
       if (signal.aborted) return
-      // So many look that this one has to ask.
+      // The member has too many live viewers, so this page polls.
       if (status === 503) this.#take((await ask('dashboard/state', { limitMs: SILENCE_MS, signal }))?.text ?? '')
       else if (status !== 200) await this.#miss()
       await new Promise((resolve) => setTimeout(resolve, began + AGAIN_MS - performance.now()))
@@ -62,21 +62,21 @@ export class Watch {
     change({ silentMs })
     if (silentMs < PATIENCE_MS) return
     const next = await firstThatAnswers(otherPages(current().state))
-    // The page of the new member is of one piece with what it serves; the address says through whose eyes one looks.
+    // The browser loads the other member's own page, which matches that member's API. The address then shows whose view this is.
     if (next !== null) location.replace(`${next}/dashboard${location.hash}`)
   }
 }
 
-/** Where else this page is. */
+/** Lists the other members that serve this page. */
 export function otherPages(state: ClusterState | null): readonly string[] {
-  // Else the tool goes on with another member by itself.
+  // `matriarchctl dashboard` switches to another member by itself.
   if (BASE !== '/') return []
   const urls = (state?.members ?? []).flatMap(({ hasPage, apiUrl }) => (hasPage && apiUrl !== null ? [apiUrl] : []))
   const origins = urls.flatMap((url) => (URL.canParse(url) ? [new URL(url).origin] : []))
   return origins.filter((origin) => origin !== location.origin && /^https?:/.test(origin))
 }
 
-/** The browser does not show what they say, only that they do. */
+/** The browser hides the content of a cross-origin answer, but shows that there was one. */
 async function firstThatAnswers(origins: readonly string[]): Promise<string | null> {
   const limit = new AbortController()
   const timer = setTimeout(() => limit.abort(), PROBE_MS)
