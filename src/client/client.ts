@@ -17,33 +17,33 @@ import type {
   SwitchoverRequest,
 } from './rest-types.ts'
 
-/** How to reach one member's REST server, and what it asks for. */
+/** Says how to reach one member's REST server, and how to authenticate to it. */
 export interface MatriarchClientOptions {
   /** Scheme, host and port: `http://192.0.2.1:8008`. */
   readonly url: string
-  /** For requests that change something (`restapi.authentication`). */
+  /** The client sends these with requests that change something (`restapi.authentication`). */
   readonly credentials?: { readonly username: string; readonly password: string }
-  /** PEM texts. */
+  /** Certificates and keys are PEM texts, not file names. */
   readonly tls?: {
     readonly ca?: string
     readonly cert?: string
     readonly key?: string
     readonly passphrase?: string
-    /** The name that the certificate must have, where `url` has another or an IP address. */
+    /** The host name that the certificate must have, if `url` has another name or an IP address. */
     readonly servername?: string
     /** Accepts any certificate. */
     readonly insecure?: boolean
   }
-  /** How long one request may take in all, in milliseconds; 10,000 where absent. */
+  /** How long one whole request may take, in milliseconds. The default is 10,000. */
   readonly timeoutMs?: number
-  /** A larger answer counts as none; 16 MiB where absent. */
+  /** A larger answer rejects with `UnreachableError`. The default is 16 MiB. */
   readonly maxAnswerBytes?: number
 }
 
-/** Limits of one call. */
+/** These options apply to one call. */
 export interface CallOptions {
   readonly signal?: AbortSignal
-  /** Instead of the client's. */
+  /** This overrides the client's timeout. */
   readonly timeoutMs?: number
 }
 
@@ -52,7 +52,7 @@ export type * from './rest-types.ts'
 /** `[timeline, LSN in bytes, reason, time stamp, new leader]`; the last two may be missing. */
 export type HistoryRow = History[number]
 
-/** What the server did with a request that changes something: it says so in words. */
+/** The server's answer to a request that changes something. The text says what it did. */
 export interface Answer {
   readonly status: number
   readonly text: string
@@ -91,7 +91,7 @@ export class MatriarchClient {
   readonly #options: MatriarchClientOptions
   readonly #url: URL
 
-  /** @throws {TypeError} when the address is none */
+  /** @throws {TypeError} if the address is no HTTP or HTTPS URL */
   constructor(options: MatriarchClientOptions | string) {
     this.#options = typeof options === 'string' ? { url: options } : options
     this.#url = new URL(this.#options.url)
@@ -106,12 +106,12 @@ export class MatriarchClient {
     return this.#read('/cluster', options)
   }
 
-  /** The status, with the member's disks, slots and long operations. */
+  /** Returns the member's status, with its disks, slots and long operations. */
   report(options?: CallOptions): Promise<MemberReport> {
     return this.#read('/dashboard/member', options)
   }
 
-  /** What `matriarchctl status` shows, as this member sees it: problems, and the forecast for the loss of each host. */
+  /** Returns what `matriarchctl status` shows, as this member sees it: problems, and the forecast for the loss of each host. */
   state(options?: CallOptions): Promise<ClusterState> {
     return this.#read('/dashboard/state', options)
   }
@@ -120,7 +120,7 @@ export class MatriarchClient {
     return this.#read('/history', options)
   }
 
-  /** @param since records that ended before are left out */
+  /** @param since records that ended before this time are left out */
   journal(since?: Date, options?: CallOptions): Promise<Journal> {
     return this.#read(since ? `/journal?since=${since.getTime()}` : '/journal', options)
   }
@@ -129,22 +129,25 @@ export class MatriarchClient {
     return this.#read('/config', options)
   }
 
-  /** In the text format of Prometheus. */
+  /** Returns the metrics in Prometheus' text format. */
   async metrics(options?: CallOptions): Promise<string> {
     return (await this.#ask('GET', '/metrics', undefined, options)).text
   }
 
-  /** Whether a health check passes: `/primary`, `/replica?lag=10MB`, … */
+  /** Tells whether a health check passes, such as `/primary` or `/replica?lag=10MB`. */
   async isHealthy(check: `/${string}`, options?: CallOptions): Promise<boolean> {
     return (await this.#send('GET', check, undefined, options)).status === 200
   }
 
-  /** Merges `changes` into the dynamic configuration; a `null` removes a key. @returns all of it */
+  /**
+   * Merges `changes` into the dynamic configuration; a `null` removes a key.
+   * @returns the whole new configuration
+   */
   async configure(changes: DynamicConfigPatch, options?: CallOptions): Promise<DynamicConfig> {
     return parsed(await this.#ask('PATCH', '/config', changes, options)) as DynamicConfig
   }
 
-  /** Ends when somebody else leads, or the request was refused. */
+  /** Resolves when another member leads, and rejects if the request is refused. */
   switchover(request: SwitchoverRequest, options?: CallOptions): Promise<Answer> {
     return this.#ask('POST', '/switchover', request, { timeoutMs: LONG_MS, ...options })
   }
@@ -157,7 +160,7 @@ export class MatriarchClient {
     return this.#ask('POST', '/failover', request, { timeoutMs: LONG_MS, ...options })
   }
 
-  /** Ends when PostgreSQL runs again, or the restart is planned. */
+  /** Resolves when PostgreSQL runs again, or when the restart is scheduled. */
   restart(request: RestartRequest = {}, options?: CallOptions): Promise<Answer> {
     return this.#ask('POST', '/restart', request, { timeoutMs: LONG_MS, ...options })
   }
@@ -170,12 +173,12 @@ export class MatriarchClient {
     return this.#ask('POST', '/reinitialize', request, options)
   }
 
-  /** Ask the leader. Refused with 404 where the cluster makes no backups. */
+  /** Call this on the leader. It is refused with 404 if the cluster makes no backups. */
   backups(options?: CallOptions): Promise<Backups> {
     return this.#read('/backups', options)
   }
 
-  /** Ends when the work has begun; for `archive`, when it is done. */
+  /** Resolves when the work has begun, or for `archive` when it is done. */
   orderBackup(order: BackupOrder, options?: CallOptions): Promise<Answer> {
     return this.#ask('POST', '/backups', order, options)
   }
