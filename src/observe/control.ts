@@ -1,4 +1,7 @@
-/** The cluster as the dashboard and `status` get it from an observer: Patroni's word on each member, with the observer's details. */
+/**
+ * Presents the cluster to the dashboard and `status` from an observer. Each member's status comes from its Patroni, and the details from its
+ * observer.
+ */
 import { EMPTY_VIEW, lockOwner, memberNamed } from '../cluster/keys/view.ts'
 import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
@@ -13,7 +16,7 @@ import { DCS_GAP_MS } from './record.ts'
 import { shifted, type Watch } from './watch.ts'
 
 const MEMBER = { endpoint: 'dashboard/member' } as const
-/** An agent says these of itself. An observer does not know them of Patroni. */
+/** An agent reports these fields about itself. An observer does not know them for Patroni. */
 const OF_THE_AGENT = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 'store_silent']
 
 export function readingControl(watch: Watch): ReadingControl {
@@ -25,7 +28,7 @@ export function readingControl(watch: Watch): ReadingControl {
   }
 }
 
-/** Its name is no member's, so the dashboard asks for the member on this host as for any other. */
+/** The observer's name is no member's, so the dashboard asks for the member on this host like any other. */
 function statusOf({ ports, view, viewAt, settings, dynamic }: Watch): MemberStatus {
   const { name, scope, clock, host } = ports
   return {

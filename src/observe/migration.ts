@@ -31,7 +31,7 @@ export function changesOf(file: MemberFile, settings: ClusterSettings): readonly
   ].filter((text) => text !== false)
 }
 
-/** Why fast failover could not be armed while this member leads; `null`: no setting speaks against it. */
+/** Explains why fast failover could not be armed while this member leads. It returns `null` if no setting prevents it. */
 export function obstacleOf(file: MemberFile, settings: ClusterSettings): string | null {
   if (settings.standbyCluster) return 'standby clusters are not supported'
   if (file.isCitus) return 'Citus is not supported'

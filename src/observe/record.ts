@@ -1,6 +1,6 @@
 /*
- * What one observer has measured. Every figure errs against Matriarch: a head start runs from the last heartbeat that arrived to the
- * last read that still showed the old lock, and a silence includes the stalls of this observer.
+ * Records what one observer measures. Every figure errs against Matriarch: a head start runs from the last heartbeat that arrived to the last
+ * read that still showed the old lock, and a silence includes the stalls of this observer.
  */
 import { pending } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
@@ -13,11 +13,11 @@ import { Fields } from '../diagnostics/status/fields.ts'
 
 /** A longer time between two reads of the DCS is a gap. */
 export const DCS_GAP_MS = 3000
-/** Heartbeats that are missing for so long have stopped. */
+/** Heartbeats that are missing for this long count as stopped. */
 const STOPPED_MS = 1000
 const CHANGES_MAX = 100
 
-/** Where observers disagree, the earlier one counts: one that still heard the old leader refutes `silent`. */
+/** If observers disagree, the cause that comes first in this list wins. For example, one that still heard the old leader refutes `silent`. */
 export const CAUSES = ['requested', 'server_ended', 'other', 'silent', 'unobserved'] as const
 export type Cause = (typeof CAUSES)[number]
 
@@ -25,15 +25,15 @@ export type LeaderChange = {
   readonly from: string
   readonly to: string
   readonly cause: Cause
-  /** For how long the old lock outlasted the last heartbeat, or the end of PostgreSQL; `null`: an agent would have waited too. */
+  /** For how long the old lock outlasted the last heartbeat, or the end of PostgreSQL. It is `null` if an agent would have waited too. */
   readonly headStartMs: number | null
   readonly agoMs: number
 }
 
-/** Durations only, because the clocks of hosts differ. */
+/** Only durations are exchanged, because the clocks of hosts differ. */
 export type Measured = {
   readonly runningMs: number
-  /** Its own member led, so it received no heartbeats. */
+  /** For this long the observer's own member led, so it received no heartbeats. */
   readonly leadingMs: number
   readonly heartbeatMs: number
   readonly dcsGapMs: number
@@ -42,9 +42,9 @@ export type Measured = {
 }
 
 export interface Heartbeat {
-  /** Differs after a restart of the sender. */
+  /** This changes when the sender restarts. */
   readonly run: string
-  /** Since when no postmaster has listened there; `null`: one does. */
+  /** For how long no postmaster has listened on the sender's host, or `null` if one does. */
   readonly serverDownMs: number | null
 }
 
@@ -59,7 +59,7 @@ interface Term {
   /** Its host refused the heartbeat after the last one, so only the observer there has ended. */
   hasObserverEnded: boolean
   down: { readonly since: Instant; readonly seenAt: Instant } | null
-  /** Judged when the lock went, before the old leader can come back. */
+  /** This is judged when the lock disappears, before the old leader can come back. */
   ending: Ending | null
 }
 
@@ -107,7 +107,7 @@ export class Recorder {
     this.#term = { leader: owner, lockSeenAt: at, isRequested: false, ...unheard }
   }
 
-  /** @param answer `refused`: the host answers, and no observer of this member does */
+  /** @param answer `refused` means that the host answers, but not the member's observer */
   noteHeartbeat(from: string, answer: Heartbeat | 'refused', now: Instant): void {
     const term = this.#term
     if (term?.leader !== from) return
@@ -157,7 +157,7 @@ function endingOf(term: Term, settings: ClusterSettings, now: Instant): Ending {
   return claimed('server_ended', isGain ? downMs : null)
 }
 
-/** @returns `null`: it is not the document of an observer */
+/** @returns `null` if the document is not an observer's */
 export function readMeasured(document: Json | undefined): Measured | null {
   const fields = new Fields(document)
   const ms = (from: Fields, key: string): number => Math.min(Math.max(0, from.number(key) ?? 0), 1e12)

@@ -13,7 +13,7 @@ const BEAT: Heartbeat = { run: 'first', serverDownMs: null }
 
 interface Phase {
   readonly seconds: number
-  /** `undefined`: the DCS does not answer. */
+  /** If this is `undefined`, the DCS does not answer. */
   readonly lock?: string | null
   readonly beat?: Heartbeat | 'refused'
   readonly failover?: JsonObject
@@ -25,7 +25,7 @@ const TAKEOVER: readonly Phase[] = [
   { seconds: 1, lock: 'n2' },
 ]
 
-/** An observer that lives through these phases, with a read each second and a heartbeat each 200 ms. */
+/** Runs an observer through these phases, with a read each second and a heartbeat each 200 ms. */
 function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Testimony {
   const settings = clusterSettings(dynamic, adjustedTiming(dynamic).timing)
   const recorder = new Recorder('n3', 0 as Instant)
@@ -102,7 +102,7 @@ const CASES: readonly (readonly [title: string, phases: readonly Phase[], expect
 for (const [title, phases, expected, dynamic] of CASES)
   test(title, () => assert.deepEqual(gains(report(testimony(phases, dynamic))), [expected]))
 
-test('one observer that still heard the leader refutes the lost host of another', () => {
+test("an observer that still heard the leader refutes another's finding of a lost host", () => {
   const both = report(testimony(LOST), testimony([{ ...CALM, seconds: 85 }, ...TAKEOVER]))
   assert.deepEqual(gains(both), [['other', null]])
   assert.deepEqual(both.leader_changes[0]?.seen_by, ['n2', 'n3'])

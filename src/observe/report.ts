@@ -1,15 +1,15 @@
-/** Puts the measurements of all observers together. */
+/** Combines the measurements of all observers. */
 import { peerLeaseTimeout, SETTINGS } from '../cluster/settings/setting-table.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { differences, faultsIn, type MigrationFacts } from '../diagnostics/migration.ts'
 import { CAUSES, type Cause, type LeaderChange, type Measured } from './record.ts'
 
-/** Observers notice one change of leader within so long. */
+/** Observers notice the same change of leader within this time of each other. */
 const SAME_CHANGE_MS = 10_000
 const SILENCES_SHOWN = 5
 
-/** What one observer says: `GET /report/member`. */
+/** This is one observer's answer to `GET /report/member`. */
 export type Testimony = Measured & {
   readonly troubles: readonly string[]
   readonly migration: readonly string[]
@@ -21,9 +21,9 @@ export interface ReportFacts {
   readonly teller: string
   readonly wallMs: number
   readonly dynamic: JsonObject
-  /** By member. A text says why its observer is missing. */
+  /** The key is the member's name. A text says why its observer is missing. */
   readonly observers: ReadonlyMap<string, Testimony | string>
-  /** `null`: the DCS does not answer. */
+  /** It is `null` if the DCS does not answer. */
   readonly cluster: Pick<MigrationFacts, 'members' | 'isPaused' | 'ttl' | 'isMoving'> | null
 }
 
@@ -43,14 +43,14 @@ export type Report = {
   }[]
   readonly missing_observers: readonly { readonly member: string; readonly reason: string }[]
   readonly heartbeat_silences: {
-    /** Of the observer that has received them for longest. */
+    /** This comes from the observer that has received heartbeats for longest. */
     readonly observed_seconds: number
     readonly longest: readonly { readonly seconds: number; readonly ended_at: string; readonly seen_by: string }[]
-    /** `null`: nothing was measured, or no permitted timeout is long enough. */
+    /** It is `null` if nothing was measured, or if no permitted timeout is long enough. */
     readonly smallest_safe_timeout: number | null
   }
   readonly fast_failover: {
-    /** The configured or default one, raised to the smallest safe one; `null`: there is an obstacle. */
+    /** The configured or default timeout, raised to the smallest safe one. It is `null` if there is an obstacle. */
     readonly assumed_timeout: number | null
     readonly obstacles: readonly string[]
   }
@@ -60,7 +60,7 @@ export type Report = {
     readonly to: string
     readonly cause: Cause
     readonly seen_by: readonly string[]
-    /** A lower bound; `null`: no gain is claimed. */
+    /** This is a lower bound, or `null` if no gain is claimed. */
     readonly detected_sooner_seconds: number | null
   }[]
   readonly migration: {
@@ -137,7 +137,7 @@ export function reportOf(facts: ReportFacts): Report {
   }
 }
 
-/** Oldest first, each with all its witnesses. */
+/** Groups the observers' records of the same change of leader, oldest first. */
 function sameChanges(heard: Heard): readonly (readonly Witnessed[])[] {
   const groups: Witnessed[][] = []
   const all = heard.flatMap(([member, { changes }]) => changes.map((one) => ({ ...one, member })))

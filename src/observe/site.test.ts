@@ -21,7 +21,10 @@ const VIEW = viewFromKeys(
 const PRIMARY = { state: 'running', role: 'primary', xlog: { location: 100 } }
 const BASIC = { authorization: `Basic ${btoa('admin:secret')}` }
 
-/** @param answers by port; the others refuse @returns the address of an observer on n2 that has read the DCS */
+/**
+ * @param answers by port; all other ports refuse the connection
+ * @returns the address of an observer on n2 that has read the DCS
+ */
 async function observer(
   t: TestContext,
   answers: Readonly<Record<string, object>>,
@@ -86,7 +89,7 @@ test('the password and the allowlist guard heartbeats, the checkup and the sessi
   assert.equal((await fetch(`${open}/heartbeat`, { headers: BASIC })).status, 200)
 })
 
-test("a member's state is Patroni's word: an observer neither stands in for it nor is needed", async (t) => {
+test("a member's state comes from Patroni, so its observer neither stands in for Patroni nor is needed", async (t) => {
   const details = { ...PRIMARY, dashboard: { holds_lock: false } }
   const sentence = async (answers: Readonly<Record<string, object>>): Promise<string> => {
     const state = await (await fetch(`${await observer(t, answers)}/dashboard/state`)).json()

@@ -26,7 +26,7 @@ const ASK_MS = 4000
 const PATIENCE_MS = 2000
 const PAGE_PATHS = ['', '/', '/state', '/member', '/journal', '/history'].map((path) => `/dashboard${path}`)
 
-/** The routes of an observer, guarded as at an agent. It has no health checks, so no load balancer can take it for a member. */
+/** An observer's routes are guarded as an agent's are. It has no health checks, so no load balancer can take it for a member. */
 export function siteOf(watch: Watch): ReadOnlySite {
   const open = (handler: ReadingHandler): Route<ReadingControl> => ({ handler, guard: null, readsBody: false })
   const guarded = (handler: ReadingHandler): Route<ReadingControl> => ({ ...open(handler), guard: 'members-of-view' })
@@ -76,7 +76,7 @@ async function gather(watch: Watch, { control: { insight } }: ReadingCall, budge
     const reply = await ask(apiUrl && shifted(apiUrl, -portOffset), 'patroni')
     return documentOf(reply) ?? whyNot(reply)
   })
-  // Taken before the wait for silent members, when the other observers answer too.
+  // The own measurements are taken before the wait for silent members, at the same moment as the other observers' answers.
   const [wallMs, own] = [clock.wallMs(), testimonyOf(watch)]
   const [observers, answers] = await Promise.all([Promise.all(asked), Promise.all(statuses)])
   const cluster = view && {
@@ -102,7 +102,7 @@ function readTestimony(reply: MemberReply, name: string, scope: string): Testimo
   return { ...measured, troubles: fields.texts('troubles'), migration: fields.texts('migration'), obstacle }
 }
 
-/** Without the `patroni_` metrics: Patroni serves them, and a second source would count each member twice. */
+/** The `patroni_` metrics are left out, because Patroni serves them and a second source would count each member twice. */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
   const look = await call.observer.recent(call.status, PATIENCE_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())

@@ -12,11 +12,11 @@ import { Recorder } from './record.ts'
 
 const READ_EVERY_MS = 1000
 const READ_LIMIT_MS = 3000
-/** That of a peer lease of one second. */
+/** Heartbeats have the interval of a peer lease of one second. */
 const { intervalMs: HEARTBEAT_MS } = peerTiming(1000)
 const HEARTBEAT_LIMIT_MS = 1000
 
-/** The address with its port moved by `offset`. One that has no such port stays as it is. */
+/** Moves the port of an address by `offset`. An address that has no such port stays as it is. */
 export function shifted(apiUrl: string, offset: number): string {
   if (!URL.canParse(apiUrl)) return apiUrl
   const url = new URL(apiUrl)
@@ -34,13 +34,13 @@ export class Watch {
   readonly recorder: Recorder
   readonly history = new WalHistory()
   readonly #run: string
-  /** As last read, with the addresses of the observers in place of Patroni's; `null`: not yet. */
+  /** The last view, with the observers' addresses in place of Patroni's. It is `null` before the first read. */
   view: ClusterView | null = null
   viewAt: Instant
   dynamic: JsonObject = {}
   settings = settingsOf({})
   file: MemberFile
-  /** What fails now, by what was asked. */
+  /** Maps each source that currently fails to its error. */
   readonly troubles = new Map<string, string>([['DCS', 'it has not answered yet']])
   #serverDownAt: Instant | null = null
   #examinedAt: Instant = LONG_AGO
@@ -54,7 +54,7 @@ export class Watch {
     this.#run = String(ports.clock.wallMs())
   }
 
-  /** Until the signal aborts. The polls are apart, so that a hung one delays no other. */
+  /** Polls until the signal aborts. The polls run separately, so that a hung one delays no other. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([
       this.#repeat(READ_EVERY_MS, signal, () => this.#readDcs(signal)),
@@ -64,7 +64,7 @@ export class Watch {
     ])
   }
 
-  /** What this observer answers when another asks for its heartbeat. */
+  /** Answers another observer's request for a heartbeat. */
   heartbeat(): JsonObject {
     const { name, scope, clock } = this.ports
     const serverDownMs = this.#serverDownAt === null ? null : elapsedMs(this.#serverDownAt, clock.now())
@@ -148,7 +148,7 @@ export class Watch {
     const failure = await server.connect(signal)
     this.#serverDownAt = failure?.isDown ? (this.#serverDownAt ?? clock.now()) : null
     if (failure) this.#report('PostgreSQL', failure.reason, signal)
-    // Each refused login is a line in the server's log.
+    // Logins are retried only after `loop_wait`, because each refused one is a line in the server's log.
     if (failure && !failure.isDown) this.#loginAt = clock.now()
   }
 
