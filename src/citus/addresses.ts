@@ -5,14 +5,14 @@ import { memberAddress } from '../cluster/reports/member-rows.ts'
 /** The groups of a formation by their numbers. */
 export type Groups = ReadonlyMap<number, ClusterView>
 
-/** Citus takes 255 characters, and the row of a primary that stops gets a suffix. */
+/** Citus accepts 255 characters, and the row of a primary that stops gets a suffix of 8. */
 const HOST = /^[\w.:%-]{1,247}$/
 const PORT_MAX = 65_535
 
 /**
- * Leaves out the members whose addresses `pg_dist_node` would refuse. The rows of a group move in one transaction, so one such
- * replica would keep the coordinator from a new primary. Of two members with one address a leader keeps it.
- * @returns the groups without them, and a sentence for each
+ * Leaves out the members whose addresses `pg_dist_node` would refuse. The rows of a group move in one transaction, so one such replica would
+ * keep the coordinator from a new primary. If two members have the same address, a leader keeps it.
+ * @returns the groups without these members, and a sentence for each
  */
 export function withUsableAddresses(all: Groups): { readonly groups: Groups; readonly faults: readonly string[] } {
   const members = [...all]

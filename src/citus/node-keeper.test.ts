@@ -12,7 +12,7 @@ import { groupOf } from './testing/group.ts'
 const NEVER = new AbortController().signal
 const BUDGET = { deadline: Infinity as Instant, signal: NEVER }
 
-/** A coordinator with a worker group of `a` and `b`, of which `a` leads. */
+/** Fakes a coordinator with one worker group of `a` and `b`, which `a` leads. */
 class Formation {
   nowMs = 0
   leads = true
@@ -20,14 +20,14 @@ class Formation {
     [0, groupOf('c', { c: {} })],
     [1, groupOf('a', { a: {}, b: {} })],
   ])
-  /** What was done to the table, in order. */
+  /** Records the changes to the table, in order. */
   readonly done: string[] = []
   readonly troubles: (string | null)[] = []
   readonly log: string[] = []
   failure: string | null = null
   /** No server can be added at this host. */
   unreachable: string | null = null
-  /** The next answer of the store waits for this. */
+  /** The next answer of the DCS waits for this. */
   delay: Promise<void> | null = null
   readonly cooldownsMs: number[] = []
   #rows: readonly NodeRow[] = [
@@ -106,7 +106,7 @@ class Formation {
     return this.settled()
   }
 
-  /** What has been done since this was asked last. */
+  /** Returns the changes since the last call. */
   async settled(): Promise<readonly string[]> {
     for (let turn = 0; turn < 50; turn += 1) await Promise.resolve()
     return this.done.splice(0)
@@ -118,7 +118,7 @@ function inWords(step: NodeStep): string {
   return step.kind === 'move' ? `${step.id} is at ${step.host}` : step.kind
 }
 
-test('postgres 10.5 a switchover of a worker: queries to it wait from before the old primary stops until there is a new one', async () => {
+test("postgres 10.5 in a worker's switchover, queries to it wait from before the old primary stops until there is a new one", async () => {
   const f = new Formation()
   assert.deepEqual(await f.look(), [])
   assert.deepEqual(await f.tell('before_demote', 'a'), ['begin', '2 is at a-demoted'])
@@ -130,20 +130,20 @@ test('postgres 10.5 a switchover of a worker: queries to it wait from before the
   assert.deepEqual(await f.look(), ['remove'], 'a replica that is away serves no readers')
 })
 
-test('postgres 10.1 who is not the leader of the group has nothing to say', async () => {
+test('postgres 10.1 an event from a member that does not lead its group is discarded', async () => {
   const f = new Formation()
   assert.deepEqual(await f.tell('before_demote', 'b'), [])
   assert.match(f.log[0] ?? '', /^Discarding event before_demote of b in group 1: /)
 })
 
-test('a failover that nobody told of is seen in the store', async () => {
+test('a failover without an event is found in the DCS', async () => {
   const f = new Formation()
   await f.look()
   f.groups.set(1, groupOf('b', { b: {} }))
   assert.deepEqual(await f.look(), ['begin', '2 is at a-demoted', '3 is at a', '2 is at b', 'commit'])
 })
 
-test('queries to a group that is lost do not wait for ever; those to a slow one do', async () => {
+test('queries to a lost group stop waiting after a time, but those to a slow one keep waiting', async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a')
   f.groups.set(1, groupOf('a', { a: { state: 'stopping' } }))
@@ -153,7 +153,7 @@ test('queries to a group that is lost do not wait for ever; those to a slow one 
   assert.deepEqual(await f.look(), ['rollback'])
 })
 
-test('what cannot be done is reported, and tried again', async () => {
+test('a failed change is reported and tried again', async () => {
   const f = new Formation()
   f.failure = 'no such host'
   await f.look()
@@ -163,7 +163,7 @@ test('what cannot be done is reported, and tried again', async () => {
   assert.equal(f.troubles.at(-1), null)
 })
 
-test('a coordinator that does not lead any more lets go of its transaction, and of who waits for it', async () => {
+test('a coordinator that no longer leads closes its transaction, and ignores further events', async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a')
   f.leads = false
@@ -179,7 +179,7 @@ test('an event lets queries wait no longer than the ttl of its group, whatever i
   assert.deepEqual(await f.look(), ['2 is at a', 'commit'])
 })
 
-test('queries do not wait for ever for a group that has vanished from the store', async () => {
+test('queries do not wait for ever for a group that has vanished from the DCS', async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a')
   f.groups.delete(1)
@@ -187,7 +187,7 @@ test('queries do not wait for ever for a group that has vanished from the store'
   assert.deepEqual(await f.look(), ['rollback'])
 })
 
-test('a late answer of the store does not undo what was told since', async () => {
+test('a late answer of the DCS does not undo a newer event', async () => {
   for (const begin of [(f: Formation) => f.look(), (f: Formation) => f.tell('before_promote', 'a')]) {
     const f = new Formation()
     let answer = (): void => {}
@@ -203,7 +203,7 @@ test('a late answer of the store does not undo what was told since', async () =>
   }
 })
 
-test('a replica with an address that cannot be in the table does not hinder a failover, and is named once', async () => {
+test('a replica with an unusable address does not hinder a failover, and is logged once', async () => {
   for (const address of ['b:5432', 'c:5432', 'x:99999999999', 'x:0', `${'x'.repeat(300)}:5432`, 'x\u0000y:5432']) {
     const f = new Formation()
     f.groups.set(1, groupOf('b', { b: {}, odd: { conn_url: `postgres://${address}/postgres` } }))
@@ -213,7 +213,7 @@ test('a replica with an address that cannot be in the table does not hinder a fa
   }
 })
 
-test('the trouble of one group stays reported while others are well, until that group is gone', async () => {
+test("one group's failure stays reported while others succeed, until that group is gone", async () => {
   const f = new Formation()
   f.unreachable = 'x'
   f.groups.set(2, groupOf('x', { x: {} }))

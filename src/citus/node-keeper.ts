@@ -12,38 +12,38 @@ import { wantedNodes } from './nodes.ts'
 export interface KeeperParts {
   readonly clock: Clock
   readonly log: Log
-  /** A connection for a new leader. */
+  /** Opens a connection when this member becomes the leader. */
   readonly connect: () => NodeTable
-  /** All groups of the formation, as the store has them now. */
+  /** Reads all groups of the formation from the DCS. */
   readonly groups: (budget: Budget) => Promise<StoreOutcome<Groups>>
-  /** This member leads the coordinator, and its server can be written to. */
+  /** Tells whether this member leads the coordinator, and its server takes writes. */
   readonly leads: () => boolean
   readonly retryTimeoutMs: () => number
-  /** What a person has to mend; `null`: all is well. */
+  /** Publishes a problem that needs a person, or clears it with `null`. */
   readonly report: (trouble: string | null) => void
 }
 
 /**
- * Keeps `pg_dist_node` true while the servers of a Citus formation change their roles. Each member of the coordinator has one, and
- * that of the leader is at work. The leaders of the workers tell it what happens; what they could not tell is seen in the store.
+ * Keeps `pg_dist_node` correct while the servers of a Citus formation change their roles. Each member of the coordinator has a keeper, and
+ * only the leader's is active. The workers' leaders send it events, and it finds in the DCS what no event has reported.
  */
 export class NodeKeeper implements CoordinatorApi {
   readonly #parts: KeeperParts
-  /** Of the time for which this member leads. */
+  /** This exists only while this member leads. */
   #work: NodeWork | null = null
   #isLooking = false
-  /** Counts the reads of the store. Their answers may come in another order. */
+  /** Reads of the DCS are numbered, because their answers may come out of order. */
   #reads = 0
-  /** By group: the read that belongs to its latest event. Earlier ones are out of date. */
+  /** Maps each group to the read that belongs to its latest event. Earlier reads are out of date. */
   readonly #toldAt = new Map<number, number>()
-  /** Those that have been logged. */
+  /** These address faults have been logged already. */
   #faults: readonly string[] = []
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
   }
 
-  /** To be called after each cycle. Never waits. */
+  /** The agent calls this after each cycle. It never blocks. */
   notice(): void {
     const work = this.#current()
     if (work && !this.#isLooking) void this.#look(work)
@@ -64,7 +64,7 @@ export class NodeKeeper implements CoordinatorApi {
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
     }
     this.#toldAt.set(group, turn)
-    // An honest worker sends the timings of its group. No request stops the queries for longer.
+    // A correct worker sends its group's own timings, so no request may pause queries for longer than those.
     const { timing } = adjustedTiming(view?.config?.document ?? {})
     const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
     const cooldownMs = Math.min(event.cooldownMs, timing.retryTimeout * 1000)
@@ -77,7 +77,7 @@ export class NodeKeeper implements CoordinatorApi {
     this.#work = null
   }
 
-  /** `null`: this member does not lead the coordinator. */
+  /** Returns `null` if this member does not lead the coordinator. */
   #current(): NodeWork | null {
     const { clock, log, connect, report, leads } = this.#parts
     if (leads()) this.#work ??= new NodeWork({ clock, log, report, table: connect() })
@@ -98,7 +98,7 @@ export class NodeKeeper implements CoordinatorApi {
     return { ...read, value: groups }
   }
 
-  /** Also mends what could not be told, or not be done, before. */
+  /** Compares the table with the DCS, which also makes up for lost events and failed changes. */
   async #look(work: NodeWork): Promise<void> {
     const { clock, log, retryTimeoutMs } = this.#parts
     this.#isLooking = true

@@ -12,19 +12,19 @@ export interface WorkParts {
   readonly report: (trouble: string | null) => void
 }
 
-/** Carries tasks out, one after the other, for as long as this member leads the coordinator. */
+/** Carries out tasks one after the other, for as long as this member leads the coordinator. */
 export class NodeWork {
   readonly #parts: WorkParts
   readonly #end = new AbortController()
   readonly #waiting = new Map<Task, () => void>()
-  /** By group: why its last task failed. */
+  /** Maps each group to the reason why its last task failed. */
   readonly #failures = new Map<number, string>()
   #queue: readonly Task[] = []
   #held: Held | null = null
-  /** As the table has them; `null`: to be read. */
+  /** This caches the table's rows. With `null` they have to be read again. */
   #rows: readonly NodeRow[] | null = null
   #isRunning = false
-  /** Ends a sleep when there is something new. */
+  /** This ends a sleep when there is a new task or fact. */
   #news = new AbortController()
 
   constructor(parts: WorkParts) {
@@ -35,7 +35,7 @@ export class NodeWork {
     return this.#end.signal
   }
 
-  /** An open transaction is rolled back. */
+  /** Closing the connection rolls back an open transaction. */
   end(): void {
     this.#end.abort()
     this.#queue = []
@@ -54,7 +54,7 @@ export class NodeWork {
     })
   }
 
-  /** A task that follows from the store. Most of the time there is nothing to do. */
+  /** Queues a task that follows from the DCS, unless the table is right already, as it usually is. */
   suggest(task: Task): void {
     const isNeeded = !this.#rows || this.#held?.group === task.group || stepsOf(task, this.#rows, null).length > 0
     if (isNeeded || this.#failures.has(task.group)) this.#add(task)
@@ -74,7 +74,7 @@ export class NodeWork {
     this.#wake()
   }
 
-  /** Whoever waits for a task that is not in the queue any more has waited long enough. */
+  /** Releases the callers whose tasks have left the queue. */
   #settle(): void {
     for (const [task, resolve] of this.#waiting) {
       if (this.#queue.includes(task)) continue

@@ -58,7 +58,7 @@ for (const [title, rows, wanted, changes] of CASES)
     assert.deepEqual(nodeChanges(1, rows, nodes, { movesOnly: false }), changes)
   })
 
-test('no two rows have the same address on the way, the primary keeps its row, and it ends with what is wanted', () => {
+test('no two rows ever have the same address, the primary keeps its row, and the table ends as wanted', () => {
   const hosts = fc.uniqueArray(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1 })
   fc.assert(
     fc.property(hosts, hosts, fc.boolean(), (before, after, isDemoted) => {

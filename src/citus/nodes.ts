@@ -3,13 +3,13 @@ import { type ClusterView, leaderMember, lockOwner } from '../cluster/keys/view.
 import { memberAddress } from '../cluster/reports/member-rows.ts'
 import type { Node, NodeChange, NodeRow, NodeStep } from '../ports/citus.ts'
 
-/** Behind the address of a primary that stops: there is no such host, and the address is free for another row. */
+/** This is appended to the host of a primary that stops. No such host exists, and the real address is free for another row. */
 const DEMOTED = '-demoted'
 
 /**
- * The nodes that a group is to have in `pg_dist_node`: its leader as primary, and the replicas that readers may use.
- * @param leaves the leader is about to stop being primary
- * @returns `null`: nobody leads the group, or its address is not known
+ * Lists the nodes that a group is to have in `pg_dist_node`: its leader as primary, and the replicas that readers may use. `leaves` means that
+ * the leader is about to stop being primary.
+ * @returns `null` if the group has no leader, or the leader's address is not known
  */
 export function wantedNodes(view: ClusterView, { leaves }: { readonly leaves: boolean }): readonly Node[] | null {
   const leader = leaderMember(view)
@@ -26,9 +26,9 @@ export function wantedNodes(view: ClusterView, { leaves }: { readonly leaves: bo
 }
 
 /**
- * What makes the rows of one group the wanted nodes. A group keeps the row of its primary, on which its shards depend, and no
+ * Plans the changes that turn one group's rows into the wanted nodes. A group keeps the row of its primary, on which its shards depend, and no
  * two rows have the same address at any time.
- * @param movesOnly queries wait meanwhile: rows are not added or removed, which takes longer and may fail
+ * `movesOnly` is for the time in which queries wait: rows are then not added or removed, which takes longer and may fail.
  */
 export function nodeChanges(
   group: number,
@@ -53,12 +53,12 @@ export function nodeChanges(
   return [...gone.map(removal), ...missing.map((node): NodeChange => ({ kind: 'add', group, node }))]
 }
 
-/** @param gone rows that stand for nobody any more; those that are used here are taken out, as are those of `missing` */
+/** @param gone rows that no longer stand for any member; this function removes from it, and from `missing`, the entries that it uses */
 function movePrimary(row: NodeRow, target: Node, gone: NodeRow[], missing: Node[]): NodeChange[] {
   const inTheWay = gone.findIndex((one) => isAt(one, target))
   const [other] = inTheWay < 0 ? [] : gone.splice(inTheWay, 1)
   if (!other) return [move(row, target)]
-  // Usually they change places. A former primary that is away gets the row all the same: it is removed when nobody waits.
+  // Usually the two rows swap addresses. A former primary that is down still gets the row, which is removed once no query waits.
   const former = { ...row, host: row.host.endsWith(DEMOTED) ? row.host.slice(0, -DEMOTED.length) : row.host }
   const back = missing.findIndex((node) => isAt(former, node))
   const [place = former] = missing.length === 0 ? [] : missing.splice(Math.max(0, back), 1)
@@ -66,7 +66,7 @@ function movePrimary(row: NodeRow, target: Node, gone: NodeRow[], missing: Node[
   return [...aside, move(other, place), move(row, target)]
 }
 
-/** The rows after steps that only move them. */
+/** Applies the moves among these steps to the rows. */
 export function moved(rows: readonly NodeRow[], steps: readonly NodeStep[]): readonly NodeRow[] {
   return rows.map((row) => {
     const last = steps.findLast((step) => typeof step !== 'string' && step.kind === 'move' && step.id === row.id)

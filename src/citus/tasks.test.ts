@@ -19,7 +19,7 @@ const held = (group: number, until: number, isLeaderless = false): Held => ({
   isLeaderless,
 })
 
-test('postgres 10.4 the last word about a group counts, but for what was only seen while its leader says more', () => {
+test("postgres 10.4 a group's latest task wins, but one from the DCS yields to an event of its leader", () => {
   const told = task(1, { isTold: true })
   const seen = task(1)
   assert.deepEqual(enqueue([seen], told, null, now), [told])
@@ -29,7 +29,7 @@ test('postgres 10.4 the last word about a group counts, but for what was only se
   assert.deepEqual(enqueue([], seen, held(2, 2000), now), [seen])
 })
 
-test('postgres 10.4 the coordinator comes first; while queries to a group wait, only that group', () => {
+test("postgres 10.4 the coordinator's task comes first, and while queries to a group wait only that group's task runs", () => {
   const [zero, one, two] = [task(0), task(1), task(2)]
   assert.deepEqual(nextStep([one, zero], null, now), { kind: 'apply', task: zero })
   assert.deepEqual(nextStep([two, one], null, now), { kind: 'apply', task: two })

@@ -3,30 +3,27 @@ import type { Instant } from '../cluster/time.ts'
 import type { Node, NodeRow, NodeStep } from '../ports/citus.ts'
 import { nodeChanges } from './nodes.ts'
 
-/** What `pg_dist_node` is to say of one group. */
+/** Says what `pg_dist_node` is to hold for one group. */
 export interface Task {
   readonly group: number
   readonly nodes: readonly Node[]
-  /** `after_promote`: the group can be written to. Else queries wait from now on, for `timeoutMs`. */
+  /** `after_promote` means that the group takes writes. With any other type, queries wait from now on, for `timeoutMs`. */
   readonly type: WorkerEventType
   readonly timeoutMs: number
   readonly cooldownMs: number
-  /** Its leader has told us; else the store was looked at, which may be behind. */
+  /** The task comes from an event of the group's leader. Otherwise it comes from the DCS, which may be behind. */
   readonly isTold: boolean
 }
 
-/** Queries to this group wait: a transaction with its rows is open. */
+/** Queries to this group wait, because a transaction on its rows is open. */
 export interface Held {
   readonly group: number
   readonly until: Instant
-  /** Nobody has the lock of the group. */
+  /** No member holds the group's leader lock. */
   readonly isLeaderless: boolean
 }
 
-/**
- * Takes a task into the queue: the last word about a group counts, but for what was only seen in the store while its leader says
- * more.
- */
+/** Queues a task. A group's latest task wins, except that one from the DCS yields to a queued event or to queries that still wait. */
 export function enqueue(queue: readonly Task[], task: Task, held: Held | null, now: Instant): readonly Task[] {
   const known = queue.find(({ group }) => group === task.group)
   if (!task.isTold && (known?.isTold || (held?.group === task.group && now < held.until))) return queue
@@ -35,14 +32,14 @@ export function enqueue(queue: readonly Task[], task: Task, held: Held | null, n
 
 export type NextStep =
   | { readonly kind: 'apply'; readonly task: Task }
-  /** The queries have waited long enough: they go on, with errors if need be. */
+  /** The queries have waited long enough, and go on even if they then fail. */
   | { readonly kind: 'give up' }
-  /** `null`: until there is something new. */
+  /** With `null`, the wait lasts until there is a new task or fact. */
   | { readonly kind: 'wait'; readonly until: Instant | null }
 
 /**
- * One transaction at a time: while queries to a group wait, the others come after it. It is given up when its time is over and
- * others need the table, or the group is lost; a primary that only takes long is waited for.
+ * Only one transaction is open at a time, so while queries to a group wait, other groups come after it. It is given up when its time is over
+ * and others need the table, or the group is lost. A primary that is only slow is waited for.
  */
 export function nextStep(queue: readonly Task[], held: Held | null, now: Instant): NextStep {
   const task = held
@@ -54,8 +51,8 @@ export function nextStep(queue: readonly Task[], held: Held | null, now: Instant
 }
 
 /**
- * The statements of a task. Before the primary changes they leave a transaction open, in which queries to the group wait; when
- * there is a primary again they end it.
+ * Lists the statements of a task. Before the primary changes, they leave a transaction open that makes queries to the group wait. When there
+ * is a primary again, they commit it.
  */
 export function stepsOf(
   { group, nodes, type }: Task,

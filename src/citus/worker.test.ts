@@ -37,7 +37,7 @@ function worker() {
 const line = (type: string): string =>
   `POST http://c1:8008/patroni citus {"type":"${type}","group":1,"leader":"w1","timeout":30,"cooldown":10}`
 
-test('postgres 10.1 the leader of the coordinator is told before a primary stops, before a promotion and after it, once each', async () => {
+test("postgres 10.1 the coordinator's leader is notified once each before a primary stops, before a promotion and after it", async () => {
   const { news, settled } = worker()
   news.announcePromotion()
   assert.deepEqual(await settled(), [line('before_promote')])
@@ -50,7 +50,7 @@ test('postgres 10.1 the leader of the coordinator is told before a primary stops
   assert.deepEqual(await settled(), [line('after_promote')], 'the server was only restarted')
 })
 
-test('a coordinator that is away keeps nobody from stopping', async () => {
+test('a coordinator without a leader does not keep a worker from stopping', async () => {
   const { world, news, settled } = worker()
   world.coordinator = groupOf(null, { c1: {} })
   await news.hold(1000, NEVER)
@@ -58,7 +58,7 @@ test('a coordinator that is away keeps nobody from stopping', async () => {
   assert.deepEqual(world.log, ['The coordinator is not notified of before_demote: it has no leader'])
 })
 
-test('that there is a primary is told until it arrives, since queries wait for it; the failure is logged once', async () => {
+test('after_promote is repeated until it arrives, since queries wait for it, and the failure is logged once', async () => {
   const { world, news, settled } = worker()
   for (const status of [503, 503, 200]) {
     world.status = status

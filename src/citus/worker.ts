@@ -15,25 +15,25 @@ export interface WorkerParts {
   readonly name: string
   readonly group: number
   readonly settings: () => Pick<ClusterSettings, 'ttlMs' | 'retryTimeoutMs'>
-  /** The group of the coordinator, as the store has it now. */
+  /** Reads the coordinator's group from the DCS. */
   readonly coordinator: (budget: Budget) => Promise<StoreOutcome<ClusterView>>
   readonly ask: Insight['ask']
 }
 
-/** What nobody waits for must not be late. */
+/** An event that the worker does not wait for has a short limit, because it must not arrive late. */
 const NEWS_LIMIT_MS = 2000
 
 /**
- * Tells the leader of the coordinator what happens to the primary of this worker group. What does not arrive is no reason to stop:
- * the coordinator looks at the store itself, only later.
+ * Notifies the coordinator's leader of what happens to this worker group's primary. A lost event is no reason to stop, because the coordinator
+ * also reads the DCS, only later.
  */
 export class WorkerNews implements Coordinator {
   readonly isThere = true
   readonly #parts: WorkerParts
   #told: WorkerEventType | null = null
-  /** The last failure that was logged; `null`: the last event arrived. */
+  /** The last failure that was logged, or `null` if the last event arrived. */
   #failure: string | null = null
-  /** They arrive in their order. */
+  /** Events are chained, so that they arrive in their order. */
   #last: Promise<void> = Promise.resolve()
 
   constructor(parts: WorkerParts) {
@@ -59,14 +59,14 @@ export class WorkerNews implements Coordinator {
       const failure = await withBudget(clock, limitMs, signal, (budget) => this.#send(type, budget))
       if (failure !== null && failure !== this.#failure) log.warning(failure)
       this.#failure = failure
-      // Queries may wait for this event: the next cycle tells it again.
+      // Queries may be waiting for this event, so the next cycle sends it again.
       if (failure !== null && this.#told === type) this.#told = null
     })
     this.#last = turn.catch((error: unknown) => this.#parts.log.error('The coordinator could not be notified', error))
     return this.#last
   }
 
-  /** @returns why it did not arrive */
+  /** @returns why the event did not arrive, or `null` */
   async #send(type: WorkerEventType, budget: Budget): Promise<string | null> {
     const { ask, coordinator, group, log, name, settings } = this.#parts
     const read = await coordinator(budget)

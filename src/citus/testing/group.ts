@@ -2,7 +2,7 @@ import { version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, viewFromKeys } from '../../cluster/keys/view.ts'
 import { printJson } from '../../cluster/text/json.ts'
 
-/** A group as the store has it; each member is at the host of its name unless it says more. */
+/** Builds a group's view. Each member's host is its name unless its fields say otherwise. */
 export function groupOf(leader: string | null, members: Readonly<Record<string, object>>): ClusterView {
   const keys = Object.entries(members).map(([name, more]): readonly [string, string] => {
     const urls = { conn_url: `postgres://${name}:5432/postgres`, api_url: `http://${name}:8008/patroni` }
