@@ -40,7 +40,7 @@ test('5.5 a damaged copy is reported and not used', () =>
     }
   }))
 
-test('5.5 a copy that cannot be saved is a reason, not an exception', () =>
+test('5.5 a copy that cannot be saved gives a reason, not an exception', () =>
   withDirectory(async (directory) => {
     const missing = join(directory, 'missing')
     assert.match((await saveCache(missing, {})) ?? '', /^The dynamic configuration cannot be cached in /)

@@ -13,7 +13,7 @@ export function cachePath(dataDir: string): string {
 export type CacheOutcome =
   | { readonly kind: 'document'; readonly document: JsonObject }
   | { readonly kind: 'none' }
-  /** It is there but cannot be used; the agent goes on as if there were none. */
+  /** The file exists but is unusable. The agent goes on as if there were none. */
   | { readonly kind: 'unreadable'; readonly reason: string }
 
 export async function loadCache(dataDir: string): Promise<CacheOutcome> {
@@ -35,13 +35,13 @@ export async function loadCache(dataDir: string): Promise<CacheOutcome> {
 }
 
 /**
- * Replaces the copy. A process killed here leaves the old file or the new one, at worst a stray temporary file beside it.
- * @returns why it could not be saved, `null` when it was
+ * Replaces the copy, and returns the reason if that fails. A process that is killed here leaves the old file or the new one, at worst with
+ * a stray temporary file beside it.
  */
 export async function saveCache(dataDir: string, document: JsonObject): Promise<string | null> {
   const path = cachePath(dataDir)
   try {
-    // Readable for the group exactly where the whole data directory is.
+    // The group may read the file only if it may read the data directory.
     const groupReads = ((await stat(dataDir)).mode & 0o040) !== 0
     await putFile(path, printJson(document), groupReads ? 0o640 : 0o600)
     return null

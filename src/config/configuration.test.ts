@@ -78,7 +78,7 @@ test('2.1 without an existing path PATRONI_CONFIGURATION is the whole configurat
   assert.deepEqual(content(await load(null, {}, { PATRONI_SCOPE: 's', PATRONI_CONFIGURATION: '' })), { scope: 's' })
 })
 
-test('2.1 what cannot be loaded is one message with exit code 1', async () => {
+test('2.1 a configuration that cannot be loaded gives a message and exit code 1', async () => {
   const reserved = '__patroni_strict_sync_replica_placeholder__'
   const table: readonly (readonly [string | null, Readonly<Record<string, string>>, readonly string[]])[] = [
     ['/dev/null', {}, ['invalid config path: config path /dev/null is neither directory nor file']],
@@ -104,7 +104,7 @@ test('2.1 what cannot be loaded is one message with exit code 1', async () => {
   }
 })
 
-test('2.1 a file that may not be read is told as such', async () => {
+test('2.1 an unreadable file is reported as permission denied', async () => {
   const one = files({ '/p': 'x' })
   const denied: ConfigFiles = { ...one, read: () => Promise.reject(Object.assign(new Error(), { code: 'EACCES' })) }
   const outcome = await loadConfiguration({ path: '/p', env: {}, files: denied })
@@ -161,7 +161,7 @@ test('16 W6 etcd credentials from the environment join a section of the file', a
   assert.deepEqual(content(outcome), { etcd3: { host: 'h', username: 'u' } })
 })
 
-test('11.4 a file that is not UTF-8 is refused with its name: a password would become another one', async () => {
+test('11.4 a file that is not UTF-8 is refused by name, because decoding it would change a password', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'configuration-'))
   const path = join(directory, 'p.yml')
   try {

@@ -4,14 +4,14 @@ import { type LocalOutcome, loadLocal, minimalProblems } from './local.ts'
 
 export interface LoadRequest {
   readonly path: string | null
-  /** The process environment as it was at start, or what was read from it then. */
+  /** The process environment at startup, either raw or already parsed. */
   readonly env: Readonly<Record<string, string | undefined>> | Environment
   readonly files?: ConfigFiles
 }
 
 /**
- * Reads the local configuration for an agent, at start and at each reload: as `loadLocal`, and what is found must not be
- * empty nor have the reserved name (spec configuration.md 2.1).
+ * Reads the local configuration for an agent, at startup and at each reload. In addition to `loadLocal`, it refuses an empty configuration
+ * and the reserved member name (spec configuration.md 2.1).
  */
 export async function loadConfiguration({ path, env, files = realFiles }: LoadRequest): Promise<LocalOutcome> {
   const environment = isEnvironment(env) ? env : readEnvironment(env)

@@ -5,7 +5,7 @@ export function at(document: JsonObject, path: readonly string[]): Json | undefi
   return path.reduce<Json | undefined>((value, key) => (isObject(value) ? value[key] : undefined), document)
 }
 
-/** Empty where there is no such text. */
+/** Returns an empty string if the path has no text. */
 export function textAt(document: JsonObject, path: readonly string[]): string {
   const value = at(document, path)
   return isTruthy(value) && !isObject(value) ? textForm(value) : ''

@@ -14,24 +14,20 @@ import { dynamicFindings } from './validation/dynamic-findings.ts'
 
 /** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3). */
 export interface DynamicConfiguration {
-  /**
-   * As given, with the timings that had to be adjusted, and with the last good value where the given one is unusable:
-   * what is cached and restored.
-   */
+  /** The document that is cached and restored. It has the adjusted timings, and the last good value in place of an unusable one. */
   readonly document: JsonObject
   readonly timing: Timing
-  /** Known keys of `standby_cluster`. */
+  /** The known keys of `standby_cluster`. */
   readonly standbyCluster: JsonObject
-  /** Section `postgresql` without local-only keys, enforced parameters checked. */
+  /** The section `postgresql`, without local-only keys and with its enforced parameters checked. */
   readonly postgresql: JsonObject
-  /** All that has no effect, or another one than was meant. `error`: a value that cannot be used. */
+  /** The values that have no effect, or not the intended one. The severity `error` marks an unusable value. */
   readonly findings: readonly Finding[]
 }
 
 /**
- * Understands a dynamic document. One bad value never keeps the others from counting: it is as if the last good one still
- * stood there.
- * @param previous the document in force until now, itself made here; `{}` at first
+ * Parses a dynamic document. A bad value is replaced by the last good one, and never keeps the others from taking effect.
+ * @param previous the last result of this function, or `{}` at first
  */
 export function readDynamic(
   given: JsonObject,
@@ -57,7 +53,7 @@ export function readDynamic(
   }
 }
 
-/** Stores adjusted timings; values that mean the same stay as they are written. */
+/** Writes the adjusted timings into the document. A value that needs no adjustment keeps its spelling. */
 function withTiming(document: JsonObject, timing: Timing): JsonObject {
   const adjusted = Object.entries(TIMING_KEYS).flatMap(([key, field]) => {
     const given: Json = document[key] ?? DEFAULT_TIMING[field]
@@ -66,7 +62,7 @@ function withTiming(document: JsonObject, timing: Timing): JsonObject {
   return adjusted.length === 0 ? document : { ...document, ...Object.fromEntries(adjusted) }
 }
 
-/** Sections that are no mappings are as they were; `postgresql.parameters` by itself. */
+/** Replaces a section that is no mapping with the previous one. `postgresql.parameters` is checked separately. */
 function withGoodSections(document: JsonObject, previous: JsonObject): JsonObject {
   const good = ['postgresql', 'standby_cluster'].reduce((all, key) => withGoodMapping(all, previous, key), document)
   const { postgresql } = good

@@ -126,7 +126,7 @@ test('2.3 precedence: default, then dynamic, then local; some keys count in one 
   assert.equal(result.timing.ttl, 40)
 })
 
-test('3.13 all mandatory keys that are missing are told together', () => {
+test('3.13 all missing mandatory keys are reported together', () => {
   const outcome = effectiveConfig({
     local: local('restapi: {authentication: {username: u}}', 'log: {level: INFO}'),
     dynamic: {},
@@ -148,7 +148,7 @@ test('3.13 all mandatory keys that are missing are told together', () => {
   ])
 })
 
-test('a wrong value is told with file, line and key', () => {
+test('a wrong value is reported with file, line and key', () => {
   const table: readonly (readonly [string, RegExp])[] = [
     ['log:\n  level: LOUD', /^more\.yml:2: log\.level: is not a log level/],
     ['log: {max_queue_size: big}', /^more\.yml:1: log\.max_queue_size: is not an integer/],
@@ -166,7 +166,7 @@ test('a wrong value is told with file, line and key', () => {
   }
 })
 
-test('5.4 one value that cannot be used keeps the last good one, is told, and all others count', () => {
+test('5.4 an unusable value is reported and replaced by the last good one, and all other values take effect', () => {
   const first = config('', {
     ttl: 40,
     standby_cluster: { host: 'far' },
@@ -198,7 +198,7 @@ test('5.4 one value that cannot be used keeps the last good one, is told, and al
     if ('ttl' in bad) assert.equal(timing.ttl, 40)
     if ('postgresql' in bad) assert.equal(postgresql.parameters['max_connections'], 77)
     if ('standby_cluster' in bad) assert.deepEqual(document['standby_cluster'], first.document['standby_cluster'])
-    // What is cached is good: an agent that starts from it begins with the same.
+    // The cached document has no bad value, so an agent that starts from it gets the same configuration.
     const again = config('', inForce)
     assert.deepEqual(again.timing, timing)
     assert.deepEqual(again.postgresql.parameters, postgresql.parameters)
@@ -229,7 +229,7 @@ test('5.3 adjusted timings are stored in the document that is cached', () => {
   ])
 })
 
-test('a derived parameter is told the one place that it follows from, wherever it is written', () => {
+test('the warning about a derived parameter names the setting that it follows from, wherever it is written', () => {
   for (const [name, source] of [
     ['port', 'postgresql.listen'],
     ['Cluster_Name', 'scope'],
@@ -308,7 +308,7 @@ test('16 W9 a top-level namespace does not replace the one of Kubernetes', () =>
   assert.equal(outcome.kind === 'ok' && outcome.config.store.section['namespace'], 'own')
 })
 
-test('3.5 bootstrap: absent means never, citus asks for quorum, a custom method needs a command', () => {
+test('3.5 without a bootstrap section there is no bootstrap, Citus defaults to quorum, and a custom method needs a command', () => {
   assert.equal(config('').bootstrap, null)
   assert.deepEqual(config('bootstrap: {dcs: {ttl: 20}}\ncitus: {group: 1, database: d}').bootstrap?.dcs, {
     ttl: 20,
@@ -340,7 +340,7 @@ test('log.mode may be written as text, as operators do', () => {
   assert.match(warnings('log: {mode: rw}').join(), /is not an integer from 0 to 511/)
 })
 
-test('3.10 watchdog modes', () => {
+test('3.10 each spelling of the watchdog mode is understood, and an unknown one turns the watchdog off', () => {
   const modes: readonly (readonly [string, string])[] = [
     ['', 'automatic'],
     ['watchdog: ~', 'automatic'],
@@ -358,7 +358,7 @@ test('3.10 watchdog modes', () => {
   )
 })
 
-test('keys without effect are told once, with their place; unchanged findings are not repeated', () => {
+test('keys without effect are reported with file and line, and unchanged findings are not repeated', () => {
   const text =
     'ttl: 20\nlog: {levle: x}\npostgresql:\n  use_slots: true\n  parameters: {max_connections: 5}\n  wal_e: {command: x}\n  authentication: {rewind: {foo: x}}'
   assert.deepEqual(warnings(text), [
@@ -376,13 +376,13 @@ test('keys without effect are told once, with their place; unchanged findings ar
   assert.deepEqual(again.kind === 'ok' && again.warnings, [])
 })
 
-test('2.3 a citus section that is dropped is told', () => {
+test('2.3 an ignored citus section is reported', () => {
   assert.deepEqual(warnings('citus: {group: "0", database: d}'), [
     'more.yml:1: citus: is ignored: it needs an integer group and a string database',
   ])
 })
 
-test('12 contradicting tags are told in the words that outside tools match', () => {
+test('12 contradicting tags are reported in the words that outside tools match', () => {
   const told = warnings('tags: {nofailover: true, failover_priority: 1, nosync: false, sync_priority: "0"}')
   assert.ok(
     told.includes(
@@ -394,7 +394,7 @@ test('12 contradicting tags are told in the words that outside tools match', () 
   )
 })
 
-test('16 W8 a text that says off where anything non-empty counts is told', () => {
+test('16 W8 a quoted "off" that counts as true is reported', () => {
   assert.equal(config('postgresql: {use_pg_rewind: "off"}').postgresql.useRewind, true)
   assert.match(
     warnings('postgresql: {use_pg_rewind: "off"}').join(),
@@ -402,7 +402,7 @@ test('16 W8 a text that says off where anything non-empty counts is told', () =>
   )
 })
 
-test('whatever stands in the file or in the store, the answer is a configuration or problems', () => {
+test('any content of the file or the DCS gives a configuration or a list of problems', () => {
   const sections =
     'log restapi ctl bootstrap postgresql watchdog tags citus etcd3 standby_cluster ttl scope name'.split(' ')
   const keys =
@@ -424,7 +424,7 @@ test('whatever stands in the file or in the store, the answer is a configuration
   )
 })
 
-test('2.4 the overlay of the role: parameters but no enforced ones, pg_hba and pg_ident as a whole', () => {
+test('2.4 the settings of a role override single parameters, except enforced ones, and replace pg_hba and pg_ident whole', () => {
   const { postgresql } = config(
     'postgresql: {parameters: {work_mem: 1MB, a.b: x}, pg_hba: [all], pg_ident: [i],\n' +
       '  parameters_primary: {Work_Mem: 2MB, max_connections: 5, a.b: ~}, pg_hba_replica: [replica]}',
@@ -442,7 +442,7 @@ test('2.4 the overlay of the role: parameters but no enforced ones, pg_hba and p
   assert.equal(forRole(postgresql, 'uninitialized').postgresql, postgresql)
 })
 
-test('items that are only comments are no lines of access files, and quoted booleans of tags are told', () => {
+test('list items that are only comments are skipped, and quoted booleans in tags are reported', () => {
   const outcome = build(`
 postgresql:
   pg_hba: [null, local all all trust]

@@ -24,14 +24,14 @@ import { unknownKeys } from './validation/unknown-keys.ts'
 
 export interface EffectiveRequest {
   readonly local: LocalConfiguration
-  /** The document of the store, else the cached one, else `bootstrap.dcs`, else `{}`. */
+  /** The document from the DCS, or else the cached one, or else `bootstrap.dcs`, or else `{}`. */
   readonly dynamic: JsonObject
   /** The configuration in force; `null` at start. */
   readonly previous: Config | null
-  /** A dynamic document that was good, where there is no configuration in force. */
+  /** The last good dynamic document, for when no configuration is in force yet. */
   readonly lastGood?: JsonObject
   readonly place: Place
-  /** The smallest timings that may be configured; those of the specification where it is left out. */
+  /** The smallest timings that may be configured. The default is that of the specification. */
   readonly minimumTiming?: Timing
 }
 
@@ -39,10 +39,10 @@ export type EffectiveOutcome =
   | {
       readonly kind: 'ok'
       readonly config: Config
-      /** What is new to tell, compared with `previous`. Severity `error`: something configured will not be done. */
+      /** The findings that `previous` did not have. The severity `error` means that a configured value is not applied. */
       readonly warnings: readonly Problem[]
     }
-  /** The local configuration cannot be used. At start: all that is missing or wrong, exit 1; later: the old one stays. */
+  /** The local configuration is unusable. At startup the agent lists all problems and exits with 1, and on a reload it keeps the old one. */
   | { readonly kind: 'broken'; readonly problems: readonly Problem[]; readonly exitCode: 1 }
 
 /** Merges and types everything that is configured (spec configuration.md 2.3). Pure. */
@@ -55,7 +55,7 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const fatal = findings.filter((one) => one.severity === 'fatal')
   if (fatal.length > 0) return { kind: 'broken', problems: fatal.map((one) => placed(one, local)), exitCode: 1 }
   const ofDynamic = dynamicProblems(accepted.findings, dynamic, local)
-  // What the dynamic document brings into the sections is among its own findings.
+  // A finding without a place in the local configuration comes from the dynamic document, and is already in `ofDynamic`.
   const ofSections = findings.map((one) => placed(one, local)).filter((one) => one.key === '' || one.file !== null)
   const problems = [...ofDynamic, ...ofSections]
   const isKnown = (one: Problem): boolean =>
@@ -70,14 +70,14 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   }
 }
 
-/** Findings in the document in force: that of the store, or what a new cluster begins with, which stands in the file. */
+/** Adds the origin to the findings of the dynamic document, which is either the DCS or `bootstrap.dcs` in the file. */
 function dynamicProblems(findings: readonly Finding[], dynamic: JsonObject, local: LocalConfiguration): Problem[] {
   if (dynamic === bootstrapDocument(local.document)) return findings.map((one) => placed(belowBootstrap(one), local))
   const file = 'dynamic configuration'
   return findings.map((one) => ({ ...placed(one, local), file: one.path.length === 0 ? null : file, line: null }))
 }
 
-/** What is odd in the document that a new cluster would begin with. */
+/** Returns the findings in `bootstrap.dcs`, with which a new cluster would begin. */
 export function bootstrapWarnings(local: LocalConfiguration): Problem[] {
   const document = bootstrapDocument(local.document)
   return document ? readDynamic(document).findings.map((one) => placed(belowBootstrap(one), local)) : []
@@ -92,7 +92,10 @@ function belowBootstrap(finding: Finding): Finding {
   return { ...finding, path: ['bootstrap', 'dcs', ...finding.path] }
 }
 
-/** What is odd in the local configuration itself: variables that cannot be read, unknown keys, keys that only count in the store, keys that stand twice, placeholders, contradicting tags. */
+/**
+ * Returns the warnings about the local configuration itself: unreadable variables, unknown keys, keys that work only in the DCS, repeated
+ * keys, placeholders and contradicting tags.
+ */
 export function localWarnings(local: LocalConfiguration): Problem[] {
   const tags = local.document['tags']
   return [
@@ -105,12 +108,12 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
   ]
 }
 
-/** A section that stands twice is the usual end of pasting at the end of a file: the first one is lost as a whole. */
+/** Pasting at the end of a file often repeats a section, and then the whole first one is lost. */
 function repeatedKeys({ origin, repeated = [] }: Source): Problem[] {
   const file = origin.kind === 'file' ? origin.path : null
   const because =
     'appears twice in the same mapping, only the last one counts: this one has no effect, nor what is below it'
-  // Without a key: what is missing in the last one is told as well, and does not stand for the cause.
+  // The warning has no `key`. Otherwise the errors about keys that the last section lacks would hide it, although it is their cause.
   return repeated.map(({ key, line }) => ({ severity: 'warning', key: '', message: `${key} ${because}`, file, line }))
 }
 
@@ -179,7 +182,7 @@ function typed(
   return { config, findings }
 }
 
-/** Tags are published as they are written: other members read them by the same rules. */
+/** Tags are published as they are written, because other members parse them by the same rules. */
 function tagsConfig(tags: Section): Config['tags'] {
   for (const name of TRUTHY_TAGS) tags.flag(name)
   return tags.document

@@ -4,16 +4,16 @@ import { DYNAMIC, defaultOf } from './keys/all.ts'
 import type { Finding } from './sections/section.ts'
 
 /**
- * A server parameter that must be alike in the whole cluster (spec configuration.md 6.1, postgres.md 2.3). It comes from
- * the store alone and is given on the command line, so that neither a file nor ALTER SYSTEM changes it on one member.
+ * A server parameter that must be equal in the whole cluster (spec configuration.md 6.1, postgres.md 2.3). It comes only from the DCS and
+ * is passed on the command line, so that neither a file nor ALTER SYSTEM changes it on one member.
  */
 interface Enforced {
   readonly accepts: (value: Json) => boolean
-  /** The same in words. */
+  /** The accepted values in words, for the error message. */
   readonly expected: string
-  /** The version of PostgreSQL that has it, as `server_version_num`. */
+  /** The first PostgreSQL version that has the parameter, as `server_version_num`. */
   readonly since: number
-  /** PostgreSQL calls it different things in different versions: it is only written into the file, and has no default here. */
+  /** Its name depends on the PostgreSQL version, so it is only written into the file and has no default here. */
   readonly fileOnly?: true
 }
 
@@ -30,20 +30,20 @@ const WAL_LEVEL: Values = {
   expected: 'replica or logical',
 }
 
-/** The setting that each of them follows from. */
+/** The setting from which each derived parameter follows. */
 const SOURCE: Readonly<Record<string, string>> = {
   listen_addresses: '`postgresql.listen` of the file',
   port: '`postgresql.listen` of the file',
   cluster_name: '`scope` of the file',
 }
 
-/** Why the parameter has no effect wherever it is written; `null`: it may be configured. */
+/** Returns the warning for a derived parameter, which has no effect wherever it is written. Returns `null` for any other. */
 export function derivedFrom(parameter: string): string | null {
   const source = SOURCE[parameter.toLowerCase()]
   return source === undefined ? null : `has no effect: it follows from ${source}`
 }
 
-/** In the order of the command line. */
+/** The order is that of the postmaster's command line. */
 const ENFORCED: ReadonlyMap<string, Enforced> = new Map<string, Enforced>([
   ['listen_addresses', { ...NEVER, since: 90100 }],
   ['port', { ...NEVER, since: 90100 }],
@@ -66,26 +66,26 @@ export function isEnforced(parameter: string): boolean {
   return ENFORCED.has(parameter.toLowerCase())
 }
 
-/** Their names, in the order of the command line. */
+/** The names of the enforced parameters, in the order of the command line. */
 export const ENFORCED_PARAMETERS: readonly string[] = [...ENFORCED.keys()]
 
-/** Those that the command line gives to the postmaster. */
+/** The enforced parameters that are passed on the postmaster's command line. */
 export const COMMAND_LINE_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => !ENFORCED.get(name)?.fileOnly)
 
-/** Derived from other settings: neither configured, nor taken from a running server when it is adopted. */
+/** These are derived from other settings. They are neither configured, nor taken from a running server when it is adopted. */
 export const DERIVED_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => enforcedDefault(name) === null)
 
-/** @param version as `server_version_num`, of which only the major part counts */
+/** Returns the enforced parameters that this version lacks. `version` is a `server_version_num`, of which only the major part counts. */
 export function unknownEnforced(version: number): readonly string[] {
   return ENFORCED_PARAMETERS.filter((name) => (ENFORCED.get(name)?.since ?? 0) > version)
 }
 
-/** `null` for one that is derived. */
+/** Returns `null` for a derived parameter. */
 function enforcedDefault(name: string): Json {
   return defaultOf(`${DYNAMIC}.postgresql.parameters.${name.toLowerCase()}`) ?? null
 }
 
-/** What is in force where nothing is configured. */
+/** The defaults of the enforced parameters. */
 export const DEFAULT_PARAMETERS: JsonObject = Object.fromEntries(
   Array.from(ENFORCED)
     .filter(([name, { fileOnly }]) => enforcedDefault(name) !== null && !fileOnly)
@@ -93,8 +93,8 @@ export const DEFAULT_PARAMETERS: JsonObject = Object.fromEntries(
 )
 
 /**
- * The parameters of the dynamic document with the enforced ones checked: an unacceptable value becomes the default,
- * whole numbers become numbers.
+ * Checks the enforced parameters of a dynamic document. An unacceptable value becomes the default, and an integer that is written as text
+ * becomes a number.
  */
 export function checkedDynamicParameters(parameters: JsonObject): {
   readonly parameters: JsonObject
@@ -119,19 +119,19 @@ export function checkedDynamicParameters(parameters: JsonObject): {
   return { parameters: Object.fromEntries(checked), findings }
 }
 
-/** Puts parameters over others; names are the same in any case, the last spelling stays. */
+/** Overlays one set of parameters on another. Names are compared without case, and the last spelling is kept. */
 export function overlayParameters(base: JsonObject, over: JsonObject): JsonObject {
   const spelled = new Map(Object.entries(base).map(([name, value]) => [name.toLowerCase(), [name, value] as const]))
   for (const [name, value] of Object.entries(over)) spelled.set(name.toLowerCase(), [name, value])
   return Object.fromEntries(spelled.values())
 }
 
-/** A parameter that is null counts as not set; a local null so hides a value from the store. */
+/** A parameter that is null counts as not set, so a null in the local file hides a value from the DCS. */
 export function withoutNulls(parameters: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(parameters).filter(([, value]) => value !== null))
 }
 
-/** @returns the mapping, an empty one for nothing, or `null` where it is anything else */
+/** Returns the mapping, an empty mapping for an empty value, or `null` for anything else. */
 export function parametersMapping(value: Json | undefined): JsonObject | null {
   if (isObject(value)) return value
   const empty = value === undefined || value === null || value === '' || value === 0 || value === false

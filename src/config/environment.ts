@@ -4,26 +4,26 @@ import { KEYS } from './keys/all.ts'
 import type { VariableType } from './keys/key.ts'
 import { parseYaml } from './yaml/yaml.ts'
 
-/** The `PATRONI_*` variables of a process, understood once at its start (spec configuration.md 4). */
+/** The `PATRONI_*` variables of a process, parsed once at its start (spec configuration.md 4). */
 export interface Environment {
-  /** Merged over the configuration file. */
+  /** These settings are merged over the configuration file. */
   readonly document: JsonObject
-  /** Settings of sections that no variable creates by itself: used where the section exists. */
+  /** These settings do not create their section, and apply only if it exists. */
   readonly conditional: JsonObject
   /** Which variable each dotted key came from. */
   readonly origins: ReadonlyMap<string, string>
-  /** Text of `PATRONI_CONFIGURATION`: a whole configuration for processes without a file. */
+  /** The text of `PATRONI_CONFIGURATION`, which is a whole configuration for a process without a file. */
   readonly configuration: string | null
-  /** Names that were recognised: the agent removes them from its environment so that no child inherits a secret. */
+  /** The recognized variables. The agent removes them from its environment, so that no child process inherits a secret. */
   readonly consumed: readonly string[]
-  /** One line for each value that could not be read and was left out. Holds no values. */
+  /** One line for each unreadable variable that was left out. The lines never show a value. */
   readonly warnings: readonly string[]
 }
 
 interface Variable {
   readonly path: readonly string[]
   readonly type: VariableType
-  /** Never creates its section. */
+  /** The variable never creates its section. */
   readonly conditional?: true
 }
 
@@ -40,7 +40,7 @@ const NAMED: ReadonlyMap<string, Variable> = new Map<string, Variable>([
   ['RETRIABLE_HTTP_CODES', { path: ['kubernetes', 'retriable_http_codes'], type: 'list', conditional: true }],
 ])
 
-/** Older names (spec configuration.md 3.14); the newer one wins. */
+/** The older names of some variables (spec configuration.md 3.14). If both are set, the newer one wins. */
 const LEGACY: Readonly<Record<string, string>> = {
   LOGLEVEL: 'LOG_LEVEL',
   LOGFORMAT: 'LOG_FORMAT',
@@ -55,7 +55,7 @@ const GENERIC: ReadonlyMap<string, VariableType> = new Map([
       'SERVICE_CHECK_TLS_SERVER_NAME NAMESPACE CONTEXT SCOPE_LABEL ROLE_LABEL POD_IP KEY_PASSWORD DATABASE ' +
       'LEADER_LABEL_VALUE FOLLOWER_LABEL_VALUE STANDBY_LEADER_LABEL_VALUE TMP_ROLE_LABEL GROUP',
   ),
-  // A text "false" would switch TLS on: whatever reads as a boolean becomes one.
+  // Anything that reads as a boolean becomes one, because the text "false" would switch TLS on.
   ...types('flag or text', 'USE_SSL'),
   ...types('integer', 'PORT'),
   ...types('list', 'HOSTS PORTS CHECKS SERVICE_TAGS RETRIABLE_HTTP_CODES'),
@@ -65,7 +65,7 @@ const GENERIC: ReadonlyMap<string, VariableType> = new Map([
 
 const PREFIX = 'PATRONI_'
 
-/** Understands the variables of a process. Pure: removing `consumed` from the process environment is the caller's part. */
+/** Parses the variables of a process. It is pure, so the caller must remove `consumed` from the process environment. */
 export function readEnvironment(env: Readonly<Record<string, string | undefined>>): Environment {
   const document = new Tree()
   const conditional = new Tree()
@@ -163,7 +163,7 @@ function parseCollection(text: string, type: 'list' | 'dictionary'): Parsed {
   return yaml.value === null ? { kind: 'dropped' } : { kind: 'value', value: yaml.value }
 }
 
-/** Adds what belongs to sections that exist in `document` already; what the document says itself stays. */
+/** Adds the conditional variables to those sections that `document` already has. The variables override its values. */
 export function addConditional(document: JsonObject, conditional: JsonObject): JsonObject {
   const additions = Object.entries(conditional).flatMap(([section, extra]) => {
     const present = document[section]
@@ -172,7 +172,7 @@ export function addConditional(document: JsonObject, conditional: JsonObject): J
   return additions.length === 0 ? document : { ...document, ...Object.fromEntries(additions) }
 }
 
-/** A document while it grows. */
+/** A builder for a nested document. */
 class Tree {
   readonly #entries = new Map<string, Json | Tree>()
 

@@ -52,7 +52,7 @@ test('no secret is shown', () => {
   assert.doesNotMatch(explained({}).text, /hidden/)
 })
 
-test('what bootstrap.dcs says is compared with the store', () => {
+test('bootstrap.dcs is compared with the DCS', () => {
   const { document } = explained({})
   assert.deepEqual(bootstrapDifferences(document, { ttl: 30, postgresql: { use_pg_rewind: true } }), [
     'bootstrap.dcs.ttl is 40, the DCS has 30: only the DCS counts (edit-config)',

@@ -10,9 +10,9 @@ import type { Config } from './types.ts'
 /** One setting in force. */
 export interface ExplainedSetting {
   readonly key: string
-  /** As JSON; a secret is `***`. */
+  /** The value as JSON, or `***` for a secret. */
   readonly value: string
-  /** `patroni.yml:12`, `environment variable PATRONI_NAME`, `the store`, `default`. */
+  /** For example `patroni.yml:12`, `environment variable PATRONI_NAME`, `the DCS` or `default`. */
   readonly origin: string
   /** What has to be restarted for a change: nothing, PostgreSQL, or the agent. */
   readonly restart: 'PostgreSQL' | 'agent' | null
@@ -21,13 +21,13 @@ export interface ExplainedSetting {
 export interface ExplainRequest {
   readonly config: Config
   readonly local: LocalConfiguration
-  /** The dynamic document, and what to call the place that it came from. */
+  /** The dynamic document. `dynamicOrigin` names the place that it came from. */
   readonly dynamic: JsonObject
   readonly dynamicOrigin: string
 }
 
 const SECRET = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
-/** Copies inside the section that only the agent reads. */
+/** The agent copies these keys into the section for its own use, so they are not shown. */
 const DERIVED = /^postgresql\.(name|scope|retry_timeout|citus)(\.|$)/
 const NEEDS_SERVER = new Set(
   (
@@ -55,7 +55,7 @@ export function explainSettings({ config, local, dynamic, dynamicOrigin }: Expla
   })
 }
 
-/** Keys of `bootstrap.dcs` that say something else than the store does: they count only when a cluster is made. */
+/** Lists the keys of `bootstrap.dcs` that differ from the DCS. They have an effect only when a cluster is created. */
 export function bootstrapDifferences(local: JsonObject, stored: JsonObject): string[] {
   const bootstrap = isObject(local['bootstrap']) ? local['bootstrap']['dcs'] : undefined
   if (!isObject(bootstrap)) return []
@@ -108,13 +108,13 @@ const ALWAYS = [
   'bootstrap',
 ]
 
-/** What is in force where nothing is written; what else is, is in the effective document itself. */
+/** Returns the defaults of the settings table that apply to this document. Other defaults are already in the effective document. */
 function defaultsOf(document: JsonObject): JsonObject {
   return KEYS.reduce<JsonObject>((known, { path, default: value }) => {
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')
     const isDynamic = path.startsWith(`${DYNAMIC}.`)
     const counts = names.length === 0 || first in document || (ALWAYS.includes(first) && first !== 'bootstrap')
-    // Enforced parameters have theirs by the server's version, in the document.
+    // The defaults of enforced parameters depend on the server's version, and are already in the document.
     const isWithoutEffect =
       path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')
     if (value === undefined || isWithoutEffect || !counts) return known

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { validation } from './validation/validate.ts'
 import type { World } from './validation/world.ts'
 
-/** A machine on which all is well: what is told comes from the file. */
+/** A machine without faults, so that every finding comes from the file. */
 const WORLD: World = {
   connect: async (_host, port) => ({ kind: port === 2379 ? 'connected' : 'refused' }),
   localAddresses: () => ['10.0.0.1'],
@@ -35,10 +35,10 @@ postgresql:
 
 interface Case {
   readonly title: string
-  /** Text of `BASE` and what stands there instead; an empty text: the end. */
+  /** A text of `BASE` and its replacement. If the first is empty, the second is appended. */
   readonly change: readonly [from: string, to: string]
   readonly exitCode: 0 | 1
-  /** One for each line that is told. */
+  /** One pattern for each line of the output. */
   readonly told: readonly RegExp[]
 }
 
@@ -46,7 +46,7 @@ const section = (text: string): Case['change'] => ['', text]
 const below = (key: string, text: string): Case['change'] => [key, `${key}${text}`]
 const dcs = (text: string): Case['change'] => ['retry_timeout: 10}', `retry_timeout: 10, ${text}}`]
 
-/** Files as people write them: what works passes the check, what has no effect or another one is told with its place. */
+/** Files as people write them. What works passes the check, and what has no effect or an unintended one is reported with its line. */
 const CASES: readonly Case[] = [
   { title: 'a plain file', change: section(''), exitCode: 0, told: [] },
   {
@@ -223,14 +223,14 @@ for (const { title, change, exitCode, told } of CASES)
     assert.equal(result.exitCode, exitCode)
   })
 
-test('a file that does not exist is said to', async () => {
+test('a missing file is reported as missing', async () => {
   const files = { kind: async () => 'missing' as const, list: async () => [], read: async () => '' }
   const request = { configPath: '/none.yml', ignoreListenPort: false, print: false }
   const { stderr } = await validation(request, { env: {}, files, world: WORLD })
   assert.equal(stderr, 'configuration file /none.yml does not exist\nConfig is empty.\n')
 })
 
-test('what the machine lacks is a warning', async () => {
+test('a missing pg_rewind and an unwritable directory are warnings', async () => {
   const text = BASE + '  use_pg_rewind: true\n'
   const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
   const world: World = {

@@ -3,7 +3,7 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 /** The file system as far as reading configuration needs it. */
 export interface ConfigFiles {
   kind(path: string): Promise<'file' | 'directory' | 'other' | 'missing'>
-  /** Names of the regular files directly inside. */
+  /** Returns the names of the regular files directly in the directory. */
   list(directory: string): Promise<readonly string[]>
   read(path: string): Promise<string>
 }
@@ -22,7 +22,7 @@ export const realFiles: ConfigFiles = {
     const entries = await readdir(directory, { withFileTypes: true })
     const names: string[] = []
     for (const entry of entries) {
-      // Mounted configuration (Kubernetes) consists of symbolic links: what they lead to counts.
+      // A configuration that Kubernetes mounts consists of symbolic links, so their targets count.
       const regular =
         entry.isFile() || (entry.isSymbolicLink() && (await this.kind(`${directory}/${entry.name}`)) === 'file')
       if (regular) names.push(entry.name)
@@ -30,7 +30,7 @@ export const realFiles: ConfigFiles = {
     return names
   },
   async read(path) {
-    // What is no UTF-8 would become other characters, in a password too.
+    // Invalid UTF-8 is an error, because decoding would replace characters, even in a password.
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(await readFile(path))
   },
 }

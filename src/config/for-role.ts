@@ -6,8 +6,8 @@ import type { PostgresqlConfig } from './types.ts'
 import { namedParameters } from './validation/parameter-names.ts'
 
 /**
- * The section `postgresql` as it counts for a role: `parameters_<role>` over `parameters`, `pg_hba_<role>`,
- * `pg_ident_<role>` and `pg_hosts_<role>` instead of the general ones (spec configuration.md 2.4).
+ * Returns the section `postgresql` for one role (spec configuration.md 2.4). `parameters_<role>` overlays `parameters`, and
+ * `pg_hba_<role>`, `pg_ident_<role>` and `pg_hosts_<role>` replace the general lists.
  */
 export function forRole(
   postgresql: PostgresqlConfig,

@@ -56,7 +56,7 @@ function localOf(document: JsonObject): LocalConfiguration {
   return { document, sources: [], environment: readEnvironment({}) }
 }
 
-/** Numbers that nobody can use: they end up in timers and sizes. */
+/** Finds values that would break a timer or a size, such as NaN and infinity. */
 function unusable(value: unknown, path: string): string[] {
   if (AS_WRITTEN.includes(path)) return []
   if (typeof value === 'number') return Number.isFinite(value) ? [] : [`${path} is ${value}`]
@@ -65,7 +65,7 @@ function unusable(value: unknown, path: string): string[] {
   return Object.entries(value).flatMap(([key, one]) => unusable(one, `${path}.${key}`))
 }
 
-/** What is handed on as it was written: whoever uses it reads it with care. */
+/** These parts are passed on as they were written, and their users parse them. */
 const AS_WRITTEN = [
   'document',
   'local',
@@ -128,7 +128,7 @@ function hostileDynamic(path: string, value: Json): void {
   assert.deepEqual(unusable(settings, 'settings'), [])
 }
 
-describe('1.2 whatever stands at a key, it is read, left out with a message that names it, or refused', () => {
+describe('1.2 any value at a key is accepted, ignored with a message that names the key, or refused', () => {
   for (const { path } of KEYS)
     if (path !== DYNAMIC)
       test(path, () => {

@@ -5,14 +5,14 @@ import type { Finding } from './sections/section.ts'
 import { accessRuleMistake } from './validation/access-rules.ts'
 import { lockedOut } from './validation/own-access.ts'
 
-/** As the example file and `--generate-config` write them. */
+/** These are the placeholders that the example file and `--generate-config` write. */
 const PLACEHOLDER = new RegExp(`^(change-me(-\\d+)?|${FIXME})$`)
 const POSTGRESQL_PORT = '5432'
 
 /**
- * What is right in form and wrong in fact, in files that were copied, generated or written by hand: placeholders, an
- * address whose port is missing, a name that splits the keys in the store, rules of pg_hba.conf with a typing error or that
- * keep the agent out. No finding shows a value that may be secret.
+ * Finds well-formed values that are probably mistakes in a copied, generated or hand-written file: a placeholder, an address without its
+ * port, a scope that splits the keys in the DCS, and pg_hba.conf rules that have a typing error or lock the agent out. No finding shows a
+ * value that may be secret.
  */
 export function leftAsFound(document: JsonObject): Finding[] {
   return [...placeholders(document, []), ...splitScope(document), ...missingPort(document), ...accessRules(document)]
@@ -55,7 +55,7 @@ function accessRules({ postgresql, bootstrap }: JsonObject): Finding[] {
   ]
 }
 
-/** The rules in the file go before those that the store has for all members. A primary may have rules of its own instead. */
+/** The rules in the file take precedence over those in the DCS. Nothing is checked if `pg_hba_primary` may replace them. */
 function ownAccess(own: Json | undefined, shared: Json | undefined): Finding[] {
   if (!isObject(own) || [own, shared].some((one) => isObject(one) && one['pg_hba_primary'] !== undefined)) return []
   const places = [

@@ -13,7 +13,7 @@ import { type Path, parseYaml, type RepeatedKey } from './yaml/yaml.ts'
 export interface Source {
   readonly origin: { readonly kind: 'file'; readonly path: string } | { readonly kind: 'environment' }
   readonly document: JsonObject
-  /** Names and secrets that YAML reads as another text than the one that is written. */
+  /** The paths of names and secrets that YAML reads differently from how they are written. */
   readonly ambiguous?: readonly Path[]
   readonly repeated?: readonly RepeatedKey[]
   /** The line of a key in that file; `null` for the environment. */
@@ -22,7 +22,7 @@ export interface Source {
 
 /** The local configuration as merged, and where each part of it came from (spec configuration.md 2.1). */
 export interface LocalConfiguration {
-  /** With legacy shapes translated. */
+  /** The merged document, with legacy shapes translated. */
   readonly document: JsonObject
   readonly sources: readonly Source[]
   readonly environment: Environment
@@ -33,15 +33,15 @@ export type LocalOutcome =
   | { readonly kind: 'broken'; readonly problems: readonly Problem[]; readonly exitCode: 1 }
 
 export interface LocalRequest {
-  /** From the command line; `null`: none was given. */
+  /** The path from the command line, if one was given. */
   readonly path: string | null
   readonly environment: Environment
   readonly files: ConfigFiles
 }
 
 /**
- * Reads the local configuration: the path merged with the environment, else `PATRONI_CONFIGURATION`, else the
- * environment alone (spec configuration.md 2.1). Writes nothing and checks only that it can be understood at all.
+ * Reads the local configuration (spec configuration.md 2.1). It is the path merged with the environment, or else `PATRONI_CONFIGURATION`,
+ * or else the environment alone. This writes nothing, and checks only that the sources can be parsed.
  */
 export async function loadLocal({ path, environment, files }: LocalRequest): Promise<LocalOutcome> {
   let sources: readonly Source[]
@@ -51,7 +51,7 @@ export async function loadLocal({ path, environment, files }: LocalRequest): Pro
     if (error instanceof Unloadable) return { kind: 'broken', problems: [error.problem], exitCode: 1 }
     throw error
   }
-  // A null in the first document removes nothing: there it is an empty section.
+  // A null in the first document removes nothing, and stands for an empty section.
   const [first, ...rest] = sources.map((source) => source.document)
   const merged = rest.reduce(mergePatch, first ?? {})
   const whole = sources.some(({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE)
@@ -59,7 +59,7 @@ export async function loadLocal({ path, environment, files }: LocalRequest): Pro
   return { kind: 'ok', local: { document: withModernShapes(complete), sources, environment } }
 }
 
-/** What is checked before anything is done with a configuration (spec configuration.md 2.1, last paragraph). */
+/** Refuses an empty configuration and the reserved member name (spec configuration.md 2.1, last paragraph). */
 export function minimalProblems(document: JsonObject, missingPath: string | null): Problem[] {
   if (Object.keys(document).length === 0) {
     const missing = missingPath === null ? [] : [problem(`configuration file ${missingPath} does not exist`)]
@@ -83,7 +83,7 @@ export function locate(
   return { file: null, line: null }
 }
 
-/** One line for people: `patroni.yml:12: postgresql.listen: is not a string`. */
+/** Formats a problem as one line, such as `patroni.yml:12: postgresql.listen: is not a string`. */
 export function printProblem({ file, line, key, message }: Omit<Problem, 'severity'>): string {
   const place = file === null ? '' : line === null ? `${file}: ` : `${file}:${line}: `
   return `${place}${key === '' ? '' : `${key}: `}${message}`
@@ -93,7 +93,7 @@ function problem(message: string, at: Partial<Problem> = {}): Problem {
   return { severity: 'error', key: '', message, file: null, line: null, ...at }
 }
 
-/** Thrown and caught within this file: the first thing that cannot be read ends the reading. */
+/** Ends the loading at the first source that cannot be read. It is thrown and caught only within this file. */
 class Unloadable extends Error {
   readonly problem: Problem
   constructor(found: Problem) {
@@ -137,7 +137,7 @@ async function configurationFiles(path: string, files: ConfigFiles): Promise<rea
   }
 }
 
-/** Waits for what the file system answers; its errors become a problem with the path. */
+/** Turns an error of the file system into a problem that names the path. */
 async function reading<T>(path: string, answer: Promise<T>): Promise<T> {
   try {
     return await answer

@@ -18,8 +18,8 @@ const DYNAMIC_ONLY = ['ttl', 'loop_wait', 'retry_timeout', 'standby_cluster']
 export const USER_KEYS = [...keysBelow('postgresql.authentication.superuser')]
 
 /**
- * The effective configuration as one tree (spec configuration.md 2.3): defaults, over them the dynamic document, over
- * that the local configuration, then what is derived. `postgresql.parameters` of `local` must be a mapping or nothing.
+ * Builds the effective configuration as one tree (spec configuration.md 2.3). From lowest to highest precedence, it merges the defaults,
+ * the dynamic document, the local configuration and the derived values. `postgresql.parameters` of `local` must be a mapping or empty.
  */
 export function mergedDocument(local: JsonObject, dynamic: DynamicConfiguration, memoryBytes?: number): JsonObject {
   const { timing } = dynamic
@@ -74,7 +74,7 @@ function knownUserKeys(authentication: JsonObject): JsonObject {
   )
 }
 
-/** A section that has an integer `group` and a text `database`; any other is dropped. */
+/** Whether the `citus` section has an integer `group` and a text `database`. Any other is dropped. */
 export function validCitus(value: Json | undefined): value is JsonObject {
   return isObject(value) && Number.isInteger(value['group']) && typeof value['database'] === 'string'
 }

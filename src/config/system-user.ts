@@ -1,12 +1,12 @@
 import { statSync } from 'node:fs'
 import { type UserInfo, userInfo } from 'node:os'
 
-/** Whom libpq logs in as when no user is named. It does not read USER, which a supervisor may have left at `root`. */
+/** Returns the user that libpq logs in as when none is named. It does not read USER, which a supervisor may have left at `root`. */
 export function defaultUser(): string {
   return process.env['PGUSER'] || (account()?.username ?? 'postgres')
 }
 
-/** The same for a command beside the agent, which knows the agent's account only if it runs under it too. */
+/** Returns that default for a command beside the agent, which knows the agent's account only if it runs under that account too. */
 export function defaultUserOf(dataDir: string): string {
   try {
     if (statSync(dataDir).uid === process.geteuid?.()) return defaultUser()

@@ -4,26 +4,26 @@ import type { Timing } from '../cluster/settings/settings.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 
 /**
- * The effective configuration of one member: file, environment and store merged (spec configuration.md 2.3), every
- * section typed. Immutable; a reload makes a new one. `document` is the merged tree itself, unknown keys included.
+ * The effective configuration of one member, merged from file, environment and DCS (spec configuration.md 2.3), with every section typed.
+ * It is immutable, and a reload makes a new one. `document` is the merged tree itself, including unknown keys.
  */
 export interface Config {
   readonly document: JsonObject
   /** The dynamic document with adjusted timings, and the last good value where the given one is unusable. */
   readonly dynamic: JsonObject
-  /** In seconds, adjusted: goes with `dynamic` into `clusterSettings`. */
+  /** The adjusted timings in seconds. `clusterSettings` takes them together with `dynamic`. */
   readonly timing: Timing
   /** The local configuration that `document` was built from. */
   readonly local: JsonObject
-  /** What was found odd while reading the sections, so that a reload tells only what is new. */
+  /** The findings from reading the sections. They are kept so that a reload reports only new ones. */
   readonly findings: readonly KeyProblem[]
-  /** Those of them that are values of the dynamic document which do not count. */
+  /** The findings about values of the dynamic document that are ignored. */
   readonly unusable: readonly KeyProblem[]
   readonly name: string
   readonly scope: string
   readonly site: string | null
   readonly namespace: string
-  /** `/<namespace>/<scope>/`, group included where there is one. */
+  /** `/<namespace>/<scope>/`, followed by the Citus group if there is one. */
   readonly storePrefix: string
   readonly citus: { readonly group: number; readonly database: string } | null
   readonly log: LogConfig
@@ -72,7 +72,7 @@ export interface RestapiConfig extends TlsFiles {
   readonly listen: string
   readonly connectAddress: string
   readonly authentication: Credentials | null
-  /** Of `matriarch router`, which needs no more than to be told where the primary is. */
+  /** The restricted credentials of `matriarch router`, which only needs to learn where the primary is. */
   readonly routers: Credentials | null
   readonly cafile: string | null
   readonly ciphers: string | null
@@ -92,7 +92,7 @@ export interface CtlConfig extends TlsFiles {
   readonly cacert: string | null
 }
 
-/** Which store, and its section as merged. Each adapter parses its own. `null` kind: none is configured. */
+/** The kind of DCS and its merged section, which each adapter parses itself. `kind` is `null` if no DCS is configured. */
 export interface StoreConfig {
   readonly kind: 'consul' | 'etcd' | 'etcd3' | 'exhibitor' | 'kubernetes' | 'raft' | 'zookeeper' | null
   readonly section: JsonObject
@@ -100,12 +100,12 @@ export interface StoreConfig {
 
 export interface BootstrapConfig {
   readonly dcs: JsonObject | null
-  /** Name of the section with the custom method; `initdb` otherwise. */
+  /** The name of the section with the custom method, or `initdb`. */
   readonly method: string
   readonly custom: JsonObject | null
   readonly initdb: ToolOptions
   readonly postBootstrap: string | null
-  /** Who must be present and empty before a cluster is created. */
+  /** The members that must be present and empty before a cluster is created. */
   readonly members: readonly string[]
   readonly pgHba: readonly string[]
 }
@@ -113,11 +113,11 @@ export interface BootstrapConfig {
 /** Options for initdb, pg_basebackup and pg_rewind as written: a list or a mapping (spec configuration.md 3.12). */
 export type ToolOptions = JsonObject[keyof JsonObject]
 
-/** The keys libpq is given for one of the users (spec configuration.md 14.1). Values as written, as text. */
+/** The libpq keywords of one of the agent's roles, as text (spec configuration.md 14.1). */
 export interface PgUser {
   readonly username: string | null
   readonly password: string | null
-  /** sslmode, sslkey, sslcert, sslrootcert, sslpassword, sslcrl, sslcrldir, gssencmode, channel_binding, sslnegotiation: libpq names. */
+  /** The other keywords by their libpq names, such as sslmode, sslcert and channel_binding. */
   readonly options: Readonly<Record<string, string>>
 }
 
@@ -125,20 +125,20 @@ export interface PostgresqlConfig {
   readonly listen: string
   readonly connectAddress: string | null
   readonly proxyAddress: string | null
-  /** Absolute. */
+  /** An absolute path. */
   readonly dataDir: string
-  /** Holds the directory to which `pg_wal` is a link; `null`: `pg_wal` stays where it is. */
+  /** The directory that holds the target of the `pg_wal` link. If it is `null`, `pg_wal` stays where it is. */
   readonly walDir: string | null
   readonly configDir: string
   readonly configBaseName: string
-  /** Empty: look binaries up in PATH. */
+  /** If it is empty, the binaries are looked up in PATH. */
   readonly binDir: string
   readonly binName: Readonly<Record<string, string>>
   readonly database: string
   readonly pgpass: string
   readonly useUnixSocket: boolean
   readonly useUnixSocketRepl: boolean
-  /** Merged: enforced ones from the store, the rest from everywhere. */
+  /** The merged parameters. The enforced ones come only from the DCS. */
   readonly parameters: JsonObject
   readonly pgHba: readonly string[] | null
   readonly pgIdent: readonly string[] | null
@@ -166,35 +166,35 @@ export interface PostgresqlConfig {
   readonly section: JsonObject
 }
 
-/** The lease guard. Unknown to other agents. */
+/** The lease guard's settings, which Patroni ignores. */
 export interface FenceConfig {
   readonly mode: 'on' | 'off'
-  /** PostgreSQL ends so long before its lease does. */
+  /** The guard ends PostgreSQL this long before the lease ends. */
   readonly safetyMarginMs: number
 }
 
-/** An IPv4 address that is at the host of the primary. Unknown to other agents. */
+/** An IPv4 address that moves with the primary. Patroni ignores these settings. */
 export interface VirtualIpConfig {
   readonly ip: string
-  /** Length of the prefix of its subnet. */
+  /** The prefix length of its subnet. */
   readonly prefix: number
   /** The network interface. */
   readonly device: string
 }
 
-/** Where the agent writes down what it did and why. Unknown to other agents. */
+/** Where the agent journals what it did and why. Patroni ignores these settings. */
 export interface JournalConfig {
-  /** Absolute. */
+  /** An absolute path. */
   readonly dir: string
-  /** Bytes that its files may take together; 0: nothing is written. */
+  /** The total size of the files in bytes. With 0, nothing is written. */
   readonly size: number
 }
 
-/** Where WAL is kept that a rewind or a new copy discards. Unknown to other agents. */
+/** Where the agent keeps WAL that a rewind or a new copy discards. Patroni ignores these settings. */
 export interface DivergedWalConfig {
-  /** Absolute. */
+  /** An absolute path. */
   readonly dir: string
-  /** Of all saved segments together; 0: commits are only counted. */
+  /** The total size of the saved segments. With 0, commits are only counted. */
   readonly maxBytes: number
   readonly retentionMs: number
 }

@@ -6,7 +6,7 @@ import { BOOTSTRAP_KEYS, POSTGRESQL_KEYS } from './postgresql.ts'
 import { REST_KEYS } from './rest.ts'
 import { STORE_KEYS } from './stores.ts'
 
-/** Every key that means something, in the order in which a person reads about them. */
+/** Every known key, in the order of the reference page. */
 export const KEYS: readonly Key[] = [
   ...MEMBER_KEYS,
   ...STORE_KEYS,
@@ -16,7 +16,7 @@ export const KEYS: readonly Key[] = [
   ...CLUSTER_KEYS,
 ]
 
-/** Where the dynamic configuration is described. */
+/** The path under which the table has the keys of the dynamic configuration. */
 export const DYNAMIC = 'bootstrap.dcs'
 
 const DEFAULTS = new Map(KEYS.map((key) => [key.path, key.default]))
@@ -25,7 +25,7 @@ export function defaultOf(path: string): Json | undefined {
   return DEFAULTS.get(path)
 }
 
-/** Names directly below a section. `<name>` is not one of them. */
+/** Returns the names directly below a section, without placeholders such as `<name>`. */
 export function keysBelow(section: string): ReadonlySet<string> {
   const lead = section === '' ? '' : `${section}.`
   const names = KEYS.filter(({ path }) => path.startsWith(lead)).map(

@@ -1,14 +1,14 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { boolean, type Check, dictionary, integer, type Rule, schemaOf, string, strings } from '../validation/check.ts'
 
-/** What has to be done for a change to count. */
+/** What the user must do for a change to take effect. */
 export type Change =
-  /** Nothing but a reload: `matriarchctl reload`, SIGHUP; for dynamic configuration not even that. */
+  /** `matriarchctl reload` or SIGHUP is enough. The dynamic configuration needs not even that. */
   | 'reload'
-  /** PostgreSQL is to be restarted: `matriarchctl restart`. */
+  /** PostgreSQL must be restarted with `matriarchctl restart`. */
   | 'PostgreSQL'
   | 'agent'
-  /** It is read only while a new cluster is made. */
+  /** The key is read only while a new cluster is created. */
   | 'new cluster'
 
 /** How the text of a `PATRONI_*` variable is parsed. */
@@ -25,20 +25,19 @@ export type VariableType =
 
 /** One setting: its documentation, default, validation and environment variable. */
 export interface Key {
-  /** Dotted; `<name>` stands for any name. Keys of the dynamic configuration are under `bootstrap.dcs`. */
+  /** A dotted path, in which `<name>` stands for any name. Keys of the dynamic configuration are under `bootstrap.dcs`. */
   readonly path: string
-  /** A sentence. */
+  /** One sentence for the reference page. */
   readonly meaning: string
   readonly change: Change
-  /** In force where the key is missing. */
   readonly default: Json | undefined
-  /** The same in words, where it depends on something else. */
+  /** The default in words, if it depends on something else. */
   readonly otherwise: string | undefined
-  /** What may stand there; `null` where the check of the validation says it. */
+  /** The JSON Schema of the value, or `null` if it follows from the check in `rule`. */
   readonly schema: JsonObject | null
-  /** What `--validate-config` checks; `null`: nothing. */
+  /** What `--validate-config` checks, if anything. */
   readonly rule: Rule | null
-  /** `null`: it has no variable of its own. */
+  /** `null` if the key has no environment variable of its own. */
   readonly env: VariableType | null
 }
 
@@ -66,12 +65,12 @@ interface Note extends Partial<Rule> {
 
 type Rows = Readonly<Record<string, string | readonly [meaning: string, note: Note]>>
 
-/** As `section`, where each key has an environment variable unless its note says otherwise. */
+/** Like `section`, but each key has an environment variable unless its note says otherwise. */
 export function sectionWithVariables(path: string, change: Change, keys: Rows): readonly Key[] {
   return section(path, change, keys, true)
 }
 
-/** The keys below `path`; an empty path for the top of the file. */
+/** Builds the keys below `path`, which is empty for the top level of the file. */
 export function section(path: string, change: Change, keys: Rows, hasVariables = false): readonly Key[] {
   return Object.entries(keys).map(([name, entry]) => {
     const [meaning, note] = typeof entry === 'string' ? [entry, {}] : entry

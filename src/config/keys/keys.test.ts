@@ -17,7 +17,7 @@ function leaves(schema: JsonObject, path: readonly string[]): string[] {
   return Object.entries(properties).flatMap(([key, one]) => leaves(one as JsonObject, [...path, key]))
 }
 
-test('every key that is checked is explained, once', () => {
+test('every key that is validated is documented exactly once', () => {
   const paths = KEYS.map(({ path }) => path)
   assert.deepEqual(
     paths.filter((path, i) => paths.indexOf(path) !== i),
@@ -27,7 +27,7 @@ test('every key that is checked is explained, once', () => {
   assert.deepEqual(checked, [])
 })
 
-test('every key says what it is, in a sentence, and what may stand there', () => {
+test('every key has a sentence of documentation and a type', () => {
   const schema = configurationSchema()
   for (const { path, meaning, schema: own } of KEYS) {
     assert.match(meaning, /^[A-Z`"].*\.$/, path)
@@ -46,7 +46,7 @@ const camel = (key: string): string => key.replace(/_(\w)/g, (_, letter: string)
 /** Names in the typed configuration that differ from those in the file. */
 const RENAMED: Readonly<Record<string, string>> = { dateformat: 'dateFormat' }
 
-test('the defaults that are told are those in force', () => {
+test('the documented defaults are those in force', () => {
   const parsed = parseYaml(MINIMAL)
   assert.ok(parsed.kind === 'document')
   const document = parsed.value as JsonObject
@@ -65,7 +65,7 @@ test('the defaults that are told are those in force', () => {
     if (told === undefined || !section) return []
     if (name in section) {
       const inForce = section[name]
-      // off, false: the same setting in two spellings.
+      // `synchronous_mode` is documented as false and typed as 'off', which is the same setting.
       if (key !== 'synchronous_mode') assert.deepEqual(inForce, told, path)
       return [path]
     }
@@ -77,7 +77,7 @@ test('the defaults that are told are those in force', () => {
   assert.ok(compared.length > 45, `only ${compared.length} were compared`)
 })
 
-test('4.2 every variable that is told sets its key', () => {
+test('4.2 every documented variable sets its key', () => {
   const told = KEYS.flatMap(({ path }) => {
     const variable = path.startsWith(DYNAMIC) ? null : variableFor(path)
     return variable === null ? [] : [{ path, variable }]

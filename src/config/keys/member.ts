@@ -8,7 +8,7 @@ const siteName = text((site) => (site === '' ? 'expected the name of a site, not
 
 const LEVELS = 'DEBUG, INFO, WARNING, ERROR, CRITICAL'
 
-/** Who this member is, and what it does besides keeping PostgreSQL. */
+/** The keys for the member's identity, and for the agent's work besides managing PostgreSQL. */
 export const MEMBER_KEYS = [
   ...section('', 'agent', {
     scope: ['Name of the cluster, the same for all its members.', { mandatory: true, env: 'text' }],

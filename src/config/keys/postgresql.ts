@@ -6,7 +6,7 @@ import { type Key, section, sectionWithVariables } from './key.ts'
 
 const OPTIONS = { type: ['array', 'object'], items: { type: ['string', 'object'] } } as const
 
-/** One text may hold several lines. */
+/** Accepts a list of lines, or one text that may hold several lines. */
 export const lines = described((value, context) => (typeof value === 'string' ? [] : strings(value, context)), {
   anyOf: [schemaOf(strings), schemaOf(string)],
 })
@@ -45,7 +45,7 @@ const LIBPQ: readonly (readonly [string, string])[] = [
   ['ssl_min_protocol_version', 'As in libpq: `TLSv1.2`, `TLSv1.3`.'],
 ]
 
-/** The server beside the agent, and how a new cluster is made. */
+/** The keys of the section `postgresql`. */
 export const POSTGRESQL_KEYS: readonly Key[] = [
   ...section('postgresql', 'reload', {
     listen: [

@@ -5,7 +5,7 @@ import { sectionWithVariables } from './key.ts'
 const USER = { type: 'string' } as const
 const FIXED_LIMIT = { type: 'integer', env: 'number or text' } as const
 
-/** The REST server of this member, and how this member and the command-line tool call those of others. */
+/** The keys for this member's REST server, and for the calls that the agent and `matriarchctl` make to other members. */
 export const REST_KEYS = [
   ...sectionWithVariables('restapi', 'reload', {
     listen: [

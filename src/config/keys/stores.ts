@@ -38,7 +38,7 @@ const etcd = (name: string, what: string) =>
     key: ['Private key file.', { otherwise: 'in `cert`' }],
   })
 
-/** The stores: exactly one of these sections is used, the first in alphabetical order. */
+/** The sections of the DCS backends. Only one is used, the first in alphabetical order. */
 export const STORE_KEYS = [
   ...etcd('etcd3', 'etcd (its API of version 3)'),
   ...etcd('etcd', 'etcd (its API of version 2)'),

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Finding, Section } from './section.ts'
 import { divergedWalConfig } from './section-diverged-wal.ts'
 
-test('diverged_wal takes sizes with units; a value that cannot be used is named and has its default', () => {
+test('diverged_wal takes sizes with units, and an unusable value is reported and replaced by its default', () => {
   const findings: Finding[] = []
   const read = (document: JsonObject): unknown =>
     divergedWalConfig(new Section(document, ['diverged_wal'], findings), '/data', { cwd: '/' })

@@ -1,10 +1,7 @@
 import type { FenceConfig } from '../types.ts'
 import type { Section } from './section.ts'
 
-/**
- * Section `fence`: the lease guard, which ends a primary whose agent does not renew its lease. Agents of other programs
- * pass the section over.
- */
+/** Section `fence`, for the lease guard, which ends a primary whose agent does not renew its lease. Patroni ignores the section. */
 export function fenceConfig(fence: Section): FenceConfig {
   const mode = fence.textOrDefault('mode').toLowerCase()
   const off = ['off', 'false', 'no', 'disabled'].includes(mode)

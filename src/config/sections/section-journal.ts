@@ -3,13 +3,10 @@ import type { JournalConfig } from '../types.ts'
 import type { Section } from './section.ts'
 import type { Place } from './section-postgresql.ts'
 
-/** Less than this holds no failover. */
+/** A smaller journal could not hold a whole failover. */
 const SMALLEST = 1024 * 1024
 
-/**
- * Section `journal`: what the agent did and why, for `why`. It lies beside the data directory, for that one is wiped
- * when a member is copied anew. Agents of other programs pass the section over.
- */
+/** Section `journal`. The journal is outside the data directory, which is wiped when the member gets a new copy. Patroni ignores the section. */
 export function journalConfig(journal: Section, dataDir: string, place: Place): JournalConfig {
   const size = journal.integer('size')
   if (size !== 0 && size < SMALLEST) journal.warning('size', `is less than ${SMALLEST} bytes, using ${SMALLEST}`)

@@ -4,7 +4,7 @@ import { Section } from './section.ts'
 
 export const LOG_LEVELS = ['DEBUG', 'INFO', 'WARN', 'WARNING', 'ERROR', 'FATAL', 'CRITICAL', 'NOTSET']
 
-/** In force until the configuration is read (spec configuration.md 13.3). */
+/** These log settings apply until the configuration has been read (spec configuration.md 13.3). */
 export const EARLY_LOG: LogConfig = logConfig(new Section({ level: 'DEBUG' }, ['log'], []))
 
 /** Section `log` (spec configuration.md 3.2). */

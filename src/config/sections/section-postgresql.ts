@@ -5,15 +5,15 @@ import type { PgUser, PostgresqlConfig } from '../types.ts'
 import { checkedParameterNames } from '../validation/parameter-names.ts'
 import type { Section } from './section.ts'
 
-/** Where the agent runs: what relative paths and `~` refer to. */
+/** The facts of the agent's host against which relative paths and `~` are resolved. */
 export interface Place {
   readonly cwd: string
   readonly home: string
-  /** For `size_memory`. */
+  /** The host's memory, for `size_memory`. */
   readonly memoryBytes?: number
 }
 
-/** Mappings of the section that are no replica method. */
+/** The mappings of the section that are not replica methods. */
 const OWN_MAPPINGS = new Set([
   'parameters',
   'parameters_primary',

@@ -27,7 +27,7 @@ export function restapiConfig(restapi: Section): RestapiConfig {
   }
 }
 
-/** Section `ctl` (spec configuration.md 3.4): what is not set there comes from `restapi`. */
+/** Section `ctl` (spec configuration.md 3.4). Its credentials and its CA default to those of `restapi`. */
 export function ctlConfig(ctl: Section, restapi: Section): CtlConfig {
   return {
     authentication: credentials(ctl) ?? credentials(restapi),
@@ -39,7 +39,7 @@ export function ctlConfig(ctl: Section, restapi: Section): CtlConfig {
   }
 }
 
-/** `authentication` with both members, else the older `auth: user:password`. */
+/** Reads `authentication.username` and `authentication.password`, or else the older `auth: user:password`. */
 function credentials(section: Section): Credentials | null {
   const authentication = section.section('authentication')
   if (authentication.text('username') !== null || authentication.text('password') !== null) return user(authentication)

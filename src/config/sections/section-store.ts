@@ -2,14 +2,14 @@ import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { flagAt } from '../document-path.ts'
 import type { StoreConfig } from '../types.ts'
 
-/** In the order in which they are looked for. */
+/** The first of these that has a section is used. */
 export const STORE_KINDS = ['consul', 'etcd', 'etcd3', 'exhibitor', 'kubernetes', 'raft', 'zookeeper'] as const
 
 const COPIED = ['namespace', 'name', 'scope', 'loop_wait', 'ttl', 'retry_timeout']
 
 /**
- * The first store that has a section, with the settings of the cluster copied into it (spec dcs.md 1.1). The namespace
- * of Kubernetes objects stays what its own section says.
+ * Returns the section of the first configured DCS, with the cluster's settings copied into it (spec dcs.md 1.1). The top-level `namespace`
+ * does not replace that of Kubernetes.
  */
 export function storeConfig(document: JsonObject): StoreConfig {
   const kind = STORE_KINDS.find((name) => name in document) ?? null
@@ -25,7 +25,7 @@ export function storeConfig(document: JsonObject): StoreConfig {
   }
 }
 
-/** `/<namespace>/<scope>/`, with the group of a Citus cluster, runs of slashes collapsed. */
+/** Returns `/<namespace>/<scope>/`, followed by the group of a Citus cluster. Repeated slashes are collapsed. */
 export function storePrefix(namespace: string, scope: string, group: number | null): string {
   return `/${namespace}/${scope}/${group === null ? '' : `${group}/`}`.replace(/\/{2,}/g, '/')
 }

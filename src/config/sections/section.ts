@@ -5,19 +5,19 @@ import { defaultOf } from '../keys/all.ts'
 import type { Problem } from '../types.ts'
 
 /**
- * A problem before its file and line are looked up. That needs the path in parts, because a key can contain a dot.
- * `fatal`: nothing can be done with this configuration; `error`: one thing that is asked for will not be done.
+ * A problem before its file and line are looked up. That needs the path in parts, because a key can contain a dot. `fatal` means that the
+ * configuration is unusable, and `error` that one configured value is not applied.
  */
 export interface Finding extends Pick<Problem<'fatal' | 'error' | 'warning'>, 'severity' | 'message'> {
   readonly path: readonly string[]
 }
 
-/** Messages may show what was written; nobody reads more of it. */
+/** A message may quote what the user wrote, so it is cut at this length. */
 const MESSAGE_MAX = 300
 
 /**
- * One mapping of the effective configuration while it is read into its type. Odd values of optional keys are noted and
- * read as the default: a member that runs is worth more than a neat file. No finding shows a value.
+ * Reads one mapping of the effective configuration into its type. An invalid value of an optional key is reported and replaced by the
+ * default, because a running member is worth more than a neat file. No finding shows a value.
  */
 export class Section {
   readonly document: JsonObject
@@ -46,12 +46,12 @@ export class Section {
     return Object.hasOwn(this.document, key) ? this.document[key] : undefined
   }
 
-  /** A text or number as text; empty and null count as missing. */
+  /** Returns a text or a number as text. An empty text and null count as missing. */
   text(key: string): string | null {
     const value = this.get(key)
     if (value === undefined || value === null || value === '') return null
     if (typeof value !== 'object') return textForm(value)
-    // An empty mapping stands where an empty key was written at the top level.
+    // A top-level key without a value has become an empty mapping, which deserves no warning.
     if (isTruthy(value)) this.warning(key, 'is not a string, ignored')
     return null
   }
@@ -65,7 +65,7 @@ export class Section {
     return defaultOf(this.#at(key).join('.')) ?? null
   }
 
-  /** An address that others are told, `host:port`. */
+  /** Reads a `host:port` that is published to other members. */
   address(key: string): string | null {
     const value = this.text(key)
     if (value !== null && !isOneHost(value))
@@ -80,7 +80,7 @@ export class Section {
     return value ?? ''
   }
 
-  /** Anything that is not empty, zero or false switches it on; a text that says "off" does too, so that is told. */
+  /** Any value that is not empty, zero or false counts as true. That includes the text "off", so such a text gets a warning. */
   flag(key: string, fallback = false): boolean {
     const value = this.get(key)
     if (value === undefined) return fallback
@@ -109,7 +109,7 @@ export class Section {
     return new Section(this.mapping(key), this.#at(key), this.#findings)
   }
 
-  /** Values as text; entries that are mappings or lists are left out. */
+  /** Returns a mapping's values as text, and leaves out those that are mappings or lists. */
   textMap(key: string): Readonly<Record<string, string>> {
     const section = this.section(key)
     return Object.fromEntries(
@@ -120,7 +120,7 @@ export class Section {
     )
   }
 
-  /** `null` where the key is missing or null. A single text counts as a list of one; items that are null are left out. */
+  /** Returns `null` if the key is missing or null. A single text counts as a list of one, and null items are left out. */
   list(key: string): readonly string[] | null {
     const value = this.get(key)
     if (value === undefined || value === null) return null

@@ -4,9 +4,8 @@ import { hostTls } from './certificate-change.ts'
 import { certificatesIn, type FileTexts, isSignedBy } from './certificates.ts'
 
 /**
- * `rotate-ca` adds the new CA first and drops the old one last, so two CAs of this cluster show that it has not ended. CAs of other
- * names are the user's.
- * @returns `null`: no rotation is under way
+ * Describes an unfinished CA rotation, or returns `null`. `rotate-ca` adds the new CA first and drops the old one last, so two CAs with
+ * this cluster's name show that it has not ended. CAs with other names are the user's.
  */
 export function unfinishedRotation(document: JsonObject, texts: FileTexts): string | null {
   const files = hostTls(document)

@@ -28,7 +28,7 @@ export function hostTls(document: JsonObject): HostTls | null {
   return isShared ? { certificate: file, key: keyFile, authorities: authorityFile } : null
 }
 
-/** Only certificates leave the host, whatever else is in the files. */
+/** Returns only the certificates, so that nothing else in the files, such as a key, leaves the host. */
 export async function readHostCertificates(files: HostTls): Promise<HostCertificates> {
   const [certificate, authorities] = await Promise.all([
     readFile(files.certificate, 'utf8'),
@@ -38,9 +38,9 @@ export async function readHostCertificates(files: HostTls): Promise<HostCertific
 }
 
 /**
- * Replaces the certificate or the CA file, if the host's servers will work with the result. The key stays, so one write makes
- * the change: a host that is killed at any point has files that belong together.
- * @returns why nothing was changed; `null`: it was
+ * Replaces the certificate or the CA file, if the host's servers will work with the result. The key stays, so the change is one write, and
+ * a host that is killed at any point has files that belong together.
+ * @returns why nothing was changed, or `null` after a change
  */
 export async function changeHostCertificates(
   document: JsonObject,
@@ -64,7 +64,10 @@ export async function changeHostCertificates(
   return null
 }
 
-/** A witness has no REST API, so it is asked by way of its Raft port. Raft reads changed files for its next connection. */
+/**
+ * Answers a certificate request on a witness, which has no REST API and is asked on its Raft port. Raft reads changed files for its next
+ * connection.
+ */
 export async function answerCertificates(
   document: JsonObject,
   { part, pem }: JsonObject,
@@ -85,7 +88,10 @@ export async function answerCertificates(
   }
 }
 
-/** The packages' /etc/matriarch belongs to root. There the file is overwritten by one write, padded so that nothing old remains. */
+/**
+ * Replaces the file atomically if it can. The packages' /etc/matriarch belongs to root, so there the file is overwritten by one write,
+ * padded so that nothing old remains.
+ */
 async function rewrite(path: string, text: string): Promise<void> {
   const { mode, uid, gid, size } = await stat(path)
   try {

@@ -31,13 +31,13 @@ function judge({ names = NAMES, validity = lasting(-1000, 500), ca = CA, files =
   return { said: findings.map(({ kind, message }) => `${kind}: ${message}`), expiries }
 }
 
-test('good certificates give no finding, and their ends by file', () => {
+test('good certificates give no finding, and their expiry dates are listed by file', () => {
   const { said, expiries } = judge()
   assert.deepEqual(said, [])
   assert.deepEqual(Object.fromEntries(expiries), { '/s.crt': NOW + 500 * DAY, '/ca.crt': NOW + 1000 * DAY })
 })
 
-test('an end is announced once and 30 days ahead, also that of the CA', () => {
+test('an expiry is reported once and 30 days ahead, also that of the CA', () => {
   assert.deepEqual(judge({ validity: lasting(-1000, 31) }).said, [])
   assert.deepEqual(judge({ validity: lasting(-1000, 30) }).said, [
     'expiry: the certificate in /s.crt expires on 2030-01-31 00:00 UTC',

@@ -12,28 +12,28 @@ export interface CertificateUse {
   readonly file: string
   readonly keyFile: string
   readonly passphrase: string
-  /** With which the members verify each other; empty: they do not. */
+  /** The CA file with which the members verify each other. It is empty if they do not. */
   readonly authorityFile: string
-  /** The names that those who verify it ask for. */
+  /** The host names that verifying clients expect in the certificate. */
   readonly hosts: readonly string[]
 }
 
 export interface CertificateFinding extends Pick<Problem, 'key' | 'message'> {
-  /** `error`: the server cannot start, or the members cannot connect. `doubt`: that depends on the other hosts' files. */
+  /** `error` means that the server cannot start or the members cannot connect. `doubt` means that this depends on the other hosts' files. */
   readonly kind: 'error' | 'doubt' | 'expiry'
 }
 
 export interface CertificateVerdict {
   readonly findings: readonly CertificateFinding[]
-  /** By file: the earliest end of a certificate in it that counts, in milliseconds since 1970. */
+  /** For each file, the earliest expiry of a relevant certificate in it, in milliseconds since 1970. */
   readonly expiries: ReadonlyMap<string, number>
 }
 
-/** Content by path. A file that cannot be read is absent. */
+/** The content of each file by its path. A file that cannot be read is absent. */
 export type FileTexts = ReadonlyMap<string, string>
 
 const WARNING_MS = 30 * 86_400_000
-/** A short-lived certificate is renewed by a program, usually with a third of its life left. */
+/** A short-lived certificate is reported only in the last quarter of its life, because a program usually renews it with a third left. */
 const WARNING_SHARE = 0.25
 const POSTGRES_SETTING = 'postgresql.parameters.ssl_cert_file'
 
@@ -108,7 +108,7 @@ export function certificatesIn(text: string): readonly X509Certificate[] {
   })
 }
 
-/** Each fault once, also where one file serves several settings. Of a file that cannot be read nothing is said. */
+/** Reports each fault once, even if one file serves several settings. A file that cannot be read is not judged. */
 export function judgeCertificates(
   uses: readonly CertificateUse[],
   texts: FileTexts,
@@ -158,13 +158,13 @@ function faults(use: CertificateUse, [own]: readonly X509Certificate[], texts: F
   ]
 }
 
-/** libpq also takes an IP address that is written as a DNS name or as the common name. */
+/** libpq also accepts an IP address that is written as a DNS name or as the common name. */
 function hasName(certificate: X509Certificate, host: string, isLibpq: boolean): boolean {
   if (isIP(host) === 0) return certificate.checkHost(host) !== undefined
   return Boolean(certificate.checkIP(host) ?? (isLibpq && certificate.checkHost(host, { subject: 'always' })))
 }
 
-/** A key that cannot be read or decrypted is not judged: `ssl_passphrase_command` may open it. */
+/** A key that cannot be read or decrypted is not judged, because `ssl_passphrase_command` may open it. */
 function hasKey(certificate: X509Certificate, key: string | undefined, passphrase: string): boolean {
   try {
     return key === undefined || certificate.checkPrivateKey(createPrivateKey({ key, passphrase }))
@@ -173,7 +173,7 @@ function hasKey(certificate: X509Certificate, key: string | undefined, passphras
   }
 }
 
-/** @returns the longest-lived CA that vouches for the chain; `null`: none does */
+/** Returns the longest-lived CA that has signed the chain, or `null` if none has. */
 function anchorOf(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): X509Certificate | null {
   const vouching = authorities.filter((authority) =>
     chain.some((one) => one.raw.equals(authority.raw) || isSignedBy(one, authority)),

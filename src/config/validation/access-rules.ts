@@ -5,9 +5,9 @@ const INCLUDES = ['include', 'include_if_exists', 'include_dir']
 const METHODS = 'trust reject scram-sha-256 md5 password gss sspi ident peer pam ldap radius cert bsd oauth'.split(' ')
 
 /**
- * The plain typing errors in a line of pg_hba.conf, without a server to ask. Lines with quotes or lists with blanks are left
- * to PostgreSQL, which has the last word on all of them.
- * @returns what PostgreSQL would refuse; `null`: nothing that can be seen here
+ * Finds plain typing errors in a line of pg_hba.conf without asking a server. A line with quotes or with blanks in a list is left to
+ * PostgreSQL, which has the last word on every line.
+ * @returns why PostgreSQL would refuse the line, or `null` if no error is evident
  */
 export function accessRuleMistake(line: string): string | null {
   const text = line.replace(/#.*$/s, '').trim()

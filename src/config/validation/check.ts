@@ -9,23 +9,23 @@ export interface Context {
   readonly ignoreListenPort: boolean
   /** Ports that this member holds itself, because it runs already. */
   readonly ownPorts: ReadonlySet<number>
-  /** The whole document: some checks depend on other keys. */
+  /** The whole document, because some checks depend on other keys. */
   readonly document: JsonObject
 }
 
 /** One thing that is wrong, at a path below the value that was checked. */
 export interface Issue extends Pick<KeyProblem, 'message'> {
   readonly path: readonly string[]
-  /** The value as the line shows it; empty for a missing key. */
+  /** The value as the message shows it. It is empty for a missing key. */
   readonly shown: string
-  /** The value is of another type than expected: says less than an error in a value of the right type. */
+  /** `type` means that the value has the wrong type. That says less than an error in a value of the right type. */
   readonly kind: 'type' | 'value'
 }
 
-/** Answers with what is wrong with a value, nothing for a good one (spec configuration.md 9.2). */
+/** Returns the issues of a value, and none for a good one (spec configuration.md 9.2). */
 export type Check = (value: Json, context: Context) => readonly Issue[] | Promise<readonly Issue[]>
 
-/** What each check lets pass, as JSON Schema; said where the check is made, so that both come from one place. */
+/** The JSON Schema of each check. It is declared where the check is built, so that both come from one place. */
 const SCHEMAS = new WeakMap<Check, JsonObject>()
 
 export function described(check: Check, schema: JsonObject): Check {
@@ -33,7 +33,7 @@ export function described(check: Check, schema: JsonObject): Check {
   return check
 }
 
-/** A check that says nothing of itself lets anything pass. */
+/** A check without a declared schema gets the empty one, which accepts anything. */
 export function schemaOf(check: Check): JsonObject {
   return SCHEMAS.get(check) ?? {}
 }
@@ -62,7 +62,7 @@ export const boolean = typed((value) => typeof value === 'boolean', 'a boolean',
 export const integer = typed((value) => Number.isInteger(value) || typeof value === 'boolean', 'an integer', 'integer')
 export const dictionary = typed(isObject, 'a dictionary', 'object')
 
-/** A value that reads as an integer from `least` to `most`; `strict`: it must be one. */
+/** Accepts a value that parses as an integer from `least` to `most`. With `strict`, it must have the integer type. */
 export function whole(
   least: number,
   most = Number.POSITIVE_INFINITY,
@@ -96,7 +96,7 @@ export function oneOf(words: readonly string[], { anyCase = false } = {}): Check
   }, schema)
 }
 
-/** Text that must hold; `accepts` sees text only. */
+/** Accepts a text for which `accepts` returns no complaint. */
 export function text(accepts: (value: string) => string | null): Check {
   return described(
     (value) => {
@@ -130,11 +130,11 @@ export function list(item: Check, typeName = 'a list', emptyIsFine = false): Che
 
 export const strings = list(string)
 export const INT_MAX = 2147483647
-/** An integer, and no text that reads as one. */
+/** Accepts an integer, but not a text that parses as one. */
 export const strictInteger = (least: number, most = INT_MAX): Check => whole(least, most, { strict: true })
 export const port = strictInteger(0, 65535)
 
-/** Any of the alternatives. Errors in a value say more than errors of type, so they hide the latter. */
+/** Accepts any of the alternatives. An error in a value says more than an error of type, so it hides the latter. */
 export function either(...alternatives: readonly Check[]): Check {
   return described(
     async (value, context) => {
@@ -151,7 +151,7 @@ export function either(...alternatives: readonly Check[]): Check {
   )
 }
 
-/** All of the checks, until one complains. */
+/** Runs the checks in order, until one finds an issue. */
 export function both(...checks: readonly Check[]): Check {
   return described(
     async (value, context) => {
@@ -168,11 +168,11 @@ export function both(...checks: readonly Check[]): Check {
 export interface Rule {
   readonly check: Check
   readonly mandatory?: boolean
-  /** Runs even where the key is missing: then with an empty text. */
+  /** The check runs even if the key is missing, and then gets an empty text. */
   readonly always?: boolean
 }
 
-/** A mapping with known keys; others pass. `anyOf`: at least one of these keys must be there. */
+/** Checks the known keys of a mapping, and ignores others. At least one key of `anyOf` must be present. */
 export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[] = []): Check {
   return described(
     async (value, context) => {

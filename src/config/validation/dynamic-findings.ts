@@ -15,8 +15,8 @@ const SHARED_WITH_FILE = [
 ] as const
 
 /**
- * What in a dynamic document is unusable (`error`) or has no effect (`warning`); the paths are those in the document. The
- * same for `bootstrap.dcs`, for what `edit-config` and the REST server are asked to store, and for what the store holds.
+ * Finds the values of a dynamic document that are unusable (`error`) or have no effect (`warning`), with their paths in that document. It
+ * checks `bootstrap.dcs`, the changes that `edit-config` and the REST server get, and the content of the DCS alike.
  */
 export function dynamicFindings(document: JsonObject): Finding[] {
   const wrong = invalidSettings(document, SHARED_WITH_FILE).map(
@@ -25,7 +25,7 @@ export function dynamicFindings(document: JsonObject): Finding[] {
   return [...wrong, ...misplacedKeys(document), ...slotFindings(document), ...sectionFindings(document['postgresql'])]
 }
 
-/** What the reading of the section finds odd, without what only a file can say. */
+/** Returns the findings of the section's parser, except those about keys that only the local file can have. */
 function sectionFindings(section: Json | undefined): Finding[] {
   if (!isObject(section)) return []
   const findings: Finding[] = []

@@ -8,8 +8,8 @@ import type { Problem } from '../types.ts'
 import type { World } from './world.ts'
 
 /**
- * What this machine lacks for a configuration that is right in itself. Warnings only: the check may run as another user, or
- * before everything is installed.
+ * Reports what this machine lacks for a configuration that is valid in itself. These are only warnings, because the check may run as
+ * another user, or before everything is installed.
  */
 export async function machineWarnings(local: LocalConfiguration, world: World): Promise<Problem[]> {
   const { document } = local
@@ -44,7 +44,7 @@ function holdsPassword(value: Json): boolean {
   return Object.entries(value).some(([key, inner]) => (key === 'password' && isTruthy(inner)) || holdsPassword(inner))
 }
 
-/** In the order of the configuration; `null` for this member itself, and for those that answer. */
+/** Returns an entry for each Raft partner, in the configured order. It is `null` for this member itself and for a partner that answers. */
 async function silentPartners(document: JsonObject, world: World): Promise<readonly (string | null)[]> {
   const partners = at(document, ['raft', 'partner_addrs'])
   const self = textAt(document, ['raft', 'self_addr'])
@@ -63,7 +63,7 @@ const REWIND = [
   ['bootstrap', 'dcs', 'postgresql', 'use_pg_rewind'],
 ]
 
-/** The directory itself, or the one that it would be made in. */
+/** Returns the directory itself, or the nearest existing parent in which it would be created. */
 async function nearest(path: string, world: World): Promise<string | null> {
   for (let place = path; ; place = dirname(place)) {
     const kind = await world.kind(place)

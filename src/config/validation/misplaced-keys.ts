@@ -29,7 +29,7 @@ const PLACES: readonly Place[] = [
   { path: ['standby_cluster'], known: new Set([...STANDBY_CLUSTER_KEYS, 'rejoined']), localOnly: new Set() },
 ]
 
-/** Keys of a dynamic document that have no effect where they stand, and where they would have one. */
+/** Finds the keys of a dynamic document that have no effect in their place, and says where they would have one. */
 export function misplacedKeys(document: JsonObject): Finding[] {
   return PLACES.flatMap(({ path, known, localOnly, hasMethods }) => {
     const section = path.reduce<Json | undefined>((at, key) => (isObject(at) ? at[key] : undefined), document)

@@ -8,7 +8,7 @@ interface Address {
   readonly port: number
 }
 
-/** @returns `null` for what is no `host:port` */
+/** Returns `null` unless the value is a `host:port`. */
 function addressOf(value: string, defaultPort: number | null): Address | null {
   const { host, port } = splitHostPort(value, defaultPort)
   if (port === null || !/^\d+$/.test(port) || Number(port) > 65535) return null
@@ -21,7 +21,7 @@ const NOT_A_STRING = (value: Json): Issue[] => [issue(value, 'is not a string', 
 const WRONG = 'contains a wrong value'
 export const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', 'localhost']
 
-/** An address that other members are told: it must lead here from elsewhere. */
+/** Checks an address that is published to other members, and so must be reachable from other hosts. */
 export const address: Check = described((value: Json) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
   const parsed = addressOf(value, 1)
@@ -31,7 +31,7 @@ export const address: Check = described((value: Json) => {
   return wrong(value, `must not contain ${UNREACHABLE_FROM_ELSEWHERE.map((host) => `"${host}"`).join(', ')}`)
 }, TEXT)
 
-/** Somebody must listen there. */
+/** Checks that a server listens at the address. */
 export function reachable(defaultPort: number): Check {
   return described(async (value: Json, { world }: Context) => {
     if (typeof value !== 'string') return NOT_A_STRING(value)
@@ -46,7 +46,7 @@ export function reachable(defaultPort: number): Check {
   }, TEXT)
 }
 
-/** A member of the same group. Whether it answers is no matter of this file: on the first day nobody runs yet. */
+/** Checks the address of a Raft partner. It need not answer, because on the first day no member runs yet. */
 export const partner: Check = described(async (value: Json, { world }: Context) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
   const parsed = addressOf(value, null)
@@ -56,7 +56,7 @@ export const partner: Check = described(async (value: Json, { world }: Context) 
   return outcome.kind === 'unresolved' ? wrong(value, outcome.message) : []
 }, TEXT)
 
-/** A comma-separated text or a list, each address reachable. */
+/** Checks a comma-separated text or a list of addresses, each of which must be reachable. */
 export function reachableHosts(defaultPort: number): Check {
   const one = reachable(defaultPort)
   return described(async (value: Json, context: Context) => {
@@ -70,13 +70,13 @@ export function reachableHosts(defaultPort: number): Check {
   }, TEXT_OR_LIST)
 }
 
-/** A comma at the end makes no further host. */
+/** A trailing comma adds no host. */
 function textParts(value: string): string[] {
   const parts = value.split(',').map((part) => part.trim())
   return parts.filter((part) => part !== '' || parts.length === 1)
 }
 
-/** A server of ours will listen there: nobody may do so now. */
+/** Checks an address at which the agent or PostgreSQL will listen, so its port must be free now. */
 export function listen({
   defaultPort = null,
   severalHosts = false,

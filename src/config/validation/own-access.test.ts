@@ -23,7 +23,7 @@ const REFUSED: readonly (readonly [title: string, rules: readonly string[], post
 ]
 
 for (const [title, rules, postgresql, rule] of REFUSED)
-  test(`rules of pg_hba.conf keep the agent out that let in: ${title}`, () => {
+  test(`the agent is locked out by pg_hba.conf rules that admit ${title}`, () => {
     const found = lockedOut(rules, postgresql)
     assert.ok(found?.includes(`add the rule ${rule}`), found ?? 'nothing was found')
   })
@@ -43,6 +43,6 @@ const FINE: readonly (readonly [title: string, rules: readonly string[], postgre
 ]
 
 for (const [title, rules, postgresql] of FINE)
-  test(`nothing is told of rules that let in the agent: ${title}`, () => {
+  test(`no warning is given if the rules may admit the agent: ${title}`, () => {
     assert.equal(lockedOut(rules, postgresql), null)
   })

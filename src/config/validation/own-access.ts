@@ -6,19 +6,19 @@ import { isTruthy } from '../../cluster/text/values.ts'
 /** A login of the agent at its own server. */
 interface Login {
   readonly database: string
-  /** `null`: whoever runs the agent. */
+  /** `null` if the name is that of the operating system user who runs the agent. */
   readonly user: string | null
-  /** From which it may come; none: through the socket. */
+  /** The addresses from which the login may come. The list is empty for the Unix socket. */
   readonly addresses: readonly string[]
 }
 
 const EVERYWHERE = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
 
 /**
- * Whether the rules of pg_hba.conf keep the agent out of its own server. A rule that cannot be judged here (names of hosts,
- * groups, quotes, other files) counts as one that lets it in.
- * @param postgresql the section in the file: where the server listens, and as whom the agent logs in
- * @returns what is wrong, with a rule that mends it; `null`: nothing that can be seen here
+ * Checks whether the rules of pg_hba.conf lock the agent out of its own server. A rule that cannot be judged here (host names, groups,
+ * quotes, other files) is assumed to let it in.
+ * @param postgresql the file's section, which says where the server listens and as whom the agent logs in
+ * @returns the problem with a rule that solves it, or `null` if none is evident
  */
 export function lockedOut(rules: readonly Json[], postgresql: JsonObject): string | null {
   const login = ownLogin(postgresql)
@@ -34,7 +34,7 @@ export function lockedOut(rules: readonly Json[], postgresql: JsonObject): strin
   return `PostgreSQL will refuse the agent of this host, which logs in ${where} as ${user}: add the rule ${rule}`
 }
 
-/** `null`: that depends on what only the running agent knows. */
+/** Returns `null` if the login depends on facts that only the running agent knows. */
 function ownLogin(postgresql: JsonObject): Login | null {
   const { listen, database, authentication, parameters, use_unix_socket: useSocket } = postgresql
   if (typeof listen !== 'string' || (isObject(parameters) && parameters['hba_file'] !== undefined)) return null
@@ -53,7 +53,7 @@ function ownLogin(postgresql: JsonObject): Login | null {
   return isIP(first) === 0 || first === '::' ? null : { ...login, addresses: [first] }
 }
 
-/** The first rule that fits decides, as in PostgreSQL. @param address `null`: through the socket */
+/** The first matching rule decides, as in PostgreSQL. `address` is `null` for the Unix socket. */
 function isLetIn(lines: readonly string[], login: Login, address: string | null): boolean {
   for (const line of lines) {
     if (line === '') continue
@@ -73,7 +73,7 @@ function names(list: string, name: string): boolean {
 
 function covers(network: string, address: string): boolean {
   const [base = '', bits] = network.split('/')
-  // A name, or an address whose mask follows.
+  // A host name, or an address with a separate mask, is assumed to match.
   if (isIP(base) === 0 || bits === undefined) return true
   const isSameFamily = isIPv4(base) === isIPv4(address)
   const widest = isIPv4(base) ? 32 : 128

@@ -7,8 +7,8 @@ import type { World } from './world.ts'
 const PORT_LINE = 3
 
 /**
- * The ports that are in use by this very member: a file is also checked while its agent runs, before a reload, and while the
- * PostgreSQL runs that is to be adopted.
+ * Returns the ports that this member itself is using. A file is also checked while its agent runs, before a reload, or beside a running
+ * PostgreSQL that is to be adopted.
  */
 export async function ownPorts(document: JsonObject, world: World): Promise<ReadonlySet<number>> {
   const dataDir = textAt(document, 'postgresql', 'data_dir')

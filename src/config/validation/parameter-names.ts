@@ -2,10 +2,10 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Section } from '../sections/section.ts'
 
 const WORD = String.raw`[A-Za-z_\u0080-\u{10FFFF}][A-Za-z0-9_\u0080-\u{10FFFF}]*`
-/** As PostgreSQL reads them in its files: those of extensions have one dot, as in `auto_explain.log_format`. */
+/** The names that PostgreSQL accepts in its files. Those of extensions have one dot, as in `auto_explain.log_format`. */
 const NAME = new RegExp(String.raw`^${WORD}(\.${WORD})?$`, 'u')
 
-/** One line with another name is a syntax error, for which PostgreSQL uses nothing of the file, and does not start again. */
+/** Drops parameters with invalid names. One such line is a syntax error, for which PostgreSQL ignores the whole file and does not start again. */
 export function namedParameters(parameters: JsonObject): JsonObject {
   const entries = Object.entries(parameters)
   return entries.every(([name]) => NAME.test(name))
@@ -13,7 +13,7 @@ export function namedParameters(parameters: JsonObject): JsonObject {
     : Object.fromEntries(entries.filter(([name]) => NAME.test(name)))
 }
 
-/** As above, with an error for each that is left out. */
+/** Like `namedParameters`, with an error for each parameter that is dropped. */
 export function checkedParameterNames(section: Section): JsonObject {
   for (const name of Object.keys(section.document))
     if (!NAME.test(name)) section.error(name, 'is left out: PostgreSQL reads no parameter of this name')

@@ -79,7 +79,7 @@ export async function configurationIssues(document: JsonObject, context: Context
   return mapping(isWitness(document) ? stores : rulesBelow(''), STORE_KINDS)(document, context)
 }
 
-/** The same as a JSON Schema for editors; what depends on the machine (files, ports) is left to `--validate-config`. */
+/** Returns the same checks as a JSON Schema for editors. Checks of the machine, such as files and ports, are left to `--validate-config`. */
 export function configurationSchema(): JsonObject {
   const { anyOf = [], ...rest } = schemaOf(mapping(rulesBelow(''), STORE_KINDS))
   const head = {

@@ -18,7 +18,7 @@ function programName(names: JsonObject, program: string): string {
   return isTruthy(names[program]) ? textForm(names[program]) : program
 }
 
-/** The name of a program that must be executable. */
+/** Checks that the value names an executable program. */
 export const binary: Check = async (value, { world, document }) => {
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
   if (value === '') return wrong(value, 'is an empty string')
@@ -27,7 +27,7 @@ export const binary: Check = async (value, { world, document }) => {
   return found === null ? wrong(value, `does not contain '${value}' in '${directory || '$PATH'}'`) : []
 }
 
-/** The directory of PostgreSQL's programs; empty: PATH has them. */
+/** Checks the directory of PostgreSQL's programs. If it is empty, they must be in PATH. */
 export const binDir: Check = async (value, context) => {
   const { world, document } = context
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
@@ -47,7 +47,7 @@ export const binDir: Check = async (value, context) => {
   return refusal === null ? found : [...found, ...wrong(value, refusal)]
 }
 
-/** A data directory that PostgreSQL can be started on, or an empty or absent place for one. */
+/** Checks that PostgreSQL can start on the data directory, or that the directory is empty or absent. */
 export const dataDir: Check = async (value, context) => {
   const { world } = context
   if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
@@ -72,7 +72,7 @@ export const dataDir: Check = async (value, context) => {
       )
 }
 
-/** Major version as `PG_VERSION` spells it; `null` where the program cannot be asked. */
+/** Returns the major version as `PG_VERSION` spells it, or `null` if the program cannot be run. */
 async function programVersion({ world, document }: Context): Promise<string | null> {
   const { directory, names } = binaries(document)
   const program = await world.findExecutable(programName(names, 'postgres'), directory)

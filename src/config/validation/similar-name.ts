@@ -1,13 +1,13 @@
-/** Nobody mistypes more of a name. */
+/** A name with more differences than this is not taken for a typing error. */
 const MISTAKES_MAX = 2
 
-/** Tells that a key means nothing, and which one was probably meant. */
+/** Returns the warning for an unknown key, with the key that was probably meant. */
 export function unknownKey(written: string, known: Iterable<string>): string {
   const meant = similarName(written, known)
   return `unknown key, it has no effect${meant === null ? '' : `; is ${meant} meant?`}`
 }
 
-/** `null`: none is near. */
+/** Returns `null` if no name is similar enough. */
 export function similarName(written: string, names: Iterable<string>): string | null {
   const limit = Math.min(MISTAKES_MAX, Math.floor(written.length / 3))
   const near = Array.from(names, (name) => ({ name, distance: distance(written, name, limit) }))
@@ -16,7 +16,7 @@ export function similarName(written: string, names: Iterable<string>): string | 
   return near[0]?.name ?? null
 }
 
-/** Letters to insert, remove or replace (Levenshtein); anything above `limit` where it is more. */
+/** Returns the Levenshtein distance. If that exceeds `limit`, the result may be any number above `limit`. */
 function distance(one: string, other: string, limit: number): number {
   if (Math.abs(one.length - other.length) > limit) return limit + 1
   let row = Array.from({ length: other.length + 1 }, (_, i) => i)

@@ -6,7 +6,7 @@ import type { Finding } from '../sections/section.ts'
 
 const SPELLINGS = ['slots', 'permanent_slots', 'permanent_replication_slots']
 
-/** Entries of a dynamic document about slots that would not give the slot that is meant. */
+/** Finds the slot entries of a dynamic document that would not create the intended slot. */
 export function slotFindings(document: JsonObject): Finding[] {
   const each = (key: string, fault: (name: string, value: Json) => Omit<Finding, 'path'> | null): Finding[] => {
     const entries = document[key]
@@ -50,7 +50,7 @@ function slotFault(name: string, value: Json): Omit<Finding, 'path'> | null {
     : null
 }
 
-/** In that section any other mapping passes for the settings of a replica method. */
+/** Slots under `postgresql` need their own check, because there any unknown mapping passes for a replica method. */
 function misplacedSlots(section: Json | undefined): Finding[] {
   return SPELLINGS.filter((key) => isObject(section) && isObject(section[key])).map((key) => ({
     ...error(`has no effect here: it counts as ${key}, at the top level`),

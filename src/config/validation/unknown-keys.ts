@@ -31,7 +31,7 @@ const CLOSED = [
   'postgresql.callbacks',
 ]
 
-/** Keys of `postgresql` besides the names of replica methods, which have mappings; the last ones are older or copied in. */
+/** The keys of `postgresql`, apart from the mappings of replica methods. The added names are legacy keys, or are copied in by the agent. */
 const POSTGRESQL = new Set([
   ...keysBelow('postgresql'),
   'name',
@@ -43,12 +43,12 @@ const POSTGRESQL = new Set([
   'pg_rewind',
 ])
 
-/** A `postgresql` section in this place may as well belong below `bootstrap.dcs`. */
+/** `postgresql` is not reported here as belonging at the top level, because it may equally belong below `bootstrap.dcs`. */
 const BOOTSTRAP = new Set([...keysBelow('bootstrap'), 'postgresql'])
 
 /**
- * Keys of the local configuration that have no effect: misspelled ones, and those that count only in the dynamic
- * configuration (spec configuration.md 2.3, 16.21). Such keys are kept; they are told so that a typing error is seen.
+ * Finds the keys of the local configuration that have no effect, because they are misspelled or work only in the dynamic configuration
+ * (spec configuration.md 2.3, 16.21). Such keys are kept, and are reported so that a typing error is noticed.
  */
 export function unknownKeys(document: JsonObject): Finding[] {
   return [topLevel, closedSections, misplacedSections, citus, postgresql].flatMap((check) => check(document))

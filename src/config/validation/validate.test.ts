@@ -20,13 +20,13 @@ postgresql:
 `
 
 interface Machine {
-  /** `host:port` where somebody listens. */
+  /** Each `host:port` at which a server listens. */
   readonly listening?: readonly string[]
   /** Files with their text, `null` for a directory. */
   readonly files?: Readonly<Record<string, string | null>>
   readonly programs?: readonly string[]
   readonly version?: string
-  /** What answers at the REST address of the file. */
+  /** The answer at the file's REST address. */
   readonly agent?: string
   readonly isOpenToAll?: boolean
 }
@@ -72,7 +72,7 @@ async function check(
   return validation({ configPath: '/p.yml', ignoreListenPort, print }, { env, files, world: world(machine) })
 }
 
-/** The lines about a configuration that is right but for `changes`, given as `[what, instead]`. */
+/** Replaces `what` in the valid configuration with `instead`, and returns the error lines. */
 async function linesAfter(what: string, instead: string, machine: Machine = {}): Promise<readonly string[]> {
   assert.ok(RIGHT.includes(what), what)
   const result = await check(RIGHT.replace(what, instead), machine)
@@ -88,7 +88,7 @@ const postgresql = (more: string, machine: Machine = {}): Promise<readonly strin
 
 const FAILED = "didn't pass validation:"
 
-test('9 a right configuration prints nothing and exits 0', async () => {
+test('9 a valid configuration prints nothing and exits 0', async () => {
   assert.deepEqual(await check(RIGHT), { exitCode: 0, stdout: '', stderr: '' })
 })
 
@@ -119,7 +119,7 @@ test('9 --print dumps the merged configuration with sorted keys', async () => {
   assert.match(result.stdout, /\nscope: robin\n$/)
 })
 
-test('9 what cannot be loaded gives the message of a start', async () => {
+test('9 a file that cannot be loaded gives the same message as at startup', async () => {
   const result = await check('- a')
   assert.deepEqual(result, {
     exitCode: 1,
@@ -134,7 +134,7 @@ test('16 W21 keys without effect are warnings and no error', async () => {
   assert.match(result.stderr, /^warning: \/p\.yml:\d+: ttl: has no effect here/)
 })
 
-test('9.1 wrong types and values outside their range', async () => {
+test('9.1 wrong types and values outside their range are errors', async () => {
   const table: readonly (readonly [string, readonly string[]])[] = [
     ['thread_pool_size: 4', [`thread_pool_size 4 ${FAILED} Wrong value`]],
     ['thread_pool_size: "5"', ['thread_pool_size 5 is not an integer']],
@@ -208,7 +208,7 @@ test('9.1 wrong types and values outside their range', async () => {
   for (const [more, expected] of table) assert.deepEqual(await added(more), expected, more)
 })
 
-test('9.3 the sections of the stores', async () => {
+test('9.3 the section of each DCS is validated', async () => {
   const table: readonly (readonly [string, readonly string[]])[] = [
     ["{hosts: 'etcd:2379,b:2379'}", [`etcd3.hosts.1 b:2379 ${FAILED} b:2379 is not reachable`]],
     ['{hosts: [etcd:2379, 1]}', ['etcd3.hosts.1 1 is not a string']],
@@ -255,7 +255,7 @@ test('9.3 the sections of the stores', async () => {
   for (const [section, expected] of others) assert.deepEqual(await added(section), expected, section)
 })
 
-test('9.2 addresses and ports', async () => {
+test('9.2 a loopback connect_address, a malformed address and a port in use are errors', async () => {
   const loopback = 'must not contain "127.0.0.1", "0.0.0.0", "*", "::1", "localhost"'
   assert.deepEqual(await linesAfter("'db1:8008'", 'localhost:8008'), [
     `restapi.connect_address localhost:8008 ${FAILED} ${loopback}`,
@@ -280,7 +280,7 @@ test('9.2 addresses and ports', async () => {
   )
 })
 
-test('9.2 programs of PostgreSQL', async () => {
+test('9.2 a missing bin_dir or PostgreSQL program is an error', async () => {
   assert.deepEqual(await linesAfter('bin_dir: /bin', 'bin_dir: /none'), [
     `postgresql.bin_dir /none ${FAILED} Directory '/none' does not exist.`,
   ])
@@ -298,7 +298,7 @@ test('9.2 programs of PostgreSQL', async () => {
   ])
 })
 
-test('9.2 data directories', async () => {
+test('9.2 a data directory must be empty, or valid for the installed version', async () => {
   const base = { '/bin': null, '/data': null }
   const initialized = { ...base, '/data/PG_VERSION': '15\n', '/data/base': null, '/data/pg_wal': null }
   const table: readonly (readonly [Machine, string | null])[] = [
@@ -333,14 +333,14 @@ test('programs before PostgreSQL 12 are an error', async () => {
 
 const PARTNERS = '{self_addr: a:2380, partner_addrs: [a:2380, b:2380, c:2380]}'
 
-test('partners that are not started yet are no error, and the member itself is none', async () => {
+test("a partner that is not started yet is only a warning, and the member's own address is not checked", async () => {
   const machine = { listening: ['c:2380'] }
   const { exitCode, stderr } = await check(RIGHT.replace("etcd3: {host: 'etcd:2379'}", `raft: ${PARTNERS}`), machine)
   assert.equal(stderr, 'warning: /p.yml:5: raft.partner_addrs.1: b:2380 does not answer: is it started yet?\n')
   assert.equal(exitCode, 0)
 })
 
-test('the ports of this very member are no error while it runs', async () => {
+test("the member's own ports are no error while it runs", async () => {
   const listening = ['etcd:2379', '127.0.0.1:8008', '0.0.0.0:8008', '0.0.0.0:5432']
   const files = { '/bin': null, '/data': null, '/data/postmaster.pid': '77\n/data\n0\n5432\n/run\n' }
   const agent = (name: string): string => JSON.stringify({ patroni: { scope: 'batman', name } })
@@ -351,7 +351,7 @@ test('the ports of this very member are no error while it runs', async () => {
   assert.doesNotMatch(other.stderr, /^postgresql\.listen/m)
 })
 
-test('a file with passwords that everybody can read is told', async () => {
+test('a world-readable file with passwords gets a warning', async () => {
   const { exitCode, stderr } = await check(RIGHT, { isOpenToAll: true })
   assert.equal(stderr, 'warning: /p.yml: every user of this host can read it, with its passwords: chmod 600\n')
   assert.equal(exitCode, 0)

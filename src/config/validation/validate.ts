@@ -19,11 +19,11 @@ export interface ValidationRequest {
   readonly configPath: string | null
   /** Ports that are in use are no error. */
   readonly ignoreListenPort: boolean
-  /** Print the merged configuration when it is right. */
+  /** Print the merged configuration if it is valid. */
   readonly print: boolean
 }
 
-/** What the check prints, and its exit code: 0 right, 1 wrong. */
+/** The check's output and its exit code, which is 0 for a valid configuration. */
 export interface ValidationResult {
   readonly exitCode: 0 | 1
   readonly stdout: string
@@ -36,7 +36,7 @@ export interface ValidationMeans {
   readonly world: World
 }
 
-/** `--validate-config`: checks, prints and @returns the exit code (spec configuration.md 9). */
+/** Runs `--validate-config`, prints the result and returns the exit code (spec configuration.md 9). */
 export async function validateConfiguration(request: ValidationRequest): Promise<number> {
   const result = await validation(request, { env: process.env, files: realFiles, world: realWorld })
   process.stdout.write(result.stdout)
@@ -79,13 +79,13 @@ export async function validation(request: ValidationRequest, means: ValidationMe
   }
 }
 
-/** What an agent would say at its start with this configuration; `fatal`: it would not start. */
+/** Returns what an agent would report at startup with this configuration. `fatal` means that it would not start. */
 function agentProblems(local: LocalConfiguration): Problem<Finding['severity']>[] {
   const bootstrap = local.document['bootstrap']
   const dynamic = isObject(bootstrap) && isObject(bootstrap['dcs']) ? bootstrap['dcs'] : {}
   const outcome = effectiveConfig({ local, dynamic, previous: null, place: { cwd: '/', home: '/' } })
   if (outcome.kind === 'ok') return [...outcome.warnings]
-  // What is missing altogether is told by the checks.
+  // A problem without a key, such as a missing DCS section, is already reported by the schema's checks.
   const fatal = outcome.problems.filter(({ key }) => key !== '').map((one) => ({ ...one, severity: 'fatal' as const }))
   return [...fatal, ...localWarnings(local), ...bootstrapWarnings(local)]
 }

@@ -7,26 +7,26 @@ import { connect } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { delimiter, join } from 'node:path'
 
-/** What became of an attempt to connect. */
+/** The outcome of an attempt to connect. */
 export type Connection =
   | { readonly kind: 'connected' }
   | { readonly kind: 'refused' }
-  /** The name has no address; with the resolver's words. */
+  /** The host name does not resolve. `message` is the resolver's error. */
   | { readonly kind: 'unresolved'; readonly message: string }
 
-/** What validation asks of the machine it runs on. Nothing here changes anything. */
+/** What validation reads from the machine that it runs on. None of these calls changes anything. */
 export interface World {
   connect(host: string, port: number): Promise<Connection>
   localAddresses(): readonly string[]
-  /** What an agent says about itself at this URL; `null`: nobody answers in time. */
+  /** Returns the agent's status at this URL, or `null` if nothing answers in time. */
   agentStatus(url: string): Promise<string | null>
   kind(path: string): Promise<'file' | 'directory' | 'other' | 'missing'>
   isWritable(directory: string): Promise<boolean>
   isReadableByAll(path: string): Promise<boolean>
   entries(directory: string): Promise<readonly string[]>
-  /** `null`: there is no such file or it cannot be read. */
+  /** Returns `null` if the file is missing or unreadable. */
   read(path: string): Promise<string | null>
-  /** The path of an executable in `directory`, or in PATH where it is empty. */
+  /** Returns the path of an executable in `directory`, or in PATH if `directory` is empty. */
   findExecutable(name: string, directory: string): Promise<string | null>
   /** First line of `<program> --version`. */
   versionOf(program: string): Promise<string | null>
@@ -58,7 +58,7 @@ export const realWorld: World = {
     ),
   agentStatus: (url) =>
     new Promise((resolve) => {
-      // The name that it tells is compared with the file, nothing is sent: the certificate does not matter.
+      // The certificate is not verified, because no secret is sent and the answer is only compared with the file's names.
       const options = { timeout: LIMIT_MS, rejectUnauthorized: false, signal: AbortSignal.timeout(LIMIT_MS) }
       const call = url.startsWith('https:') ? https.get : http.get
       const request = call(url, options, (response) => {

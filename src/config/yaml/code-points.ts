@@ -1,4 +1,4 @@
-/** Order of two texts by their code points: how file names and keys are sorted wherever the result is seen outside. */
+/** Compares two texts by code points. File names and keys are sorted this way wherever a user can see the order. */
 export function compareCodePoints(a: string, b: string): number {
   const left = Array.from(a, (c) => c.codePointAt(0) ?? 0)
   const right = Array.from(b, (c) => c.codePointAt(0) ?? 0)

@@ -10,7 +10,7 @@ function read(text: string) {
   return textsIn(yaml.value, yaml)
 }
 
-test('names and secrets are the texts that Patroni reads; where another text is written, it is told', () => {
+test('names and secrets are read as Patroni reads them, and reported if that differs from how they are written', () => {
   const table: readonly (readonly [written: string, text: string | null, isAmbiguous: boolean])[] = [
     ['0123', '83', true],
     ['1_000', '1000', true],

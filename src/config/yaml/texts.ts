@@ -2,7 +2,7 @@ import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import type { YamlDocument } from './yaml.ts'
 
-/** Names and secrets, in whatever section: they are texts, also where they look like a number. */
+/** The values of these keys are names or secrets in any section. They are texts even if they look like numbers. */
 const TEXT_KEYS = new Set([
   'name',
   'scope',
@@ -23,14 +23,14 @@ const TEXT_KEYS = new Set([
 
 export interface Texts {
   readonly document: JsonObject
-  /** Where YAML reads another text than the one that is written: 83 for `0123`. */
+  /** The paths at which YAML reads something other than what is written, such as 83 for `0123`. */
   readonly ambiguous: readonly (readonly (string | number)[])[]
 }
 
 /**
- * Makes texts of names and secrets that YAML 1.1 takes for something else: `0123` is 83, `12:30` is 750, `1.10` is 1.1 and
- * `yes` is `True`. People who write a password do not mean that, so each such place is told. The reading stays, because
- * Patroni has made the roles of running clusters with it, and its members log in with it.
+ * Converts names and secrets to text where YAML 1.1 reads another type: `0123` is 83, `12:30` is 750, `1.10` is 1.1 and `yes` is `True`. A
+ * user who writes a password does not mean that, so each such place is reported. The value is kept as YAML reads it, because Patroni has
+ * created the roles of running clusters with it, and its members log in with it.
  */
 export function textsIn(document: JsonObject, { writtenAt }: Pick<YamlDocument, 'writtenAt'>): Texts {
   const ambiguous: (readonly (string | number)[])[] = []
@@ -45,7 +45,7 @@ export function textsIn(document: JsonObject, { writtenAt }: Pick<YamlDocument, 
     if ((writtenAt(path) ?? text) !== text) ambiguous.push(path)
     return text
   }
-  // What holds no such text stays the same object: aliases share it.
+  // An unchanged mapping stays the same object, because aliases share it.
   const readMapping = (mapping: JsonObject, path: readonly (string | number)[]): JsonObject => {
     const entries = Object.entries(mapping).map(([key, value]) => [key, read(value, [...path, key])] as const)
     return entries.some(([key, value]) => value !== mapping[key]) ? Object.fromEntries(entries) : mapping

@@ -2,8 +2,8 @@ import { isMap, isNode, parseDocument } from 'yaml'
 import { printYaml } from './yaml-print.ts'
 
 /**
- * Puts another list into a file that belongs to a person: everything else stays as it is written, comments included.
- * @returns `null` where the section does not have the key
+ * Replaces a list in the user's file, and leaves everything else as it is written, including comments.
+ * @returns `null` if the section does not have the key
  */
 export function withList(text: string, section: string, key: string, items: readonly string[]): string | null {
   const map = parseDocument(text).get(section, true)

@@ -91,7 +91,10 @@ test('our own reader reads back what the printer prints', () => {
   )
 })
 
-/** Key objects of fast-check have no prototype; JSON cannot tell infinities. */
+/**
+ * Returns the value as the reader gives it back. Mappings get the usual prototype, which those of fast-check lack, and unsafe integers
+ * become text.
+ */
 function roundTrip(value: Json): Json {
   if (Array.isArray(value)) return (value as readonly Json[]).map(roundTrip)
   if (typeof value !== 'object' || value === null)

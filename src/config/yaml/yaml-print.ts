@@ -5,7 +5,7 @@ import { scalarKind } from './yaml-scalars.ts'
 export interface YamlPrintOptions {
   /** Column after which long text is folded at the next single blank. */
   readonly width?: number
-  /** Keys in code-point order (as `show-config` prints them) or as they stand. */
+  /** Whether keys are sorted by code point, as `show-config` prints them, or keep their order. */
   readonly sortKeys?: boolean
 }
 
@@ -55,7 +55,7 @@ function itemLines(item: Json, indent: number, layout: Layout): string[] {
   return prefixed('- ', item, indent, layout)
 }
 
-/** `prefix` followed by the value on the same line: list items and the long form of keys. */
+/** Prints `prefix` and the value on the same line, as list items and the long form of keys need it. */
 function prefixed(prefix: string, value: Json, indent: number, layout: Layout): string[] {
   const inner = indent + 2
   if (!isCollection(value)) return [prefix + scalarText(value, inner, inner, layout)]
@@ -175,7 +175,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\u2029': '\\P',
 }
 
-/** Not folded: such text is rare, and one line of escapes is easier to read. */
+/** Double-quoted text is not folded, because it is rare and one line of escapes is easier to read. */
 function doubleQuoted(text: string): string {
   const escaped = text.replace(
     /["\\]|[^\x20-\x7e\xa0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10fffe}]|[\u2028\u2029]/gu,

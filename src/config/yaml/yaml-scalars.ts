@@ -22,7 +22,6 @@ const DATE =
 
 export type ScalarKind = 'null' | 'boolean' | 'integer' | 'float' | 'date' | 'text'
 
-/** Which type the plain text has. */
 export function scalarKind(text: string): ScalarKind {
   if (NULL.test(text)) return 'null'
   if (BOOLEAN.test(text)) return 'boolean'
@@ -33,8 +32,8 @@ export function scalarKind(text: string): ScalarKind {
 }
 
 /**
- * The value of plain text. A date keeps its text, so that it reaches PostgreSQL and JSON as it was written. An integer
- * that a double cannot hold becomes its decimal text: digits of a password or a transaction id must not change.
+ * Returns the value of a plain scalar. A date keeps its text, so that it reaches PostgreSQL and JSON as it was written. An integer that a
+ * double cannot hold becomes its decimal text, because the digits of a password or a transaction ID must not change.
  */
 export function resolveScalar(text: string): Json {
   switch (scalarKind(text)) {
@@ -52,7 +51,7 @@ export function resolveScalar(text: string): Json {
   }
 }
 
-/** @returns undefined for digits that are none (`0b_`) */
+/** Returns undefined for a literal without digits, such as `0b_`. */
 export function integerValue(text: string): number | string | undefined {
   const digits = text.replaceAll('_', '')
   const negative = digits.startsWith('-')

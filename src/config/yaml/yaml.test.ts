@@ -173,7 +173,7 @@ const STRUCTURES = [
   '--- a\n--- b',
 ]
 
-/** Asks the real PyYAML; a value comes back as [type, text] so that nothing is lost in JSON. */
+/** This script asks the real PyYAML. A value comes back with its type and as text, so that nothing is lost in JSON. */
 const ORACLE = `
 import sys, json, yaml, datetime
 def show(v):
@@ -197,7 +197,7 @@ function python(texts: readonly string[]): readonly Json[] | null {
   return run.status === 0 ? (JSON.parse(run.stdout) as Json[]) : null
 }
 
-/** Whether our value is what the oracle describes; dates and large integers are text with us. */
+/** Whether our value matches the oracle's. Our reader returns dates and large integers as text. */
 function agrees(ours: Json, oracle: Json): boolean {
   if (typeof oracle === 'object' && oracle !== null) {
     const { m, l } = oracle as { m?: readonly (readonly [string, Json])[]; l?: readonly Json[] }
@@ -227,7 +227,7 @@ function differences(texts: readonly string[], answers: readonly Json[]): string
   })
 }
 
-/** Ten times ten times ten …: a few hundred characters that stand for a tree of `10 ** levels` entries. */
+/** Builds an alias bomb: a few hundred characters that expand to a tree of `10 ** levels` entries. */
 function bomb(levels: number): string {
   const level = (i: number): string =>
     `a${i}: &a${i} [${Array(10)
@@ -236,7 +236,7 @@ function bomb(levels: number): string {
   return Array.from({ length: levels }, (_, i) => level(i)).join('\n')
 }
 
-test('1.1 what is too long, too deep, or grows too large by its aliases is refused in a sentence', () => {
+test('1.1 a document that is too long, too deep, or too large with its aliases is refused with a message', () => {
   const refused: readonly (readonly [string, RegExp])[] = [
     [`k: ${'['.repeat(200)}${']'.repeat(200)}`, /^it is nested deeper than 100 levels$/],
     [`k: ${'['.repeat(200_000)}`, /./],

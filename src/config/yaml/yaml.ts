@@ -16,28 +16,28 @@ import {
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { floatValue, integerValue, resolveScalar, scalarKind } from './yaml-scalars.ts'
 
-/** A step into a document: the key of a mapping or the index of a list. */
+/** A path into a document. Each step is the key of a mapping or the index of a list. */
 export type Path = readonly (string | number)[]
 
 /** A YAML document as plain data. Aliased parts are shared, so a small text never grows into a large tree. */
 export interface YamlDocument {
   readonly kind: 'document'
   readonly value: Json
-  /** Line (from 1) of the key or item at `path`, of its nearest parent where it has none; `null` for an empty document. */
+  /** Returns the line (from 1) of the key or item at `path`, or else that of its nearest parent. It is `null` for an empty document. */
   lineOf(path: Path): number | null
   /** The number, boolean or date at `path` as it was written, `0123` for 83; `null` for anything else. */
   writtenAt(path: Path): string | null
-  /** Keys that stand more than once in one mapping: all but the last have no effect. */
+  /** The keys that appear more than once in one mapping. All but the last occurrence have no effect. */
   readonly repeated: readonly RepeatedKey[]
 }
 
-/** The key, and the line of the one that has no effect. */
+/** A repeated key, with the line of an occurrence that has no effect. */
 export interface RepeatedKey {
   readonly key: string
   readonly line: number
 }
 
-/** Why a text is not YAML. The message never quotes the text: what stands there may be a password. */
+/** Why a text is not YAML. The message never quotes the text, which may contain a password. */
 export interface YamlError {
   readonly kind: 'error'
   readonly message: string
@@ -48,17 +48,17 @@ export interface YamlError {
 
 const UNPRINTABLE = /[^\t\n\r\x20-\x7e\x85\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u
 
-/** Text pasted from a web page has them: in the indentation, after a dash or after the colon of a key. */
+/** Matches a no-break space where text pasted from a web page has them: in the indentation, after a dash or after the colon of a key. */
 const FALSE_BLANK = /^[ -]*(?:\w[\w.-]*:)?[\u00a0\u2007\u202f]/m
 
-/** Nothing that people configure is longer; the agent renews no lease while it reads. */
+/** No real configuration is longer. The limit matters because the agent renews no lease while it parses. */
 const LENGTH_MAX = 2 ** 21
 /** The time to parse grows with the tokens, not with the characters. A line of a list has six, so 30,000 lines fit. */
 const TOKENS_MAX = 200_000
-/** Who walks a deeper document, here or in the library, runs out of stack. */
+/** A recursive walk of a deeper document, here or in the library, would overflow the stack. */
 const DEPTH_MAX = 100
 const TOO_DEEP = `it is nested deeper than ${DEPTH_MAX} levels`
-/** A small text with aliases of aliases becomes a large tree for everybody who compares or prints it. */
+/** A small text with aliases of aliases becomes a large tree for any code that compares or prints it. */
 const ENTRIES_MAX = 1_000_000
 const EXPANDED_LENGTH_MAX = 4 * LENGTH_MAX
 /** An alias shares its value, but a merge key copies it. */
@@ -118,7 +118,7 @@ export function parseYaml(source: string): YamlDocument | YamlError {
   }
 }
 
-/** Why the text is not worth parsing; `null`: it is. The lexer alone is quick, and stops at the limit. */
+/** Returns why the text is too large or too deep to parse, or `null`. The lexer alone is quick, and stops at the limit. */
 function tokenExcess(text: string): string | null {
   let count = 0
   let depth = 0
@@ -157,7 +157,7 @@ const TAG = 'tag:yaml.org,2002:'
 interface Size {
   readonly entries: number
   readonly depth: number
-  /** Characters of its keys and texts. */
+  /** The number of characters in its keys and texts. */
   readonly length: number
 }
 const leaf = (value: unknown): Size => ({ entries: 1, depth: 0, length: typeof value === 'string' ? value.length : 0 })
@@ -165,7 +165,7 @@ const leaf = (value: unknown): Size => ({ entries: 1, depth: 0, length: typeof v
 /** Turns the syntax tree into data, remembering where each key and item stood. */
 class Reader {
   readonly #anchors = new Map<string, Json>()
-  /** Where the entries of every mapping and list that was made stood. */
+  /** The position in the text of each entry, for every mapping and list that was built. */
   readonly #places = new WeakMap<object, Map<string | number, Place>>()
   readonly #sizes = new WeakMap<object, Size>()
   readonly repeated: { readonly key: string; readonly offset: number }[] = []
@@ -180,7 +180,7 @@ class Reader {
     return value
   }
 
-  /** Counts a list or mapping as whoever walks it will see it: with what its aliases stand for. */
+  /** Enforces the size limits on a list or mapping with its aliases expanded, which is how a walk of it will see it. */
   #measured<T extends object>(value: T, node: Node): T {
     const inner = Object.values(value).map(
       (one) => (typeof one === 'object' && one !== null && this.#sizes.get(one)) || leaf(one),
@@ -209,7 +209,7 @@ class Reader {
     return value
   }
 
-  /** Of the nearest parent where there is no such entry; that one has no text of its own. */
+  /** If there is no entry at `path`, this returns the place of its nearest parent, with `written` set to `null`. */
   placeOf(root: Json, path: Path, top: number): Place {
     let place: Place = { offset: top, written: null }
     let value: Json | undefined = root
@@ -278,7 +278,7 @@ interface Entry {
   readonly place: Place
 }
 
-/** Where an entry stands in the text, and how its value is written if it is plain and no text. */
+/** The offset of an entry in the text. `written` is the spelling of its value, if that is a plain scalar and no text. */
 interface Place {
   readonly offset: number
   readonly written: string | null
@@ -336,7 +336,7 @@ function readScalar(node: Scalar): Json {
   }
 }
 
-/** Where the text begins whose closing quote is missing: the place to look at, not the end of the file. */
+/** Returns where the text with the missing closing quote begins. The user has to look there, not at the end of the file. */
 function lastScalarBefore(parsed: Document, offset: number): number {
   let start = 0
   visit(parsed, {
@@ -348,7 +348,7 @@ function lastScalarBefore(parsed: Document, offset: number): number {
   return start
 }
 
-/** The library's messages quote the source in a few places; those parts are left out. */
+/** Removes the parts of the library's messages that quote the source. */
 function withoutQuotations(code: string, message: string): string {
   if (code === 'MULTIPLE_DOCS') return 'expected a single document'
   if (code === 'TAG_RESOLVE_FAILED') return 'an explicit tag (!name) is not valid; text that begins with ! needs quotes'
@@ -357,7 +357,7 @@ function withoutQuotations(code: string, message: string): string {
   return message.replace(/: (?:"|[&*!]).*$/s, '').replace(/(extra characters|escape sequence).*$/s, '$1')
 }
 
-/** Dotted keys whose blocks enclose `line`, found by indentation: the text has no syntax tree where it is broken. */
+/** Returns the dotted keys whose blocks enclose `line`. It goes by indentation, because a broken text has no syntax tree. */
 function enclosingKeys(text: string, line: number): string {
   const keys: string[] = []
   let limit = Number.POSITIVE_INFINITY
