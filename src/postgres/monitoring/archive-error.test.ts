@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { until } from '../../../test/support/real.ts'
+import { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { archivingProblem } from '../../cluster/wal/archiving.ts'
 import { pgBackRestCall, tryArchive, walGCall } from '../../pg-tools/archive-trial.ts'
 import { ArchiveError, archiveErrorIn } from './archive-error.ts'
 
@@ -58,6 +60,47 @@ test('without a log to read, a trial runs at most once a minute, and its error h
   }
   assert.equal(trials, 1)
   await shows('II at line 3:***', 120_000)
+})
+
+test('a long error keeps its cause, at its end or before the hints', () => {
+  const path = `/mnt/${'backups/'.repeat(12)}wal_005/000000010000000000000003.lz4.tmp`
+  const published = (printed: string): string => {
+    const file = '000000010000000000000003.00000028.backup'
+    const archiving = {
+      state: 'failing',
+      file,
+      lastArchivedMs: null,
+      sinceMs: 0,
+      waitingFiles: 1,
+      waitingBytes: 1,
+    } as const
+    const problems = new MemberProblems()
+    problems.report('archive_fails', archivingProblem(archiving, archiveErrorIn(`${printed}\n${FAILED}`)))
+    return problems.list[0]?.text ?? ''
+  }
+  assert.match(
+    published(`ERROR: cannot upload ${path}: open ${path}: permission denied`),
+    /ERROR: cannot .*permission denied$/,
+  )
+  const hints = '\nHINT: has a stanza-create been performed?'.repeat(6)
+  assert.match(
+    published(`ERROR: [103]: unable to open '${path}': [13] Permission denied${hints}`),
+    /\[13\] Permission denied/,
+  )
+})
+
+test('an error that differs only in a random file name is no new problem', async () => {
+  const printed = ['open tmp.3fa9c1de: denied', 'open tmp.b07e44aa: denied', 'open tmp.b07e44aa: disk full']
+  const errors = new ArchiveError(async () => printed.shift() ?? null)
+  const shown = new Set<string | null>()
+  let atMs = 0
+  await until('the third error is shown', 30_000, async () => {
+    atMs += 60_000
+    const error = errors.of('A', '/nonexistent', atMs as Instant)
+    shown.add(error)
+    return error?.endsWith('disk full') === true
+  })
+  assert.deepEqual([...shown], [null, 'open tmp.3fa9c1de: denied', 'open tmp.b07e44aa: disk full'])
 })
 
 test('only a plain call of pgBackRest is tried', () => {

@@ -7,7 +7,8 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { readText } from '../files.ts'
 
 const TAIL_BYTES = 256 * 1024
-const ERROR_MAX = 280
+/** What is left of the 300 characters of a problem, after the words that introduce the error. */
+const ERROR_MAX = 210
 const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
 /** PostgreSQL inherits it. It can be read back only if it is a regular file, so not from journald or a container runtime. */
 const OWN_STDERR = '/proc/self/fd/2'
@@ -31,7 +32,19 @@ function withoutSecrets(error: string): string | null {
   const open = error
     .replace(/((?:pass|secret|token|signature|credential|authorization|key|at line \d)[\w-]*\s*[=:]).*/i, '$1***')
     .replace(/:\/\/[^/@\s]*@/g, '://***@')
-  return inOneLine(open.trim(), ERROR_MAX) || null
+  return inOneLine(shortened(open.trim()), ERROR_MAX) || null
+}
+
+/** The cause is at the end, after long paths. pgBackRest adds hints and a last line to it. */
+function shortened(error: string): string {
+  if (error.length <= ERROR_MAX) return error
+  const bare = error.replace(/ (?:HINT|INFO): .*/, '')
+  return bare.length <= ERROR_MAX ? bare : `${bare.slice(0, ERROR_MAX / 2)}…${bare.slice(1 - ERROR_MAX / 2)}`
+}
+
+/** With a new timestamp, process ID or temporary name, each attempt would be a new problem in the DCS and in the journal. */
+function withoutNumbers(error: string): string {
+  return error.replace(/[\da-f]+/gi, '')
 }
 
 /** Reads the error of a failing `archive_command` from the server log, or else gets it from a trial, beside the cycle. */
@@ -53,8 +66,7 @@ export class ArchiveError {
     this.#isReading = true
     this.#readAt = now
     void this.#find(file, dataDir, now).then((error) => {
-      // With a new timestamp or process ID, each attempt would be a new problem in the DCS and in the journal.
-      const isNews = error !== null && error.replace(/\d+/g, '') !== known?.replace(/\d+/g, '')
+      const isNews = error !== null && (known === null || withoutNumbers(error) !== withoutNumbers(known))
       this.#last = { file, error: isNews ? error : known }
       this.#isReading = false
     })
