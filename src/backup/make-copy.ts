@@ -29,6 +29,8 @@ export type CopyOutcome =
   /** The server runs. `lastCommit`: of the newest transaction in it, as PostgreSQL prints it; `null`: none was replayed. */
   { readonly kind: 'made'; readonly lastCommit: string | null } | { readonly kind: 'failed'; readonly reason: string }
 
+export const NOT_AS_ROOT = 'PostgreSQL does not run as root: run this as the user of the server (sudo -u postgres ...)'
+
 const LAST_COMMIT = 'SELECT pg_catalog.pg_last_xact_replay_timestamp()'
 /** The longest path that a socket may have, less the name that PostgreSQL gives it. */
 const SOCKET_FOLDER_MAX = 90
@@ -38,8 +40,7 @@ export async function copyPlaceObstacle(
   { dataDir, socketDir, binDir, listen, port }: CopyPlace,
   backup: Backup,
 ): Promise<string | null> {
-  if (process.geteuid?.() === 0)
-    return 'PostgreSQL does not run as root: run this as the user of the server (sudo -u postgres ...)'
+  if (process.geteuid?.() === 0) return NOT_AS_ROOT
   for (const path of [dataDir, tablespacesOf(dataDir)]) {
     const names = await readdir(path).catch((error: NodeJS.ErrnoException) =>
       error.code === 'ENOENT' ? [] : error.message,

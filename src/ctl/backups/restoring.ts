@@ -3,7 +3,7 @@ import { backupForPoint, pointText, type RecoveryPoint, timelineLeftBefore } fro
 import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
 import { backupFor, databaseFor, parseMoment } from '../../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../../backup/core/timelines.ts'
-import { followedTimeline } from '../../backup/make-copy.ts'
+import { followedTimeline, NOT_AS_ROOT } from '../../backup/make-copy.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../../backup/tools/port.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
@@ -91,7 +91,11 @@ export async function findOrigin(
   )
   const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
   const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
-  if (read.kind === 'unknown') throw new CtlError(`The repository cannot be read from this host: ${read.reason}${hint}`)
+  if (read.kind === 'unknown') {
+    // pgBackRest refuses root from 2.59 on, and PostgreSQL would do so next.
+    const advice = process.geteuid?.() === 0 ? `\n${NOT_AS_ROOT}` : hint
+    throw new CtlError(`The repository cannot be read from this host: ${read.reason}${advice}`)
+  }
   const [own, found] = [group?.view.initialize, read.repository.database?.systemIdentifier]
   const isForeign = Boolean(own && found && own !== found)
   if (isForeign && given.stanza === null && given.tool === null)

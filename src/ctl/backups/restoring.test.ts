@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { ORDERS, testWorld } from '../testing/world.ts'
+
+test('root is told to become the user of the server where the backup tool refuses root', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'restoring-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const command = join(folder, 'pgbackrest')
+  writeFileSync(command, '#!/bin/sh\necho "ERROR: must not be run as root" >&2\nexit 1\n', { mode: 0o755 })
+  const saidTo = async (uid: number): Promise<string> => {
+    t.mock.method(process as { geteuid(): number }, 'geteuid', () => uid)
+    const world = testWorld({ orders: { ...ORDERS, config: { backup: { tool: 'pgbackrest', command } } } })
+    return (await world.run('clone', 'orders', '--into', join(folder, 'copy'))).err
+  }
+  assert.match(await saidTo(0), /must not be run as root[^]*sudo -u postgres/)
+  assert.match(await saidTo(1000), /^Error: The repository cannot be read from this host: .*must not be run as root\n$/)
+})
