@@ -189,3 +189,22 @@ test('a repeated run does not end a pause that began after the restore had resum
   assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
   assert.match(err, /paused, and not by the earlier restore/)
 })
+
+test('restore refuses a backup of PostgreSQL 11 before it asks a member for anything', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'matriarch-restore-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const command = join(folder, 'pgbackrest')
+  const database = { id: 1, 'repo-key': 1 }
+  const stanza = {
+    name: 'orders',
+    status: { code: 0 },
+    db: [{ ...database, version: '11', 'system-id': 7 }],
+    archive: [],
+    backup: [{ label: '20300428-020000F', type: 'full', database, timestamp: { start: 1903572000, stop: 1903572600 } }],
+  }
+  writeFileSync(command, `#!/bin/sh\necho '${JSON.stringify([stanza])}'\n`, { mode: 0o755 })
+  const { world } = onLeader(t, { initialize: '7', config: { backup: { tool: 'pgbackrest', command } } })
+  const { code, err } = await world.run(...RESTORE)
+  assert.match(err, /The backup is of PostgreSQL 11, and Matriarch needs PostgreSQL 12 or later/)
+  assert.deepEqual([code, world.sent, world.written], [1, [], []])
+})
