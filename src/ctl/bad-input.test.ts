@@ -5,7 +5,7 @@ import { answered, ORDERS, type TestWorld, testWorld } from './testing/world.ts'
 
 process.env['TZ'] = 'UTC'
 
-/** A command line of every command that works in a healthy cluster. */
+/** For every command, arguments that work in a healthy cluster. */
 const RIGHT: Readonly<Record<string, readonly string[]>> = {
   'admit-site': ['west1=192.0.2.21'],
   backups: ['orders'],
@@ -44,9 +44,9 @@ const RIGHT: Readonly<Record<string, readonly string[]>> = {
   version: ['orders'],
   why: ['orders'],
 }
-/** These ask no store for the cluster, can do without, or first need a member's own files. */
+/** These commands do not read the cluster from the DCS, can do without it, or first need a member's own files. */
 const WITHOUT_STORE = ['certificates', 'completion', 'dashboard', 'doctor', 'member', 'raft', 'recover', 'status']
-/** Of `status` and `doctor`, whose exit code is their answer. */
+/** The exit code with which `status` and `doctor` answer "unknown". */
 const NOT_KNOWN = 3
 
 /** These take any number of names. */
@@ -58,7 +58,7 @@ interface Outcome {
   readonly err: string
 }
 
-/** Neither a stack trace nor the inside of a value reaches an operator. */
+/** Asserts that the output has no stack trace and no raw JavaScript value. */
 function assertTidy({ out, err }: Outcome, title: string): void {
   assert.doesNotMatch(`${out}${err}`, /^\s+at |\[object |undefined|node:internal/m, title)
 }
@@ -95,7 +95,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
     })
 
   if (!WITHOUT_STORE.includes(command))
-    test(`1.2 ${command}: a store that does not answer is named, in one line`, async () => {
+    test(`1.2 ${command}: a DCS that does not answer is named in one line`, async () => {
       const { code, err } = await run([command, ...args], (world) => {
         world.storeAnswers = 'unknown'
       })
@@ -104,7 +104,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
       assert.deepEqual([code, err], [1, line])
     })
 
-  test(`1.2 ${command}: members that can not be reached, or refuse, are told in a line each`, async () => {
+  test(`1.2 ${command}: each member that is unreachable or refuses is reported in one line`, async () => {
     const ways = [
       () => ({ kind: 'not sent', reason: 'https://10.20.0.11:8008: connect ECONNREFUSED' }) as const,
       () => ({ kind: 'not sent', reason: 'https://10.20.0.11:8008: self-signed certificate' }) as const,
@@ -131,7 +131,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
 const ONLY_REST = ['reload', 'restart', 'reinit', 'version', 'why', 'demote-cluster']
 
 for (const command of ONLY_REST)
-  test(`2.6 ${command}: what to do about a certificate, a password or a port that is wrong`, async () => {
+  test(`2.6 ${command}: a wrong certificate, password or port is reported with its remedy`, async () => {
     const told = async (answer: TestWorld['answer']): Promise<string> => {
       const { out, err } = await run([command, ...(RIGHT[command] ?? [])], (world) => {
         world.answer = answer
@@ -164,7 +164,7 @@ const DATES = [
 
 for (const command of ['switchover', 'restart'])
   for (const date of DATES)
-    test(`6 ${command} --scheduled '${date}': refused in one line before anything is asked of a member`, async () => {
+    test(`6 ${command} --scheduled '${date}' is refused in one line before any request to a member`, async () => {
       const world = testWorld({ orders: ORDERS })
       const outcome = await world.run(command, 'orders', '--force', '--scheduled', date)
       if (date === '') return
@@ -203,7 +203,7 @@ test('7 members that do not exist are named', async () => {
   }
 })
 
-test('an error names the configuration file that the tool found only where that file may be the cause', async () => {
+test('an error names the configuration file that the tool found only if that file may be the cause', async () => {
   const namesFile = async (storeAnswers: 'done' | 'unknown', ...argv: string[]): Promise<boolean> => {
     const world = testWorld({ orders: ORDERS })
     world.env = {}

@@ -11,7 +11,7 @@ const paused = (keys: Keys, ...names: string[]): Keys => ({
   ),
 })
 
-test('8.9 pause asks the leader first, then whoever answers', async () => {
+test('8.9 pause asks the leader first, and then the other members', async () => {
   const world = testWorld({ orders: { ...ORDERS, leader: 'db2' } })
   world.answer = ({ url }) =>
     url.includes('10.20.0.12') ? { kind: 'unknown', reason: 'timed out' } : answered(200, '{}')
@@ -27,7 +27,7 @@ test('8.9 pause asks the leader first, then whoever answers', async () => {
   )
 })
 
-test('8.9 resume: states, refusals, nobody there', async () => {
+test('8.9 pause and resume report a wrong state, a refusal and unreachable members', async () => {
   const world = testWorld({ orders: ORDERS })
   assert.deepEqual((await world.run('resume')).err, 'Error: Cluster is not paused\n')
   assert.match((await world.run('pause')).err, /\nError: Can not find accessible cluster member\n$/)
@@ -50,7 +50,7 @@ test('a pause that only the members remember is shown, and can be ended', async 
   assert.equal((await world.run('resume')).out, 'Success: cluster management is resumed\n')
 })
 
-/** As ORDERS, paused, every member of that version. */
+/** Returns the keys of ORDERS in a pause, with every member at that agent version. */
 const pausedWith = (version: string, { leader }: { readonly leader: string | null }): Keys => {
   const { leader: _db1, ...rest } = ORDERS
   const members = ['db1', 'db2', 'db3'].map((name) => {
@@ -76,7 +76,7 @@ test('resume warns of a restore by hand that has not finished', async () => {
   assert.match((await world.run('resume')).err, /db2 is still in a recovery.*becomes its standby.*second primary/)
 })
 
-test('8.9 resume: asks the leader first; one that is silent among members of Patroni is a question', async () => {
+test('8.9 resume asks for confirmation if the leader is silent and Patroni runs other members', async () => {
   const world = testWorld({ orders: pausedWith('4.1.4', { leader: 'db1' }) })
   world.answer = () => answered(200, '{}')
   assert.equal((await world.run('resume')).err, '')
@@ -100,7 +100,7 @@ test('8.9 resume: asks the leader first; one that is silent among members of Pat
   assert.match((await world.run('resume')).out, /Success: cluster management is resumed\n$/)
 })
 
-test('8.9 resume: members that we run ask the server themselves, so a silent leader is only told', async () => {
+test('8.9 resume only warns about a missing leader if Matriarch runs all members, because they check the server themselves', async () => {
   const world = testWorld({ orders: pausedWith('5.0.0', { leader: null }) })
   world.answer = () => answered(200, '{}')
   const { out, err } = await world.run('resume')
@@ -126,19 +126,19 @@ Success: cluster management is paused
   )
 })
 
-test('8.9 pause --wait names members that wrote their key and still do not say so; silent ones on standard error', async () => {
+test('8.9 pause --wait names members whose new key lacks the pause, and lists silent ones on standard error', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(200, '{}')
   const silent = await world.run('pause', '--wait')
   assert.match(silent.out, /Success: cluster management is paused\n$/)
   assert.match(silent.err, /No word yet from db1, db2, db3\n$/)
-  // Versions follow the order of keys: one key more in front gives every other a new version.
+  // The fake DCS numbers versions in the order of the keys, so one more key in front gives all others a new version.
   world.onWait = () => world.clusters.set('orders', { history: [], ...paused(ORDERS, 'db1', 'db3') })
   const { out } = await world.run('pause', '--wait')
   assert.match(out, /\ndb2 members didn't recognized pause state after 10 seconds\n$/)
 })
 
-test('10 history in its forms', async () => {
+test('10 history prints a table, JSON, TSV and YAML', async () => {
   const history = [
     [1, 31457912, 'no recovery target specified'],
     [2, 58721416, 'no recovery target specified', '2030-03-02T08:15:30.125527+00:00', 'db2'],
@@ -168,7 +168,7 @@ test('10 history in its forms', async () => {
   assert.equal((await world.run('history', '-f', 'yaml')).out, '[]\n\n')
 })
 
-test('10 show-config', async () => {
+test('10 show-config prints the configuration as sorted YAML', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   assert.equal(
     (await world.run('show-config')).out,
@@ -188,7 +188,7 @@ ttl: 30
   assert.deepEqual(await world.run('show-config', 'x'), { code: 0, out: '', err: '' })
 })
 
-test('8.16 remove asks three times', async () => {
+test('8.16 remove asks for three confirmations', async () => {
   const world = testWorld({ orders: ORDERS })
   world.input = ['orders', 'Yes I am aware', 'db1']
   const { code, out } = await world.run('remove', 'orders')
@@ -244,7 +244,7 @@ test('10 demote-cluster follows the demotion to its end', async () => {
   ])
 })
 
-test('8.15 demote-cluster and promote-cluster refuse what makes no sense', async () => {
+test('8.15 demote-cluster and promote-cluster refuse a missing source, a missing leader and an unchanged role', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   const err = async (...argv: string[]) => (await world.run(...argv)).err
   const nothing = 'Error: At least --host, --port or --restore-command should be specified\n'

@@ -11,7 +11,7 @@ const USAGE_ERRORS: readonly (readonly [readonly string[], string])[] = [
   [['list', '--foo'], 'No such option: --foo'],
   [['list', '--foo=1'], 'No such option: --foo'],
   [['list', '-ex'], 'No such option: -x'],
-  // Global options stand before the command.
+  // Global options must come before the command.
   [['list', '-c', 'x'], 'No such option: -c'],
   [['pause', '--wai'], 'No such option: --wai'],
   [['pause', '--wait=yes'], "Option '--wait' does not take a value."],
@@ -68,7 +68,7 @@ test('1.1 the configuration is read before the arguments of the command', async 
   assert.equal((await world.run('version')).code, 0)
 })
 
-test('1.1 help needs no configuration; no command at all is help', async () => {
+test('1.1 help needs no configuration, and is printed if no command is given', async () => {
   const { code, out } = await testWorld({}).run('-c', '/missing', '--help')
   assert.equal(code, 0)
   assert.match(out, /^Usage: patronictl \[OPTIONS\] COMMAND \[ARGS\]\.\.\.\n/)
@@ -82,7 +82,7 @@ test('1.1 help needs no configuration; no command at all is help', async () => {
   assert.match(help, /\n {2}--leader, --primary TEXT +Switch over only if this member is the leader\n/)
 })
 
-test('1.1 options and names in any order, joined, repeated, after --', async () => {
+test('1.1 options and names may come in any order, be joined or repeated, or follow --', async () => {
   const world = testWorld({ orders: ORDERS, '-x': ORDERS })
   const json = async (...argv: string[]) => (await world.run('list', ...argv)).out
   const expected = await json('--format', 'json', 'orders')

@@ -12,7 +12,7 @@ type Shell = (typeof SHELLS)[number]
 let folder = ''
 const scriptOf = (shell: Shell): string => join(folder, `completion.${shell}`)
 
-/** Scripts of the real command; the program they ask for names is a stand-in that shows how it was asked. */
+/** The scripts are the real ones. The program that they ask for names is a stand-in that records how it was called. */
 before(async () => {
   folder = mkdtempSync(join(tmpdir(), 'matriarch-completion-'))
   for (const shell of SHELLS) writeFileSync(scriptOf(shell), (await testWorld({}).run('completion', shell)).out)
@@ -30,7 +30,7 @@ after(() => rmSync(folder, { recursive: true }))
 
 const isThere = (shell: Shell): boolean => spawnSync(shell, ['-c', 'true']).status === 0
 
-/** What the real shell offers at the end of a line. */
+/** Returns the completions that the real shell offers at the end of a line. */
 function offered(shell: Shell, line: string): readonly string[] {
   const env = { ...process.env, PATH: `${folder}:${process.env['PATH']}`, HOME: folder, TERM: 'dumb' }
   const run = (code: string): string =>
@@ -56,7 +56,7 @@ function offered(shell: Shell, line: string): readonly string[] {
 
 const QUIETLY: Readonly<Record<Shell, readonly string[]>> = { bash: ['--norc'], zsh: ['-f'], fish: ['--no-config'] }
 
-/** zsh completes only at a terminal: another zsh gets one, and writes down what it would add. */
+/** zsh completes only at a terminal, so a second zsh runs in a pseudo-terminal and records what it would add. */
 const ZSH_DRIVER = (script: string, line: string): string => `
 zmodload zsh/zpty
 cat > ${script}.inner <<'END'
@@ -103,11 +103,11 @@ for (const shell of SHELLS)
       return
     }
     for (const [title, line, expected] of CASES) assert.deepEqual([...offered(shell, line)].sort(), expected, title)
-    // Neither an unknown place of a member nor one too many asks for anything.
+    // A command that takes no member names offers none.
     assert.deepEqual(offered(shell, 'patronictl list orders db'), [])
   })
 
-test('1.1 the names that scripts ask for come from the configuration and from the store', async () => {
+test('1.1 the completed names come from the configuration and from the DCS', async () => {
   const world = testWorld({ orders: ORDERS })
   assert.equal((await world.run('completion', 'bash', '--names', 'clusters')).out, 'orders\n')
   const members = ['completion', 'bash', '--names', 'members']

@@ -1,6 +1,6 @@
 export interface CompletedOption {
   readonly names: readonly string[]
-  /** `null`: a flag. `[a|b]`: one of these words. */
+  /** `null` for a flag. `[a|b]` means one of these words. */
   readonly metavar: string | null
   readonly help: string
 }
@@ -32,8 +32,8 @@ const GLOBAL_WITH_VALUE = ['-c', '--config-file', '-d', '--dcs', '--dcs-url', '-
 const MEMBER_OPTIONS = ['--candidate', '--leader', '--primary', '--member', '-m']
 
 /**
- * The script by which a shell completes commands, options, their words, and names of clusters and members. Names are asked
- * of the program itself: `completion SHELL --names members`.
+ * Returns the script by which a shell completes commands, options, their values, and names of clusters and members. The script gets the
+ * names from the program itself, with `completion SHELL --names members`.
  */
 export function completionScript(
   shell: 'bash' | 'zsh' | 'fish',
@@ -191,7 +191,7 @@ function valued(options: readonly CompletedOption[]): readonly string[] {
   return options.flatMap(({ names, metavar }) => (metavar === null ? [] : names))
 }
 
-/** What fish offers for the value of an option; `null`: it has none. */
+/** Returns what fish offers for the value of an option, or `null` for a flag. */
 function valueOf({ names, metavar }: CompletedOption, members: string): string | null {
   if (metavar === null) return null
   return names.some((name) => MEMBER_OPTIONS.includes(name)) ? members : wordsOf(metavar).join(' ')

@@ -52,12 +52,12 @@ function address(): string {
 const encoded = (text: string): string => Buffer.from(text).toString('base64')
 const decoded = (text: string): string => Buffer.from(text, 'base64').toString()
 
-/** The store as somebody else writes and reads it. */
+/** Direct access to etcd, as another client has it. */
 const etcd = {
   put: async (key: string, value: string): Promise<void> => {
     await call('/v3/kv/put', { key: encoded(key), value: encoded(value) })
   },
-  /** Keys below a prefix, without it. */
+  /** Returns the keys below a prefix, without the prefix. */
   list: async (prefix: string): Promise<Readonly<Record<string, string>>> => {
     const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
     const { kvs = [] } = await call('/v3/kv/range', { key: encoded(prefix), range_end: encoded(end) })
@@ -147,13 +147,13 @@ test('an interactive switchover takes its answers from a pipe and calls the lead
   assert.match(headers['user-agent'] ?? '', /^Patroni\//)
 })
 
-test('a POST without a body says so', async () => {
+test('a POST without a body has Content-Length 0', async () => {
   answer = { status: 202, body: 'reload scheduled' }
   await ctl(['reload', 'orders', 'db1', '--force'])
   assert.equal(calls[0]?.headers['content-length'], '0')
 })
 
-test('the end of input aborts; so does Ctrl-C, on a line of its own', async () => {
+test('the end of input aborts a prompt, and Ctrl-C does so on a line of its own', async () => {
   const ended = await ctl(['switchover'], '\n')
   assert.deepEqual([ended.code, ended.err], [1, 'Aborted!\n'])
   const child = start(['switchover'])
@@ -166,7 +166,7 @@ test('the end of input aborts; so does Ctrl-C, on a line of its own', async () =
   assert.deepEqual([code, err], [1, '\nAborted!\n'])
 })
 
-test('edit-config writes what the editor leaves, on condition that nobody was faster', async () => {
+test('edit-config writes what the editor leaves, unless the configuration has changed meanwhile', async () => {
   const editor = join(folder, 'my editor')
   writeFileSync(editor, '#!/bin/sh\nsed -i "s/^ttl: .*/ttl: 20/" "$1"\n')
   chmodSync(editor, 0o755)
@@ -191,7 +191,7 @@ test('edit-config writes what the editor leaves, on condition that nobody was fa
   assert.equal((await etcd.list('/service/orders/'))['config'], '{"ttl":50}')
 })
 
-test('Ctrl-C while the editor is open is for the editor', async () => {
+test('Ctrl-C is left to the editor while it is open', async () => {
   const flag = join(folder, 'open')
   const child = start(['edit-config'], {
     EDITOR: `sh -c 'touch ${flag}; while [ -e ${flag} ]; do sleep 0.05; done' sh`,
@@ -204,7 +204,7 @@ test('Ctrl-C while the editor is open is for the editor', async () => {
   assert.deepEqual([code, out], [0, 'Not changed\n'])
 })
 
-test('a leader that refuses connections: the failover key is written', async () => {
+test('if the leader refuses connections, switchover writes the failover key', async () => {
   await etcd.put('/service/orders/members/db1', '{"api_url":"http://127.0.0.1:1/patroni","state":"running"}')
   const { code, out, err } = await ctl(['switchover', '--force', '--candidate', 'db3'])
   assert.equal(code, 0)
@@ -233,7 +233,7 @@ test('remove removes the tree of this cluster alone', async () => {
   assert.deepEqual(await etcd.list('/service/orders2/'), { leader: 'x' })
 })
 
-test('--dcs-url finds the store without any configuration, and problems with it are one line', async () => {
+test('--dcs-url finds the DCS without any configuration, and a missing DCS is a short error', async () => {
   const env = { PATRONI_ETCD3_HOST: undefined, PATRONI_SCOPE: undefined }
   const found = await ctl(['-d', `etcd3://${address()}`, 'dsn', 'orders'], '', env)
   assert.equal(found.out, 'host=10.20.0.11 port=5432\n')
@@ -245,7 +245,7 @@ test('--dcs-url finds the store without any configuration, and problems with it 
   )
 })
 
-test('somebody who stops reading ends the tool quietly', async () => {
+test('the tool ends quietly when the reader of its output goes away', async () => {
   const child = start(['list', '-w', '0.05'])
   const result = finished(child)
   child.stdout.destroy()

@@ -10,9 +10,9 @@ const POLL_MS = 1000
 const SILENCE_LIMIT_MS = 300_000
 
 /**
- * Shows the progress of the backup or test restore that a member has accepted, until it ends. The member sets its deadline.
- * @param ask gives `GET /backups` of that member, or why there is no answer
- * @throws {CtlError} unless it succeeded
+ * Shows the progress of the backup or test restore that a member has accepted, until it ends. The member enforces the deadline.
+ * @param ask returns that member's answer to `GET /backups`, or why there is none
+ * @throws {CtlError} unless the work succeeded
  */
 export async function awaitBackup(
   session: Session,

@@ -27,7 +27,7 @@ const REPORT: JsonObject = {
   ],
 }
 
-test('backups shows what there is, what is due, what can be restored, and what went wrong', async () => {
+test('backups shows the existing and the due backups, what can be restored, and the last failure', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(200, JSON.stringify(REPORT))
   const { code, out } = await world.run('backups')
@@ -51,7 +51,7 @@ test('backups lists those from before a major upgrade apart, with their version'
   )
 })
 
-test('backups orders a backup from the leader, a test restore from a replica, and tells why nothing is known', async () => {
+test('backups requests a backup from the leader and a test restore from a replica, and says why no member reports any', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ method }) =>
     method === 'POST' ? answered(202, 'it has begun') : answered(404, 'no section backup')
@@ -71,7 +71,7 @@ test('backups says that a standby cluster takes none, although it has the sectio
     assert.match((await world.run('backups', ...words)).err, /^Error: orders is a standby cluster, whose agents/)
 })
 
-test('backups --wait prints progress lines into a pipe, and ends as the backup does', async () => {
+test('backups --wait prints progress lines into a pipe, and succeeds or fails with the backup', async () => {
   const world = testWorld({ orders: ORDERS })
   const progress = { step: 'pgbackrest', done_bytes: 1e9, total_bytes: 4e9, bytes_per_second: 1e8 }
   const running = { work: 'full', since: '2030-05-01T10:14:00Z', progress }

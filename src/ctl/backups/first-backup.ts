@@ -12,13 +12,16 @@ import { ProgressDisplay } from '../term/progress-display.ts'
 import { awaitBackup } from './backup-wait.ts'
 
 const POLL_MS = 2000
-/** For a member that neither works nor takes the order. Work that is under way has the member's own deadline. */
+/** The limit for a member that neither works nor accepts the request. Running work has the member's own deadline. */
 const IDLE_LIMIT_MS = 180_000
 
 type Work = 'full' | 'test'
 type Find = (backups: readonly JsonObject[]) => JsonObject | undefined
 
-/** The agents do both unasked, so each is ordered only if it is neither done nor under way. @returns the label of a tested backup */
+/**
+ * Waits for a full backup and its restore test, and returns the backup's label. The agents do both by themselves, so each is requested only
+ * if it is neither done nor under way.
+ */
 export async function firstBackup(session: Session, cluster: string): Promise<string> {
   const { terminal } = session
   terminal.write('Waiting for a full backup\n')
@@ -49,7 +52,7 @@ async function obtain(session: Session, cluster: string, work: Work | 'nothing',
       if (found) return found
       idleLooks = running === null ? idleLooks + 1 : 0
       let reason = typeof report === 'string' ? report : 'the repository does not list the result'
-      // At the first look the member may be about to begin by itself.
+      // One idle poll is not enough, because the member may be about to begin by itself.
       if (target && idleLooks > 1 && !isDone && work !== 'nothing') {
         display.clear()
         const refusal = await order(session, target, work)
@@ -69,7 +72,7 @@ async function obtain(session: Session, cluster: string, work: Work | 'nothing',
   }
 }
 
-/** As the agents choose: the leader takes backups, and the first replica by name tests them. */
+/** Picks the member as the agents do. The leader takes backups, and the first running replica by name tests them. */
 async function worker(session: Session, cluster: string, work: Work | 'nothing'): Promise<Target | undefined> {
   const members = allTargets(await readSnapshot(session, cluster, null))
   const leader = members.find(({ name, group }) => name === lockOwner(group.view))
@@ -86,7 +89,7 @@ async function reportOf(session: Session, target: Target): Promise<JsonObject | 
     : `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
 }
 
-/** @returns why the member does not begin; `null`: it has finished. @throws {CtlError} when the work fails */
+/** Requests the work and waits for it. Returns the member's refusal, or `null` when the work is done. Throws a CtlError if the work fails. */
 async function order(session: Session, target: Target, work: Work): Promise<string | null> {
   const answer = await callMember(session, target, {
     method: 'POST',

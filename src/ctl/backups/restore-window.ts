@@ -20,18 +20,18 @@ interface Wanted {
   readonly tool: BackupTool
   readonly repository: Repository
   readonly histories: Histories
-  /** `null`: as new as possible. */
+  /** The recovery target time, or `null` for the end of the archive. */
   readonly atMs: number | null
   readonly followed: Timeline
-  /** The timeline that the restore has to arrive at to be complete; `null`: the followed one. */
+  /** The timeline that a complete restore has to reach. If it is `null`, that is the followed timeline. */
   readonly present: Timeline | null
   readonly host: ReadingHost
 }
 
 export interface Reach {
-  /** Those to choose from. */
+  /** The backups from which the restore may start. */
   readonly backups: readonly Backup[]
-  /** Why a copy that is as new as possible lacks later commits; `null`: nothing is known to be missing. */
+  /** Why a restore to the end of the archive lacks later commits, or `null` if none is known to be missing. */
   readonly shortfall: string | null
 }
 
@@ -67,7 +67,7 @@ export async function reachOf(session: Session, wanted: Wanted): Promise<Reach> 
   const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
   const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
   if (atMs === null) return { backups, shortfall: why }
-  // Where the last commit is unknown, PostgreSQL finds out, and fails if it does not reach the moment.
+  // If the last commit is unknown, the restore is tried, and PostgreSQL fails if it does not reach the target.
   if (atMs >= (commitMs ?? span.archivedMs)) throw refusal(why)
   return { backups, shortfall: null }
 }

@@ -23,7 +23,7 @@ import { withProgress } from '../term/progress.ts'
 import { reachOf } from './restore-window.ts'
 import { type GivenPoint, readPoint } from './target-options.ts'
 
-/** What a copy is made of. Nothing has been written when this is known. */
+/** The backup and the recovery target of a restore. They are chosen before anything is written. */
 export interface Origin {
   readonly tool: BackupTool
   readonly repository: Repository
@@ -32,19 +32,19 @@ export interface Origin {
   readonly timeline: RestoreRequest['timeline']
   /** The highest timeline that the archive or the cluster has used. */
   readonly lastTimeline: number
-  /** Why the copy will lack commits that the cluster has made; `null`: nothing is known to be missing. */
+  /** Why the copy will lack commits that the cluster has made, or `null` if none is known to be missing. */
   readonly shortfall: string | null
   readonly binDir: string
 }
 
-/** What the command line says; `null`: it says nothing. */
+/** The options of the command line. An option that was not given is `null`. */
 export interface Given extends GivenPoint {
   readonly at: string | null
   readonly timeline: number | null
   readonly outsideWindow: boolean
   readonly tool: BackupToolName | null
   readonly stanza: string | null
-  /** Starts pgBackRest for a repository that the dynamic configuration does not lead to on this host. */
+  /** The command that starts pgBackRest, for a repository that the dynamic configuration does not give this host. */
   readonly command?: readonly string[] | null
   /** Appended to the error where pgBackRest finds no backup at all. */
   readonly repositoryHint?: string
@@ -65,9 +65,9 @@ const FOLDERS: readonly ((major: string) => string)[] = [
 ]
 
 /**
- * Finds the backup for a moment, in the repository as this host sees it.
- * @param group the cluster as the store has it; `null`: the store does not answer, or the cluster is gone
- * @throws {CtlError} that says why nothing can be restored
+ * Finds the backup for a recovery target, in the repository as this host sees it.
+ * @param group the cluster in the DCS, or `null` if the DCS does not answer or the cluster is gone
+ * @throws {CtlError} with the reason why nothing can be restored
  */
 export async function findOrigin(
   session: Session,
@@ -153,14 +153,14 @@ export async function findOrigin(
     repository,
     backup,
     until: point ?? (atMs === null ? { kind: 'newest' } : { kind: 'moment', atMs }),
-    // For a number PostgreSQL wants a history file, which the archive need not have for the backup's own timeline.
+    // With a numeric target timeline PostgreSQL needs a history file, which the archive may lack for the backup's own timeline.
     timeline: followed === null ? undefined : followed === backup.timeline ? 'current' : followed,
     lastTimeline: Math.max(newest, live ?? 0),
     binDir,
   }
 }
 
-/** The recovery window is one of times. PostgreSQL finds out whether the WAL reaches a point, and fails otherwise. */
+/** The recovery window has only times, so it cannot judge an LSN or a restore point. PostgreSQL fails if the WAL does not reach the point. */
 function backupOfPoint(backups: readonly Backup[], point: RecoveryPoint, label: string | null): Backup {
   const found =
     label === null
@@ -182,8 +182,8 @@ function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number
 }
 
 /**
- * For restored data that will archive, before their start. PostgreSQL takes the first number that the archive lacks, and that may be
- * below one that is in use.
+ * Makes restored data that will archive skip the timelines in use, before their start. PostgreSQL takes the first number that the archive
+ * lacks, and that may be below one that is in use.
  */
 export async function passUsedTimelines(origin: Origin, dataDir: string): Promise<void> {
   const followed = followedTimeline(origin)
@@ -191,18 +191,18 @@ export async function passUsedTimelines(origin: Origin, dataDir: string): Promis
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
 
-/** For the question before a cluster gets the restored data. */
+/** Returns the warning for the confirmation before a cluster gets the restored data. */
 export function shortfallText({ shortfall }: Origin): string {
   return shortfall === null ? '' : `WARNING: the restored data lack later commits: ${shortfall}\n`
 }
 
-/** For the line that announces a restore. */
+/** Names the backup and the timeline, for the line that announces a restore. */
 export function sourceText(origin: Origin): string {
   const followed = followedTimeline(origin)
   return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
 }
 
-/** Another major version cannot start what is restored. */
+/** Finds the binaries of the backup's major version, because no other version can start the restored data. */
 async function programsFor(major: string, given: string | null, { config, signal }: Session): Promise<string> {
   const own = config.member?.binDir ?? null
   const folders = given === null ? [...(own === null ? [] : [own]), ...FOLDERS.map((folder) => folder(major))] : [given]
@@ -217,8 +217,8 @@ async function programsFor(major: string, given: string | null, { config, signal
 }
 
 /**
- * What was written last is still in a WAL file that is not full.
- * @returns the leader's word that it cannot archive that
+ * Asks the leader to archive its current WAL segment, which holds the newest commits.
+ * @returns the leader's reason if it cannot archive the segment
  */
 async function archiveNow(session: Session, group: Group): Promise<string | null> {
   const leader = leaderFirst(group).find(({ name }) => name === lockOwner(group.view))

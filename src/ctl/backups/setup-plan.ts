@@ -1,4 +1,4 @@
-/** What `backups --setup` makes of the dynamic configuration. Pure. */
+/** Computes the dynamic configuration that `backups --setup` writes. This module is pure. */
 import { commandWith } from '../../backup/core/storage.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { textItems } from '../../cluster/text/values.ts'
@@ -16,10 +16,10 @@ export interface Wanted {
 const METHOD = 'pgbackrest'
 const SCHEDULE = { full: 'sunday 02:00', incremental: 'daily 02:00', test_restore: 'sunday 06:00' }
 const KEEP_FULL = 4
-/** Without it the last commits of a quiet cluster wait for a full segment. */
+/** Without `archive_timeout`, the last commits of a quiet cluster would not be archived until their segment is full. */
 const ARCHIVE_TIMEOUT = '60s'
 
-/** @returns why this cluster cannot be set up; `null`: it can */
+/** Returns why backups cannot be set up for this cluster, or `null` if they can. */
 export function setupObstacle({ number, view, settings }: Group): string | null {
   if (number !== null) return 'a Citus formation needs a stanza for each group. Configure backups by hand'
   if (!view.config?.valid) return 'the cluster has no dynamic configuration: see matriarchctl list'

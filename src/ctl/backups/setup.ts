@@ -29,8 +29,8 @@ import { firstBackup } from './first-backup.ts'
 import { setupObstacle, withBackups } from './setup-plan.ts'
 
 /*
- * Invariant: until the dynamic configuration is written, at most an empty stanza is new. Each later step follows from what the members
- * and the repository say then, so a run that was killed is finished by the same command.
+ * Invariant: until the dynamic configuration is written, the only possible change is a new, empty stanza. Each later step follows from the
+ * current state of the members and the repository, so the same command finishes a run that was killed.
  */
 
 export interface SetupRequest {
@@ -41,7 +41,7 @@ export interface SetupRequest {
   readonly force: boolean
 }
 
-/** A member with its `GET /backup-storage`. */
+/** A member with its answer to `GET /backup-storage`. */
 interface Seen extends Target {
   readonly state: JsonObject
 }
@@ -53,7 +53,7 @@ interface ClusterState {
 }
 
 const endpoint = 'backup-storage'
-/** Longer than the member's own limit. */
+/** This is longer than the member's own limit for a step. */
 const STEP_MS = 250_000
 const SETTLE_MS = 120_000
 const POLL_MS = 1000
@@ -108,7 +108,7 @@ async function groupToSetUp(session: Session, cluster: string): Promise<Group> {
   return group
 }
 
-/** Waits until there is a leader, each PostgreSQL answers, and each member has that storage. */
+/** Waits until there is a leader, each PostgreSQL answers, and each member has the storage `id`, if one is given. */
 async function settled(session: Session, cluster: string, id: string | null): Promise<ClusterState> {
   const display = new ProgressDisplay(session)
   let reason = ''
@@ -123,7 +123,7 @@ async function settled(session: Session, cluster: string, id: string | null): Pr
   return members
 }
 
-/** @returns a text: what to wait for */
+/** Returns the cluster's state, or a text that says what is still awaited. */
 async function readMembers(session: Session, cluster: string, id: string | null): Promise<ClusterState | string> {
   const snapshot = await readSnapshot(session, cluster, null)
   const members: Seen[] = []
@@ -134,7 +134,7 @@ async function readMembers(session: Session, cluster: string, id: string | null)
     if (answer.kind !== 'answered') return `${name} does not answer: ${answer.reason}`
     const state = parseJson(answer.body)
     if (!isObject(state)) throw new CtlError(`${name}: ${reasonOf(answer)}`)
-    // Patroni and older agents take the path for a health check.
+    // Patroni and older agents treat the unknown path as a health check.
     if (!('storage_id' in state)) throw new CtlError(`${name}: its agent is older than 5.1; upgrade it first`)
     if (state['archive_mode'] === null) return `the PostgreSQL of ${name} does not answer`
     if (id !== null && state['storage_id'] !== id)
@@ -150,7 +150,7 @@ function reasonOf(answer: MemberAnswer): string {
   return `${answerText(answer.body)}${answer.status === 409 ? '' : ` (status ${answer.status})`}`
 }
 
-/** Has these members take a step. @returns the last answer @throws {CtlError} with every refusal */
+/** Asks these members to take a step, and returns the last answer. Throws a CtlError that lists every refusal. */
 type Steps = (step: string, on: readonly Target[]) => Promise<JsonObject>
 
 function stepsOf(session: Session, storage: Storage, folder: string, members: readonly Target[]): Steps {
@@ -183,7 +183,7 @@ async function check(take: Steps, storage: Storage, members: readonly Target[]):
     await take('check', members)
     await take('compare', members)
   } finally {
-    // A mark that stays is harmless, and the next run removes it.
+    // A failed cleanup is ignored. A leftover marker is harmless, and the next run removes it.
     await take('clean', members).catch(() => undefined)
   }
 }

@@ -13,7 +13,7 @@ import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askSecret } from '../term/prompts.ts'
 
-/** No option takes a secret: every user of the host can read the arguments. */
+/** No option takes a secret, because every user of the host can read a command's arguments. */
 export const STORAGE_OPTIONS = {
   s3Region: text('--s3-region', 'The region of the bucket', 'REGION'),
   s3Endpoint: text('--s3-endpoint', "For S3 other than Amazon's: https://HOST or https://HOST:PORT", 'URL'),
@@ -36,7 +36,7 @@ export interface StorageChoice {
 
 const PASSPHRASE = 'PGBACKREST_REPO1_CIPHER_PASS'
 
-/** Takes the secrets from the environment, or asks for them. @param option the one that gives `location` */
+/** Reads the storage options, with the secrets from the environment or a prompt. `option` names the option that gave `location`. */
 export async function readStorage(
   { tools, terminal }: Pick<Session, 'tools' | 'terminal'>,
   option: string,
@@ -76,12 +76,12 @@ export async function readStorage(
   return storage
 }
 
-/** What this host has from `backups --setup`, for when the DCS cannot say. */
+/** Reads the storage settings that `backups --setup` left on this host, for when the DCS cannot supply them. */
 export function storageOfHost(stanza: string): Promise<Storage | null> {
   return installedStorage(configFileIn(CONFIG_DIR, stanza))
 }
 
-/** Gives `use` the words that start pgBackRest for this storage, and leaves no file behind. */
+/** Gives `use` the command that starts pgBackRest for this storage, and leaves no file behind. */
 export function withStorage<T>(
   { tools }: Pick<Session, 'tools'>,
   storage: Storage | null,
@@ -90,7 +90,7 @@ export function withStorage<T>(
   if (storage === null) return use(null)
   const name = (suffix: string): { prefix: string; suffix: string } => ({ prefix: 'matriarch-pgbackrest-', suffix })
   return tools.withTemporaryFile(name('.crt'), storage.s3?.authorities ?? '', ({ path: caFile }) => {
-    // A restore names its stanza and its directory itself.
+    // The stanza and the directory are placeholders, because a restore passes its own.
     const config = configText(storage, { stanza: 'unused', dataDir: '/unused', caFile, lockDir: null, retention: null })
     return tools.withTemporaryFile(name('.conf'), config, ({ path }) => use(commandWith(path)))
   })

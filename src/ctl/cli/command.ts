@@ -2,7 +2,7 @@ import type { Session } from '../session.ts'
 import type { Argument, Option } from './options.ts'
 
 export interface CommandEntry {
-  /** For the list of commands. */
+  /** The line in the list of commands. */
   readonly summary: string
   /** Only the command that runs is loaded. */
   load(): Promise<{ readonly default: AnyCommand }>
@@ -11,7 +11,7 @@ export interface CommandEntry {
 export type Options = Readonly<Record<string, Option<unknown>>>
 export type Arguments = Readonly<Record<string, Argument<unknown>>>
 
-/** What the operator gave, by the names under which the command declares it. */
+/** The parsed values, under the names that the command declares. */
 export type Given<T extends Options | Arguments> = {
   readonly [K in keyof T]: T[K] extends { read(texts: readonly string[]): infer V } ? V : never
 }
@@ -25,7 +25,7 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   run(session: Session, args: Given<A>, options: Given<O>): Promise<void>
 }
 
-/** A command after its kind of arguments has been forgotten: it reads what it declared, from what was given. */
+/** A command with the types of its arguments and options erased, so that all commands fit one table. */
 export interface AnyCommand {
   readonly description: string
   readonly arguments: Arguments

@@ -36,7 +36,7 @@ function optionList(options: Options): string {
   return `Options:\n${columns(optionRows(options))}`
 }
 
-/** Each option as it is written, and what it does. */
+/** Returns the spelling and the help text of each option. */
 export function optionRows(options: Options): readonly (readonly [string, string])[] {
   return [...Object.values(options), HELP_OPTION].map((option) => {
     const names = [...option.names].sort((a, b) => dashes(a) - dashes(b)).join(', ')

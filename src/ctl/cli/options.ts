@@ -4,7 +4,7 @@ import { UsageError } from '../errors.ts'
 export interface Option<T> {
   /** Every spelling, in the order in which messages name them. */
   readonly names: readonly string[]
-  /** How help shows the value; `null`: a flag without a value. */
+  /** How the help shows the value, or `null` for a flag. */
   readonly metavar: string | null
   readonly help: string
   /** @param texts the values given, in order; empty when the option is absent */
@@ -29,12 +29,12 @@ export function flag(names: string, help: string): Option<boolean> {
   return { names: spellings(names), metavar: null, help, read: (texts) => texts.length > 0 }
 }
 
-/** The last value given; `null` when absent. */
+/** An option whose last value counts. It is `null` when absent. */
 export function text(names: string, help: string, metavar = 'TEXT'): Option<string | null> {
   return { names: spellings(names), metavar, help, read: (texts) => texts.at(-1) ?? null }
 }
 
-/** All values given. */
+/** An option that can be repeated, and keeps all its values. */
 export function texts(names: string, help: string, metavar = 'TEXT'): Option<readonly string[]> {
   return { names: spellings(names), metavar, help, read: (given) => given }
 }
@@ -65,7 +65,7 @@ export function float(names: string, help: string): Option<number | null> {
   })
 }
 
-/** One of a few words; their case matters. */
+/** An option whose value is one of a few words. Case matters. */
 export function choice<const C extends readonly string[]>(
   names: string,
   choices: C,
@@ -96,7 +96,7 @@ export function variadic(metavar: string): Argument<readonly string[]> {
   return { metavar, kind: 'variadic', read: (given) => given }
 }
 
-/** A mandatory word out of a few. */
+/** A mandatory argument that is one of a few words. */
 export function word<const C extends readonly string[]>(choices: C): Argument<C[number]> {
   const metavar = `{${choices.join('|')}}`
   return {

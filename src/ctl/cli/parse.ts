@@ -4,7 +4,7 @@ import type { Arguments, Options } from './command.ts'
 import type { Argument } from './options.ts'
 
 export interface Parsed {
-  /** By declared name. */
+  /** The values by their declared names. */
   readonly options: Readonly<Record<string, unknown>>
   readonly operands: readonly string[]
   readonly help: boolean
@@ -12,7 +12,7 @@ export interface Parsed {
 
 /**
  * Splits a command line into options and operands (spec ctl.md 1.1) and reads the options.
- * @param stopAtOperand everything from the first operand on belongs to somebody else
+ * @param stopAtOperand everything from the first operand on is left to the subcommand
  * @throws {UsageError}
  */
 export function parseOptions(declared: Options, argv: readonly string[], stopAtOperand: boolean): Parsed {

@@ -86,7 +86,7 @@ async function begin(session: Session, group: Group, work: string, wait: boolean
   else reportFailure(session, `backup on ${target.name}`, answer)
 }
 
-/** What the leader knows; without one, what another member remembers. */
+/** Returns the leader's backup report, or else what another member remembers. */
 export async function readReport(session: Session, group: Group): Promise<JsonObject> {
   let refusal = 'no member can be reached'
   for (const target of leaderFirst(group)) {
@@ -179,7 +179,7 @@ function footer(report: JsonObject, backups: readonly JsonObject[], nowMs: numbe
 }
 
 function restorable({ recovery_window: document, restorable_from: from, archiving }: JsonObject): readonly string[] {
-  // An agent of an older release.
+  // An agent of an older release sends no recovery window.
   if (document === undefined) return [`Can be restored: any moment from ${shownMoment(from)} on${archived(archiving)}`]
   const window = parseWindow(document)
   if (!window) return ['The recovery window is unknown: the leader has not checked the WAL archive yet']

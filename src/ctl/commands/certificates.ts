@@ -139,7 +139,7 @@ async function rotate(
       'The members still use their old certificates. Run the same command again when the clients are ready',
     )
   for (const holder of present) await sign(session, holder, authority, days)
-  // Witnesses are listed last, and report no problems. A member has to be the last, so that `status` shows an interrupted rotation.
+  // The order is reversed so that a member comes last. Witnesses report no problems, so only a member lets `status` show an interrupted rotation.
   for (const holder of present.toReversed()) {
     await holder.change({ part: 'authorities', pem: certificate })
     terminal.write(`${holder.name}: no longer trusts the old CA\n`)

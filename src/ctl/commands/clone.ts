@@ -108,7 +108,8 @@ async function cloneFrom(
   if (obstacle !== null) throw new CtlError(obstacle)
   const user = config.member?.superuser ?? 'postgres'
   terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, ${sourceText(origin)}\n`)
-  // For the day on which an agent runs on these data. The source's archive_command is in their files, and must not come back with archive_mode.
+  // These steps prepare for an agent that may run on these data later. Their files have the source's archive_command, which must not come
+  // back with archive_mode.
   const beforeStart = async (): Promise<void> => {
     await markAsCopy(dataDir, origin.lastTimeline)
     await passUsedTimelines(origin, dataDir)
@@ -144,13 +145,13 @@ function ownUser(): string {
   }
 }
 
-/** Copies are wanted most when the cluster is gone: with `--stanza` or `--tool` no store is needed. */
+/** A copy is needed most when the cluster is gone, so with `--stanza` or `--tool` it needs no DCS. */
 async function groupOrNull(session: Session, cluster: string, isNeeded: boolean): Promise<Group | null> {
   try {
     return (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
   } catch (error) {
     if (isNeeded) throw error
-    // The host of a drill has no DCS.
+    // A missing DCS configuration gets no warning, because the host of a drill has none.
     if (error instanceof StoreAway) session.log.warning(error.message)
     return null
   }

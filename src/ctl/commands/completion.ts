@@ -6,10 +6,10 @@ import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets } from '../dcs/snapshot.ts'
 import type { Session } from '../session.ts'
 
-/** Somebody has pressed a key and looks at the cursor. */
+/** The limit is short, because the user is waiting at the prompt. */
 const NAMES_MS = 2000
 
-/** For the shell's start-up file: `source <(matriarchctl completion bash)`. */
+/** Builds the command that a shell's startup file runs, as in `source <(matriarchctl completion bash)`. */
 export function completionOf(entries: Readonly<Record<string, CommandEntry>>): AnyCommand {
   return defineCommand({
     description:
@@ -45,7 +45,7 @@ export function completionOf(entries: Readonly<Record<string, CommandEntry>>): A
   })
 }
 
-/** A shell that completes a line is not the place for error messages. */
+/** Errors are swallowed, because their messages would garble the line that the shell completes. */
 async function memberNames(session: Session, cluster: string | null): Promise<readonly string[]> {
   const { clock } = session
   const { signal, done } = clock.deadline(later(clock.now(), NAMES_MS), session.signal)
@@ -62,7 +62,7 @@ async function memberNames(session: Session, cluster: string | null): Promise<re
 
 const isCluster = (metavar: string): boolean => metavar === 'CLUSTER_NAME' || metavar === 'CLUSTER_NAMES'
 
-/** `{restart|switchover}` and `[pretty|tsv]` are how words to choose from are shown. */
+/** Reads the choices from a metavar such as `{restart|switchover}`. */
 function choicesIn(metavar: string): readonly string[] {
   return /^\{.*\}$/.test(metavar) ? metavar.slice(1, -1).split('|') : []
 }

@@ -6,7 +6,7 @@ import { clusterNames } from '../dashboard/names.ts'
 const pageAt = (path: string): string | null =>
   /^(clusters|[^/]+\/dashboard)$/.test(path) ? 'dashboard.html.gz' : null
 
-/** All clusters of a store on one page. */
+/** Serves one page for all clusters of a DCS. */
 export default defineCommand({
   description:
     'Serve a page for the browser on this machine that shows several clusters, the worst first: those that are named, or all that the DCS has in this namespace. Runs until Ctrl-C.',

@@ -15,7 +15,7 @@ import { wrap } from '../status/screen.ts'
 import { withProgress } from '../term/progress.ts'
 
 const EXIT = { note: 0, warning: 1, error: 2, unknown: 3 } as const
-/** An agent gives up after two minutes. */
+/** This is longer than the two minutes after which an agent gives its checkup up. */
 const ASK_MS = 130_000
 
 export default defineCommand({
@@ -56,7 +56,7 @@ async function examine(
   const first = await askAgents(session, scope, group)
   const asked = (first.state?.members ?? []).map(async (one) => [one.name, await checkupOf(session, one)] as const)
   const checkups = new Map(await withProgress(session, 'Checking the members', ASK_MS, () => Promise.all(asked)))
-  // Asked again, because a checkup may have ended a problem that the first answer lists.
+  // The state is read again, because a checkup may have ended a problem that the first answer lists.
   const { state, failed } = first.state ? await askAgents(session, scope, group) : first
   if (state) {
     const memberSlots = await slotsOfMembers(session, { cluster: scope, group })
@@ -71,10 +71,10 @@ async function examine(
 }
 
 async function slotsOfMembers(session: Session, place: Place): Promise<readonly string[]> {
-  // The agents report a DCS that does not answer.
+  // A failure is ignored here, because the agents already report a DCS that does not answer.
   const read = await tryStore(session, place, (store, budget) => store.load(budget)).catch(() => null)
   if (read?.kind !== 'done') return []
-  // Where the members vote in the built-in Raft, status reports an absent voter until it is removed. A slot outlasts the removal.
+  // With the built-in Raft the slots are not used. `status` reports an absent voter until it is removed, and a slot outlasts the removal.
   return read.value.members.some(({ data }) => raftAddressOf(data) !== undefined) ? [] : read.value.status.retainSlots
 }
 

@@ -75,7 +75,7 @@ async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<vo
   await blankRequest(session, snapshot)
 }
 
-/** Nobody answers: the request is taken out of the store, if it still is the one that was shown. */
+/** Used when no member answers. It removes the request from the DCS, if it still is the one that was read. */
 async function blankRequest(session: Session, snapshot: Snapshot): Promise<void> {
   const { terminal, clock, log, stores } = session
   const [{ number, view }] = snapshot.groups

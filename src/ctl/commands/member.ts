@@ -74,7 +74,7 @@ export default defineCommand({
     const question = `Remove the host ${plan.leaving} from cluster ${cluster}? Its data are not touched`
     if (plan.leaving !== null && !force && !(await confirm(terminal, question)))
       throw new CtlError('Nothing was changed')
-    // In this order a run that is killed can be repeated: the rules name the old host until its vote is gone, and the files come last.
+    // This order lets a killed run be repeated. The pg_hba rules name the old host until its vote is gone, and the files come last.
     for (const voter of plan.leavingVoters) await changeRaftGroup(session, 'remove', voter)
     if (!isSameValue(plan.dynamic, facts.dynamic))
       await storeConfig(session, { cluster, group: null }, plan.dynamic, view.config.version)
@@ -97,7 +97,7 @@ interface Joining {
   readonly host: Host
   readonly directory: string
   readonly tls: HostCertificate
-  /** Files that it gets as this host has them. */
+  /** The files that the new host gets as copies of this host's. */
   readonly copied: Readonly<Record<string, string>>
 }
 

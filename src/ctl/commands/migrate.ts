@@ -9,7 +9,7 @@ import { migratingMembers } from '../migration/members.ts'
 import { lossesText, membersText, stepText } from '../migration/print.ts'
 import { takeStep } from '../migration/take-step.ts'
 
-/** The way from Patroni and back, one member at a time. */
+/** Guides a migration from Patroni or back, one member at a time. */
 export default defineCommand({
   description:
     "Show the next step of a migration from Patroni to Matriarch or back: each member's agent, their differences, and blocking issues. Changes nothing without --step.",

@@ -50,7 +50,7 @@ export default defineCommand({
       const snapshot = await readSnapshot(session, cluster, options.group)
       const answer = await ask(session, candidatesOf(snapshot, role, member), { role, member, sql, login })
       if (answer.kind === 'row') session.noteFailure()
-      // Formats for programs have no place for the message.
+      // JSON and YAML have no place for the error message, so it is logged.
       if (answer.kind === 'row' && !['tsv', 'pretty'].includes(options.format))
         session.log.warning(answer.fields.at(-1) ?? '')
       return printed(answer, options.format, options.delimiter)
@@ -80,10 +80,10 @@ interface Question {
   readonly login: Keywords
 }
 
-/** What went wrong is a row as well: a time and a text, without names of columns. */
+/** An error is printed as a row too, with a time and a text but without column names. */
 type Answer = SqlRows | { readonly kind: 'row'; readonly fields: readonly string[] }
 
-/** Asks the first candidate that can be reached and is what was asked for. */
+/** Runs the SQL on the first candidate that is reachable and has the requested role. */
 async function ask(session: Session, candidates: readonly Target[], question: Question): Promise<Answer> {
   const row = (message: string): Answer => ({ kind: 'row', fields: [printSeconds(session.clock.wallMs()), message] })
   let failure: string | null = null
@@ -99,7 +99,7 @@ async function ask(session: Session, candidates: readonly Target[], question: Qu
     try {
       if (!(await isWanted(connected.session, question.role))) continue
       const answer = await connected.session.run(question.sql)
-      // The row has the code alone; what the server said is for people.
+      // The row has only the SQLSTATE, so the server's message is logged for the user.
       if (answer.kind === 'failed' && answer.sqlState !== null) session.log.warning(answer.message)
       return answer.kind === 'rows' ? answer : row(answerText(answer))
     } finally {
@@ -109,7 +109,7 @@ async function ask(session: Session, candidates: readonly Target[], question: Qu
   return row(failure ?? nobody(question))
 }
 
-/** The store may be behind: the server itself says which of the two it is. */
+/** Asks the server whether it is a primary or a standby, because the DCS may be out of date. */
 async function isWanted(sql: SqlSession, role: RoleFilter | null): Promise<boolean> {
   if (role === null || role === 'leader' || role === 'any') return true
   const answer = await sql.run('SELECT pg_catalog.pg_is_in_recovery()')

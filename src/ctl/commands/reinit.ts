@@ -11,10 +11,10 @@ import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 
-/** A copy takes as long as the database is large: a day, unless the operator says something else. */
+/** The default limit is a day, because the copy of a large database takes long. */
 const COPYING_LIMIT_S = 86_400
 
-/** @param before each member's status before the request. Its old server streams on while the agent prepares the copy. */
+/** `before` has each member's status before the request. It is needed because the old server streams on while the agent prepares the copy. */
 function copying(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): Work {
   return {
     announcement: 'Waiting for reinitialize to complete on: ',
@@ -28,7 +28,7 @@ function copying(before: ReadonlyMap<string, JsonObject | null>, limitMs: number
   }
 }
 
-/** A member that must not stream is there as soon as it runs. */
+/** The tags show a member with `nostream`, whose copy is complete as soon as it runs. */
 function tagsOf({ tags }: JsonObject): JsonObject {
   return isObject(tags) ? tags : {}
 }
@@ -66,7 +66,7 @@ export default defineCommand({
   },
 })
 
-/** Any other member may become the source. */
+/** Warns about checksum failures on all other members, because any of them may become the source of the copy. */
 function damagedSources(selected: readonly Target[]): readonly string[] {
   return selected.flatMap(({ name, group }) =>
     group.view.members
@@ -87,7 +87,8 @@ async function reinitialize(
     if (!force && !(await confirm(terminal, `Delete it and reinitialize ${target.name} anyway?`))) return false
   }
   const request = (forced: boolean): Promise<MemberAnswer> => {
-    // Left out, it follows `force`. But consent to cancel an action is none to lose a slot, nor the other way round.
+    // If `allow_slot_loss` is left out, it follows `force`. But consent to cancel an action is no consent to lose a slot, nor the other way
+    // round.
     const allowsSlotLoss = force || lastSlots !== null
     const consent = allowsSlotLoss === forced ? {} : { allow_slot_loss: allowsSlotLoss }
     const body: JsonObject = { force: forced, from_leader: fromLeader, ...consent }

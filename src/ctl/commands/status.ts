@@ -16,14 +16,14 @@ import { workerProblems } from '../status/workers.ts'
 import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 import { readJournals } from '../why/journals.ts'
 
-/** As checks of monitoring systems give them: well, warning, critical, unknown. */
+/** These are the exit codes of monitoring checks: OK, warning, critical and unknown. */
 const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const
 
-/** A day is what somebody who was woken wants to hear of. */
+/** A DBA who was paged wants to see the incidents of the last day. */
 const STORY_SINCE_MS = 24 * 3_600_000
 const STORY_LIMIT_MS = 2_000
 
-/** The first screen for somebody who was paged. */
+/** The first screen for a DBA who was paged. */
 export default defineCommand({
   description:
     'Show whether clients can write, open problems, failover candidates and the last incident. Works during a DCS outage. Exit code: 0 healthy, 1 writable with problems, 2 not writable, 3 unknown.',
@@ -46,7 +46,7 @@ export default defineCommand({
         // A witness, and an agent in its first seconds, answer only on the Raft port.
         return unknownText(name, failed, await raftTrouble(session), options.json)
       }
-      // Read again when something has changed, not every two seconds.
+      // The journals are read again only when something has changed, not at each refresh of `--watch`.
       const of = `${told.verdict.code} ${told.lockOwner} ${told.problems.length}`
       if (past?.of !== of) past = { of, stories: await storiesOf(session, told) }
       const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
@@ -75,7 +75,7 @@ function exitCode(state: ClusterState): number {
 function unknownText(scope: string, unasked: readonly string[], raft: RaftTrouble | null, asJson: boolean): string {
   const failed = raft ? [...unasked, raft.text] : unasked
   if (asJson) return `${JSON.stringify({ scope, verdict: { code: 'not-known' }, failed }, null, 2)}\n`
-  // Not NO PRIMARY: the voters that it cannot reach may have one.
+  // The verdict is not NO PRIMARY, because the voters that this agent cannot reach may have one.
   if (raft?.waitingAgent)
     return `${scope}: NOT KNOWN. The agent at ${raft.waitingAgent} runs, and waits for its Raft group.
 ${raft.text}
@@ -89,7 +89,7 @@ To ask another member, run this on its host, or name its configuration file with
 }
 
 async function storiesOf(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
-  // The settings under which diverged commits were made may have been written down long ago.
+  // Diverged commits need the whole journal, because the settings under which they were made may have been journalled long ago.
   const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - STORY_SINCE_MS
   const answering = members.filter(({ answers }) => answers)
   const { journals } = await readJournals(session, answering, sinceMs, STORY_LIMIT_MS)

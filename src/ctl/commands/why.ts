@@ -15,10 +15,10 @@ import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, readJournals, type Unanswered } from '../why/journals.ts'
 import { presentTrouble } from '../why/present-trouble.ts'
 
-/** Other stories that are named below the one that is told. */
+/** At most this many other incidents are listed below the one that is explained. */
 const OTHERS_MAX = 5
 
-/** What happened and why, told from the journals of all members. */
+/** Explains what happened and why, from the journals of all members. */
 export default defineCommand({
   description:
     'Explain the last failover, switchover, demotion, refusal or restart: the observations, the deciding rule, the other candidates and the duration.',
@@ -72,7 +72,7 @@ export default defineCommand({
     if (main && stories.includes(main) && isOvertaken(main, now.leader))
       terminal.write(`\n${overtakenWords(now.leader)}\n`)
     const rest = sinceMs === null ? found.filter((one) => one !== main) : []
-    // Each reboot starts an agent: those lines must not push a failover out of the list.
+    // Each reboot starts an agent, and those lines must not push a failover out of the list.
     const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)
     if (others.length > 0)
       terminal.write(
@@ -112,7 +112,7 @@ interface PresentState {
   readonly members: readonly MemberAddress[]
 }
 
-/** What the reader wants to know first: how it is now. Without the store, as the members that answer say. */
+/** Describes the present state, which is printed first. Without the DCS it comes from the members that answer. */
 async function presentState(session: Session, name: string, group: number | null): Promise<PresentState> {
   try {
     const snapshot = await readSnapshotOrMembers(session, name, group)
@@ -131,7 +131,7 @@ async function presentState(session: Session, name: string, group: number | null
   }
 }
 
-/** The key of a lost member keeps its last state until it expires. */
+/** A silent member is shown as not answering, because its key keeps its last state until it expires. */
 function nowWords({ groups }: Snapshot, unanswered: readonly Unanswered[]): string {
   const isSilent = (name: string): boolean => unanswered.some(({ member, answers }) => member === name && !answers)
   const rows = groups.flatMap((group) => group.rows)

@@ -1,7 +1,7 @@
 import type { ConfigFiles } from '../../config/files.ts'
 import { CtlError } from '../errors.ts'
 
-/** Where agents have their configuration: it holds all that this tool needs. */
+/** The usual paths of an agent's configuration file, which has all that this tool needs. */
 const AGENT_FILES = ['/etc/matriarch/patroni.yml', '/etc/patroni/patroni.yml', '/etc/patroni.yml'] as const
 
 interface Machine {
@@ -10,7 +10,7 @@ interface Machine {
   readonly home: string
 }
 
-/** The operator's own file (spec ctl.md 2.1). */
+/** Returns the path of the user's own configuration file (spec ctl.md 2.1). */
 export function defaultConfigFile({ env, platform, home }: Machine): string {
   const folder =
     platform === 'darwin'
@@ -22,8 +22,8 @@ export function defaultConfigFile({ env, platform, home }: Machine): string {
 }
 
 /**
- * The agent's file on this machine; `null`: there is none.
- * @throws {CtlError} where there is one, and this user may not read it
+ * Returns the agent's file on this machine, or `null` if there is none.
+ * @throws {CtlError} if there is one that this user may not read
  */
 export async function findAgentFile(files: ConfigFiles, program: string): Promise<string | null> {
   for (const path of AGENT_FILES) {

@@ -38,14 +38,14 @@ const load = (files: Readonly<Record<string, string>>, changes: Partial<Configur
 
 const DEFAULT_FILE = '/home/me/.config/patroni/patronictl.yaml'
 
-test('2.1 the default file by platform', () => {
+test('2.1 the default file depends on the platform', () => {
   const at = (platform: NodeJS.Platform, env = {}) => defaultConfigFile({ platform, env, home: '/home/me' })
   assert.equal(at('linux'), DEFAULT_FILE)
   assert.equal(at('linux', { XDG_CONFIG_HOME: '/xdg' }), '/xdg/patroni/patronictl.yaml')
   assert.equal(at('darwin'), '/home/me/Library/Application Support/patroni/patronictl.yaml')
 })
 
-test('2.1 no file at all is fine; the default is used where it exists; variables go over it', async () => {
+test('2.1 no file is needed, the default file is used if it exists, and variables override it', async () => {
   const nothing = await load({})
   assert.deepEqual([nothing.scope, nothing.namespace, nothing.store.kind], [null, 'service', null])
   const files = { [DEFAULT_FILE]: 'scope: a\nnamespace: /ns/\netcd3: {host: h}' }
@@ -56,7 +56,7 @@ test('2.1 no file at all is fine; the default is used where it exists; variables
 const AGENTS = '/etc/matriarch/patroni.yml'
 const AGENT = { [AGENTS]: 'scope: here\netcd3: {host: h}' }
 
-test('where nothing names a store the configuration of the agent on this machine is used', async () => {
+test('if nothing names a DCS, the configuration of the agent on this machine is used', async () => {
   const found = await load(AGENT)
   assert.deepEqual([found.scope, found.store.kind, found.foundFile], ['here', 'etcd3', AGENTS])
   assert.equal((await load({ '/etc/patroni.yml': 'scope: old' })).foundFile, '/etc/patroni.yml')
@@ -73,7 +73,7 @@ test('where nothing names a store the configuration of the agent on this machine
   )
 })
 
-test('12.18 where the store was named can be told', async () => {
+test('12.18 the origin of the DCS setting is recorded', async () => {
   const files = { '/f': 'scope: a\netcd3: {host: h}' }
   assert.equal((await load(files, { configFile: '/f' })).storeOrigin, '/f:2')
   assert.equal((await load(files, { configFile: '/f', dcsUrl: 'h' })).storeOrigin, '--dcs-url')
@@ -91,7 +91,7 @@ test('2.1 a directory is merged in order; PATRONI_CONFIGURATION counts only with
   assert.equal((await load({ '/f': 'scope: f' }, { env, configFile: '/f' })).scope, 'b')
 })
 
-test('2.1 files that cannot be used are one clear line', async () => {
+test('2.1 an unusable file is reported in one clear line', async () => {
   const missing = /^Provided config file \/x not existing or no read rights. Check the -c\/--config-file parameter$/
   const fails = (files: Readonly<Record<string, string>>, message: RegExp) =>
     assert.rejects(load(files, { configFile: '/x' }), (error: Error) => message.test(error.message))
@@ -102,7 +102,7 @@ test('2.1 files that cannot be used are one clear line', async () => {
   await assert.rejects(load({ [DEFAULT_FILE]: 'secret' }), { message: `${DEFAULT_FILE}: permission denied` })
 })
 
-test('2.2 credentials and certificates: ctl, else restapi for the authority and the password', async () => {
+test('2.2 credentials and certificates come from ctl, and the CA and the password default to those of restapi', async () => {
   const rest = async (text: string, insecure = false) =>
     (await load({ '/f': text }, { configFile: '/f', insecure })).rest
   const own = await rest(`
@@ -148,7 +148,7 @@ for (const [url, expected] of URLS) {
   test(`2.3 --dcs-url ${JSON.stringify(url)}`, () => assert.deepEqual(withDcsUrl({}, url), expected))
 }
 
-test('2.3 --dcs-url replaces every store, but keeps credentials of the same kind', () => {
+test('2.3 --dcs-url replaces every DCS section, but keeps the credentials of the same kind', () => {
   const document = {
     scope: 's',
     namespace: 'n',

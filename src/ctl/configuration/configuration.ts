@@ -24,18 +24,18 @@ export interface RestAccess {
 
 export interface CtlConfiguration extends CtlSettings {
   readonly namespace: string
-  /** Only handed on to the store; absent: the cluster's name. */
+  /** The name is only passed to the DCS client. Without it, the cluster's name is used. */
   readonly name: string | null
   readonly rest: RestAccess
   readonly store: StoreConfig
-  /** Where the store was named, for who wonders why the tool looks there. */
+  /** Where the DCS was configured, so that an error can say why the tool looks there. */
   readonly storeOrigin: string
 }
 
 export interface ConfigurationRequest {
-  /** From the command line or its variable; `null`: the usual places. */
+  /** The path from the command line or its variable. If it is `null`, the usual places are searched. */
   readonly configFile: string | null
-  /** `null`: not given. Empty text means the default of each part. */
+  /** `null` if the option was not given. An empty text selects the default of each part. */
   readonly dcsUrl: string | null
   readonly observer?: string | null
   readonly insecure: boolean
@@ -55,7 +55,7 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
   const { configFile, dcsUrl, env, files = realFiles } = request
   const environment = readEnvironment(env)
   const own = defaultConfigFile(request)
-  // What names a store means it, whatever else is configured on this machine.
+  // If the user has named a file or a DCS in any way, the agent's file on this machine is not consulted.
   const isNamed =
     configFile !== null ||
     dcsUrl !== null ||
@@ -126,8 +126,8 @@ function textOf(value: Json | undefined): string | null {
 }
 
 /**
- * Where the agent of this file answers. The partners of an embedded Raft are agents too; mostly they have their REST server at
- * the same port of another host.
+ * Returns the REST URL of this file's agent, and guesses those of its Raft partners. They are agents too, and mostly use the same port on
+ * another host.
  */
 function agentUrls(document: JsonObject): readonly string[] {
   const restapi = sectionOf(document, 'restapi')
@@ -173,7 +173,7 @@ function securityOf(user: JsonObject): Pick<LocalMember, 'security'> {
   return set.length === 0 ? {} : { security: Object.fromEntries(set) }
 }
 
-/** Both parts or nothing. A colon cannot stand in the name, so the raw form splits at the first. */
+/** Both name and password are needed. A name cannot contain a colon, so the older form `auth` splits at the first one. */
 function credentialsOf(section: JsonObject): Credentials | null {
   const { username, password } = sectionOf(section, 'authentication')
   if (isTruthy(username) && isTruthy(password)) return { username: textForm(username), password: textForm(password) }
@@ -188,7 +188,7 @@ function citusOf({ group, database }: JsonObject): CtlSettings['citus'] {
     : null
 }
 
-/** The section with what the tool sets in it (spec ctl.md 2.4): here a namespace of Kubernetes gives way to the general one. */
+/** Returns the DCS section as the tool uses it (spec ctl.md 2.4). Unlike in the agent, the top-level `namespace` overrides that of Kubernetes. */
 function storeOf(document: JsonObject): StoreConfig {
   const { kind, section } = storeConfig(document)
   const { namespace } = document

@@ -5,7 +5,7 @@ import { printSeconds } from '../term/time-text.ts'
 
 const LEVELS = { DEBUG: 10, INFO: 20, WARNING: 30, WARN: 30, ERROR: 40, CRITICAL: 50, FATAL: 50, NOTSET: 0 } as const
 
-/** What of the log an operator wants to see: the last of three variables that is set; WARNING (spec ctl.md 1.4). */
+/** Returns the log level from the first of these variables that is set. The default is WARNING (spec ctl.md 1.4). */
 export function logLevel(env: Readonly<Record<string, string | undefined>>): number {
   const name = env['PATRONI_LOG_LEVEL'] || env['PATRONI_LOGLEVEL'] || env['LOGLEVEL'] || 'WARNING'
   const known: Readonly<Record<string, number>> = LEVELS

@@ -4,14 +4,14 @@ import { CtlError } from '../errors.ts'
 
 const DEFAULT_PORTS = { etcd: 2379, etcd3: 2379, consul: 8500, zookeeper: 2181, exhibitor: 8181 } as const
 type Scheme = keyof typeof DEFAULT_PORTS
-/** What a port says about the store, where the URL names no scheme. */
+/** The DCS that a port suggests, for a URL without a scheme. */
 const SCHEME_OF_PORT: Readonly<Record<number, Scheme>> = {
   2181: 'zookeeper',
   8181: 'exhibitor',
   8500: 'consul',
   2379: 'etcd',
 }
-/** Settings of the replaced section that say who we are and whom to trust: a URL has no place for them. */
+/** These credentials and TLS settings are kept from the replaced section, because a URL has no place for them. */
 const KEPT = [
   'username',
   'password',
@@ -35,7 +35,7 @@ const KEPT = [
  */
 export function withDcsUrl(document: JsonObject, url: string): JsonObject {
   const { scheme, host, port, namespace } = parseDcsUrl(url)
-  // Every store goes, those that have no URL too: one that is left could come before the one that was asked for.
+  // Every DCS section is removed, even one without a URL form, because a leftover one could take precedence over the requested one.
   const others = Object.fromEntries(Object.entries(document).filter(([key]) => !isStoreKind(key)))
   const old = document[scheme]
   const kept = Object.entries(isObject(old) ? old : {}).filter(([key]) => KEPT.includes(key))

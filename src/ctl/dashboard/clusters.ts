@@ -7,15 +7,15 @@ import { answerText, callAt } from '../members/calls.ts'
 import type { MemberCall, Session } from '../session.ts'
 import { type Asked, askAgents } from '../status/ask.ts'
 
-/** However many tabs are open. */
+/** All browser tabs share one answer for this long. */
 const SHARED_FOR_MS = 1_500
-/** Clusters that are asked at the same time. */
+/** At most this many clusters are asked at the same time. */
 const AT_ONCE = 16
 const READ_MS = 5_000
-/** Restarts and switchovers are waited for. */
+/** The limit for actions is long, because the request waits for a restart or a switchover. */
 const ACT_MS = 90_000
 
-/** What the page of one cluster may ask of its members through this tool: exactly this. */
+/** The only requests that the page of one cluster may send to its members through this tool. */
 const PASSED_ON = new Set([
   'GET dashboard/journal',
   'GET dashboard/history',
@@ -27,12 +27,12 @@ const PASSED_ON = new Set([
   'PATCH config',
 ])
 
-/** Clusters as a browser on this machine asks for them: all in one list, or the page of one. */
+/** Answers the requests of the local browser, for the list of all clusters and for the page of one. */
 export class Clusters {
   readonly #session: Session
   readonly #names: () => Promise<readonly string[]>
   readonly #asked = new Map<string, { readonly at: Instant; readonly answer: Promise<Asked> }>()
-  /** Where each cluster was last asked with success. */
+  /** The last state that each cluster reported. */
   readonly #states = new Map<string, ClusterState>()
 
   constructor(session: Session, names: () => Promise<readonly string[]>) {
@@ -40,7 +40,7 @@ export class Clusters {
     this.#names = names
   }
 
-  /** `clusters/state`, or the name of a cluster and what its page asks for. */
+  /** The path is `clusters/state`, or the name of a cluster followed by the endpoint that its page requests. */
   async answer({ method, path, query, body }: LocalRequest): Promise<LocalAnswer> {
     if (path === 'clusters/state') return { status: 200, body: JSON.stringify({ clusters: await this.#overview() }) }
     const [scope = '', ...rest] = path.split('/')
@@ -93,7 +93,7 @@ export class Clusters {
     return asked
   }
 
-  /** Any member takes it; the one that told the state is there. */
+  /** Any member can take the request. It goes to the one that reported the state, which is known to be up. */
   async #passOn(scope: string, call: Omit<MemberCall, 'body'> & { readonly body: string }): Promise<LocalAnswer> {
     const { members = [], teller } = this.#states.get(scope) ?? (await this.#state(scope)).state ?? {}
     const url = members.find(({ name }) => name === teller)?.apiUrl

@@ -16,7 +16,7 @@ const state = (scope: string, code: string): JsonObject => ({
 
 type Ask = (method: string, path: string, more?: Partial<LocalRequest>) => Promise<LocalAnswer>
 
-/** Both clusters have the same members: whom the page asks for decides. */
+/** Both clusters have the same members, so the fake answers for the cluster that the page last asked about. */
 async function browsing(argv: readonly string[], browse: (ask: Ask) => Promise<void>) {
   const world = testWorld({ orders: ORDERS, shop: ORDERS })
   let scope = 'orders'
@@ -34,7 +34,7 @@ async function browsing(argv: readonly string[], browse: (ask: Ask) => Promise<v
   return world
 }
 
-test('dashboard shows the clusters of the store, and of each what its members say', async () => {
+test('dashboard lists the clusters of the DCS, each with the state that its members report', async () => {
   let asked = false
   await browsing([], async (ask) => {
     const one = await ask('GET', 'shop/dashboard/state')
@@ -55,7 +55,7 @@ test('dashboard shows the clusters of the store, and of each what its members sa
   assert.ok(asked)
 })
 
-test('dashboard passes on what the page of a cluster asks for, to a member of that cluster, and nothing else', async () => {
+test("dashboard forwards only the permitted requests of a cluster's page, to a member of that cluster", async () => {
   let asked = false
   const world = await browsing(['orders'], async (ask) => {
     const journal = await ask('GET', 'orders/dashboard/journal', { query: '?member=db1' })

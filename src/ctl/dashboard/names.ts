@@ -7,8 +7,8 @@ const READ_MS = 5_000
 const AGAIN_MS = 60_000
 
 /**
- * The clusters to be shown: those that were named, else all that the store has, read again now and then. While the store is away
- * they are those that it had.
+ * Returns the clusters to show. They are the named ones, or else all in the DCS, which is read again each minute. While the DCS is down,
+ * the last list stays.
  */
 export function clusterNames(session: Session, given: readonly string[]): () => Promise<readonly string[]> {
   const { clock, stores, config, signal } = session

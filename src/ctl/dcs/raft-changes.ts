@@ -3,7 +3,7 @@ import { CtlError } from '../errors.ts'
 import { poll } from '../poll.ts'
 import type { RaftStatus, Session } from '../session.ts'
 
-/** Of one question, and of the whole change with all its steps. */
+/** The limit for one request. `CHANGE_MS` is that for the whole change, with all its steps. */
 const ASK_MS = 10_000
 const CHANGE_MS = 30_000
 const PAUSE_MS = 300
@@ -22,11 +22,11 @@ export async function changeRaftGroup(session: Session, action: Action, address:
   const isDone = await poll(session, { everyMs: PAUSE_MS, limitMs: CHANGE_MS }, async () => {
     const status = await raftStatus(session)
     const member = status.members.find((one) => one.address === address)
-    // A member that returns with an empty disk is still listed as what it was before, so the command must ask the group.
+    // A member that returns with an empty disk is still listed in its old role, so the command must ask the group.
     const isThere = { add: member?.isVoter === true && isAsked, remove: !member && isAsked, transfer: member?.isLeader }
     if (isThere[action]) return true
     const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.change(action, address, budget))
-    // Once asked, being told that it is so already means only that it is under way.
+    // After the change was accepted, a refusal because it is already made only means that it is under way.
     if (answer.kind === 'refused' && !(isAsked && action !== 'transfer')) throw new CtlError(answer.reason)
     if (answer.kind === 'under way') isAsked = true
     else reason = answer.reason

@@ -8,7 +8,7 @@ import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { RaftAnswer, RaftGroup, RaftMember, RaftStatus } from '../session.ts'
 
-/** The embedded Raft group of the configuration, as a client that has no vote. */
+/** Opens the configured built-in Raft group, as a client without a vote. */
 export function openRaftGroup(
   { store }: Pick<CtlConfiguration, 'store'>,
   log: Log,
@@ -85,7 +85,7 @@ function memberOf({ address, voter, leader, connected, match, active }: JsonObje
   }
 }
 
-/** What the client warns of while it tries is part of the error in the end. */
+/** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
 function quieter(log: Log): Log {
   return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

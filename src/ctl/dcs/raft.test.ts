@@ -12,7 +12,7 @@ const member = (address: string, changes: Partial<RaftMember> = {}): RaftMember 
   ...changes,
 })
 
-/** A group of three whose answers to changes come from a list; `after` says what the group is like then. */
+/** A group that answers changes from a list. `after` gives its members after that many requests. */
 function groupWorld(answers: readonly RaftAnswer[], after: (asked: number) => readonly RaftMember[]): TestWorld {
   const world = testWorld({ orders: ORDERS })
   let asked = 0
@@ -39,7 +39,7 @@ const THREE = [
   member('c:1', { isThere: false, match: 80 }),
 ]
 
-test('raft status shows who leads, who votes, who is there and how far each is', async () => {
+test("raft status shows each member's role, connection and log position", async () => {
   const { out, code } = await groupWorld([], () => THREE).run('raft', 'status')
   assert.equal(code, 0)
   assert.match(out, /\+ Raft group, term 3 -/)
@@ -62,7 +62,7 @@ test('raft add asks again until the member has a vote', async () => {
   assert.equal(code, 0)
 })
 
-test('raft remove and transfer tell when it is done; what cannot be done is an error', async () => {
+test('raft remove and transfer report their success, and a refused change is an error', async () => {
   const removed = groupWorld([{ kind: 'under way' }], (asked) => (asked > 0 ? THREE.slice(0, 2) : THREE))
   assert.equal((await removed.run('raft', 'remove', 'c:1')).out, 'Success: c:1 does not belong to the group any more\n')
   const led = groupWorld([{ kind: 'under way' }], (asked) => [member('b:1', { isLeader: asked > 0 })])

@@ -10,9 +10,9 @@ import { withProgress } from '../term/progress.ts'
 import { groupOf, type Snapshot } from './snapshot.ts'
 import { askWithoutStore, StoreAway } from './without-store.ts'
 
-/** How long the store may take to answer, tries at all its addresses included: `retry_timeout` as the tool has it (spec ctl.md 2.2). */
+/** The time limit for the DCS, including the attempts at all its addresses. It is the tool's `retry_timeout` (spec ctl.md 2.2). */
 export const STORE_LIMIT_MS = 10_000
-/** Who can ask the members instead does not wait so long for a store that is away. */
+/** A command that can ask the members instead waits only this long for the DCS. */
 const STORE_PATIENCE_MS = 3_000
 
 /** The cluster to work on: as named, or the configured scope. */
@@ -33,8 +33,8 @@ export function groupOrConfigured(session: Session, given: number | null): numbe
 }
 
 /**
- * Reads a cluster; in Citus mode without a group the whole formation.
- * @throws {StoreAway} when the store does not answer: with what the members say
+ * Reads a cluster. With Citus and without a group, it reads the whole formation.
+ * @throws {StoreAway} with the members' own reports if the DCS does not answer
  */
 export async function readSnapshot(
   session: Session,
@@ -49,7 +49,7 @@ export async function readSnapshot(
   }
 }
 
-/** For commands that only report. Those that act need the DCS, and wait through an election or a stall. */
+/** For commands that only report, which give up on the DCS sooner. Commands that act need it, and wait through an election or a stall. */
 export function readSnapshotOrMembers(session: Session, cluster: string, group: number | null): Promise<Snapshot> {
   const canAskMembers = ownAgents(session, cluster, group).length > 0
   return readSnapshot(session, cluster, group, canAskMembers ? STORE_PATIENCE_MS : STORE_LIMIT_MS)
@@ -66,7 +66,7 @@ async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: 
   return { cluster, extent: group === null ? 'cluster' : 'group', groups: [groupOf(group, view)] }
 }
 
-/** Which tree of the store. */
+/** Identifies one key tree in the DCS. */
 export interface Place {
   readonly cluster: string
   readonly group: number | null
@@ -74,7 +74,7 @@ export interface Place {
 
 type Question<T> = (store: ClusterStore, budget: Budget) => Promise<StoreOutcome<T>>
 
-/** Asks the store and insists on an answer. */
+/** Asks the DCS, and throws unless the operation is done. */
 export async function askStore<T>(
   session: Session,
   place: Place,
@@ -88,7 +88,7 @@ export async function askStore<T>(
   )
 }
 
-/** One operation on the store within its time limit, connecting included; shown while it lasts. */
+/** Runs one DCS operation within its time limit, which includes connecting, and shows progress meanwhile. */
 export async function tryStore<T>(
   session: Session,
   place: Place,

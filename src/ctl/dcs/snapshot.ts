@@ -5,7 +5,7 @@ import { type MemberRow, memberRows } from '../../cluster/reports/member-rows.ts
 import { adjustedTiming, type ClusterSettings, clusterSettings } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 
-/** What the operator pointed at: a cluster, one group of a Citus formation, or the whole formation. */
+/** What the user has selected: a cluster, one group of a Citus formation, or the whole formation. */
 export type Extent = 'cluster' | 'group' | 'formation'
 
 export interface Group {
@@ -20,7 +20,7 @@ export interface Group {
 export interface Snapshot {
   readonly cluster: string
   readonly extent: Extent
-  /** Ascending by number; never empty. The first one is the main one: the coordinator's. */
+  /** The groups in ascending order. The first is the main one, which in a formation is the coordinator's. */
   readonly groups: readonly [Group, ...Group[]]
 }
 
@@ -41,7 +41,7 @@ export function groupOf(number: number | null, view: ClusterView): Group {
   return { number, view, settings, rows: memberRows(view, settings) }
 }
 
-/** Where the store has lost the configuration, members go on with the last that they knew. */
+/** If the DCS has lost the configuration, members keep the last one that they knew, including a pause. */
 function isPauseRemembered({ config, members }: ClusterView): boolean {
   return config === null && members.some(({ data }) => data.paused)
 }

@@ -18,10 +18,10 @@ interface StoresDeps {
   readonly version: string
 }
 
-/** Fixed for the tool, whatever the configuration says (spec ctl.md 2.2). */
+/** The tool uses these timings whatever the configuration says (spec ctl.md 2.2). */
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: STORE_LIMIT_MS }
 
-/** Opens the configured store as a client: it reads the latest state and never takes part in a cluster. */
+/** Opens the configured DCS as a client, which reads the latest state and never takes part in a cluster. */
 export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps): Stores {
   const opened = new Map<string, Promise<Store>>()
   const open = async (cluster: string, group: number | null, budget: Budget): Promise<Store> => {
@@ -63,7 +63,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
       if (known) return known
       const opening = open(cluster, group, budget)
       opened.set(key, opening)
-      // A failure is not kept: who watches tries again.
+      // A failure is not cached, so that `--watch` tries again.
       opening.catch(() => opened.delete(key))
       return opening
     },
@@ -78,7 +78,7 @@ function describe({ kind, section }: StoreConfig): string {
   return `${kind} at ${text.replace(/\/\/[^@/]*@/g, '//')}`
 }
 
-/** What the store's client warns of while it tries is part of the error in the end. */
+/** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
 function quieter(log: Log): Log {
   return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

@@ -20,7 +20,7 @@ const DEMOTED = {
   ],
 }
 
-/** One of three members answers, and the store is lost with the others. */
+/** One of three members answers, and the DCS is lost with the other two. */
 function lonely(): TestWorld {
   const world = testWorld({})
   world.storeAnswers = 'unknown'
@@ -60,7 +60,7 @@ function lonely(): TestWorld {
   return world
 }
 
-test('while the store is away list says what the members themselves say, and what is missing', async () => {
+test("while the DCS is down, list shows the members' own reports and what is missing", async () => {
   const { code, out, err } = await lonely().run('list')
   assert.deepEqual([code, out], [1, ''])
   for (const line of [
@@ -73,7 +73,7 @@ test('while the store is away list says what the members themselves say, and wha
     assert.match(err, line)
 })
 
-test('while the store is away why tells from the journals that can be read', async () => {
+test('while the DCS is down, why explains the incident from the journals that can be read', async () => {
   const { code, out } = await lonely().run('why')
   assert.equal(code, 0)
   assert.match(out, /^Now: etcd3 at .* did not answer/)
