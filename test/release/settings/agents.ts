@@ -1,0 +1,23 @@
+import { join } from 'node:path'
+import { buildRelease } from '../../harness/checkouts.ts'
+import type { Cluster } from '../../harness/cluster.ts'
+import type { Member } from '../../harness/member.ts'
+import { Patroni } from '../../harness/patroni.ts'
+
+export const TODAY = 'today'
+export const PATRONI = 'patroni'
+
+/**
+ * @param agent `TODAY`, `PATRONI` or the commit of a release
+ * @returns what lets that agent run a member, from its next start on
+ */
+export async function provide(agent: string, cluster: Cluster): Promise<(member: Member) => void> {
+  if (agent === TODAY) return (member) => member.useAgent([cluster.programs.agent, '{cfg}'])
+  if (agent === PATRONI) {
+    const patroni = new Patroni(cluster)
+    return (member) => patroni.assign(member, 'patroni')
+  }
+  const folder = join(cluster.folder, 'release')
+  await buildRelease(agent, folder)
+  return (member) => member.useAgent([join(folder, 'bin/matriarch'), '{cfg}'])
+}
