@@ -11,7 +11,7 @@ const DOWN: MemberAnswer = { kind: 'not sent', reason: 'connect ECONNREFUSED' }
 const checkup = (changes: JsonObject = {}): MemberAnswer =>
   answered(200, JSON.stringify({ checkup: { ...FINE, ...changes } }))
 
-/** db1 leads and is fine. @returns the exit code, then `severity code` of each finding */
+/** Runs doctor with a healthy leader db1. Returns the exit code, and then `severity code` of each finding. */
 async function doctor(
   ofDb2: MemberAnswer,
   problems: readonly JsonObject[] = [],
@@ -54,7 +54,7 @@ async function doctorWith(
   return [code, ...findings.map((one) => `${one.severity} ${one.code}`)]
 }
 
-test('the exit code tells the worst finding that is not ignored', async () => {
+test('the exit code is that of the worst finding that is not ignored', async () => {
   assert.deepEqual(await doctor(checkup({ memory_bytes: 7.9e9 })), [0])
   assert.deepEqual(await doctor(checkup({ memory_bytes: 4e9 })), [1, 'warning less_memory'])
   const both = checkup({ memory_bytes: 4e9, repository: { backups: 0, problem: 'denied' } })
@@ -73,7 +73,7 @@ test('a backend crash that PostgreSQL has recovered from is a note, and leaves t
   assert.deepEqual(await doctor(checkup({ problems: [crash] }), ofStatus), [0, 'note backend_crashed'])
 })
 
-test('what cannot be asked is unknown, never fine', async () => {
+test('a member that cannot be checked is unknown, never fine', async () => {
   const answers = [
     DOWN,
     answered(503, '{"state": "running", "patroni": {"version": "4.1.0"}}'),
@@ -103,7 +103,7 @@ test('the problems of status are findings too, each once', async () => {
   ])
 })
 
-test('a member that has left the DCS is found by its slot or by --members, and told once', async () => {
+test('a member that has left the DCS is found by its slot or by --members, and reported once', async () => {
   const left = { ...ORDERS, status: { optime: 1, retain_slots: ['db1', 'db2', 'db_4'] } }
   const absent = [1, 'warning member_absent']
   assert.deepEqual(await doctorWith(left, checkup(), [], []), absent)
@@ -122,7 +122,7 @@ function switchover(unfit: readonly number[], ...flags: string[]): Promise<unkno
   )
 }
 
-/** @returns the candidate that the leader is asked for, or the refusal */
+/** Returns the candidate that is sent to the leader, or the refusal. */
 async function switchoverOf(
   members: readonly JsonObject[],
   flags = ['--candidate', 'db2'],

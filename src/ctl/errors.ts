@@ -1,15 +1,15 @@
 import { errorText } from '../cluster/text/error-text.ts'
 
-/** What the operator did, asked for or configured cannot work. Printed as `Error: <message>`; exit code 1 (spec ctl.md 1.2). */
+/** What the user did, asked for or configured cannot work. It is printed as `Error: <message>`, with exit code 1 (spec ctl.md 1.2). */
 export class CtlError extends Error {}
 
-/** The tool's configuration may be the cause: it may name another DCS, cluster or host than the operator means. */
+/** An error that the tool's configuration may have caused, by naming another DCS, cluster or host than the user means. */
 export class SetupError extends CtlError {}
 
-/** The operator went away: end of input at a prompt, or Ctrl-C. Printed as `Aborted!`; exit code 1. */
+/** The input ended at a prompt, or the user pressed Ctrl-C. It is printed as `Aborted!`, with exit code 1. */
 export class Aborted extends Error {}
 
-/** The command line itself is wrong. Printed below the usage line; exit code 2. */
+/** The command line itself is wrong. It is printed below the usage line, with exit code 2. */
 export class UsageError extends Error {}
 
 export function messageOf(error: unknown): string {

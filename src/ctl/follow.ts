@@ -11,11 +11,11 @@ import { ProgressDisplay } from './term/progress-display.ts'
 
 /** Work that goes on in members after they accepted a request. */
 export interface Work {
-  /** Before the names of those that are not finished. */
+  /** This text precedes the names of the members that have not finished. */
   readonly announcement: string
   /** Printed when a member has finished. */
   finished(name: string): string
-  /** By what the member says of itself (`GET /patroni`). */
+  /** Decides from the member's answer to `GET /patroni`. */
   isDone(name: string, status: JsonObject): boolean
   /** Called with each status of a member that has not finished. */
   help?(member: Target, status: JsonObject): Promise<void>
@@ -23,11 +23,11 @@ export interface Work {
 }
 
 const POLL_MS = 2000
-/** A member that does not answer for so long counts as lost to us; its work may go on. */
+/** The command stops waiting for a member that is silent for this long. Its work may go on. */
 const SILENCE_LIMIT_MS = 300_000
 
 /**
- * Waits until every member has finished, and tells how it goes. Those that do not are named on standard error.
+ * Waits until every member has finished, and shows the progress. Members that do not finish are named on standard error.
  * @returns whether all have finished
  */
 export async function follow(session: Session, members: readonly Target[], work: Work): Promise<boolean> {
@@ -82,7 +82,7 @@ export async function follow(session: Session, members: readonly Target[], work:
   line.clear()
   return isComplete
 
-  /** A member repeats a failed attempt by itself, and would only look slow. */
+  /** Shows each problem once. A member repeats a failed attempt by itself, and would otherwise only look slow. */
   function warnOfProblems(name: string, status: JsonObject | null): void {
     for (const { text } of parseProblems(status?.['problems'])) {
       const warning = `${name}: ${text}`
@@ -100,7 +100,7 @@ export async function follow(session: Session, members: readonly Target[], work:
   }
 }
 
-/** @returns `null` when the member does not say */
+/** Returns `null` if the member gives no status. */
 export async function statusOf(session: Session, target: Target): Promise<JsonObject | null> {
   const answer = await callMember(session, target, {
     method: 'GET',
@@ -112,7 +112,7 @@ export async function statusOf(session: Session, target: Target): Promise<JsonOb
   return isObject(document) && typeof document['state'] === 'string' ? document : null
 }
 
-/** With a copy under way: `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
+/** During a copy this gives text such as `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
 function describe(status: JsonObject, meter: ProgressMeter): string {
   const amount = parseAmount(status['clone'])
   if (amount) meter.report('copy', amount)
@@ -123,7 +123,7 @@ function describe(status: JsonObject, meter: ProgressMeter): string {
   return [...words, ...(progress ? [progressText(progress)] : [])].join(', ')
 }
 
-/** Runs, and as a replica gets WAL. */
+/** Whether the server runs and, if it is a replica, receives WAL. */
 export function isInService(status: JsonObject): boolean {
   const { state, replication_state: replication } = status
   if (state !== 'running') return false

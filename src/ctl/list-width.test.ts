@@ -41,7 +41,7 @@ test('the table of members fits the terminal, and says what it left out', async 
   assert.match(narrow, /n1 .*Leader .*running/)
 })
 
-test('a table that fits, and one for a pipe, are as they always were', async () => {
+test('a table that fits the terminal, or goes into a pipe, keeps all its columns', async () => {
   assert.equal(await memberTable(snapshot(), { width: 500 }), await memberTable(snapshot()))
   assert.equal(await memberTable(snapshot(), { width: undefined }), await memberTable(snapshot()))
 })

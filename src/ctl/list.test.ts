@@ -29,7 +29,7 @@ test('4.5 list prints the worked example', async () => {
   assert.deepEqual([code, err], [0, ''])
 })
 
-test('below the table of people stands which member does not answer: the store keeps the last word of a killed leader', async () => {
+test('the pretty table names a member that does not answer, because the DCS keeps the last state of a killed leader', async () => {
   const t = testWorld({ orders: ORDERS })
   t.answer = ({ url }) =>
     url.includes('10.20.0.11')
@@ -42,7 +42,7 @@ test('below the table of people stands which member does not answer: the store k
   assert.ok(!(await t.run('list', '-f', 'tsv')).out.includes('does not answer'))
 })
 
-test('4.5 a cell of several lines puts a rule behind every row; tags are block YAML', async () => {
+test('4.5 a cell of several lines puts a rule after every row, and tags are block YAML', async () => {
   const { out } = await testWorld({ orders: TAGGED }).run('list', 'orders')
   assert.equal(
     out,
@@ -179,14 +179,14 @@ test('4.6 topology draws who replicates from whom', async () => {
     '|   + c   | ',
     '|     + d | ',
     '| + e     | ',
-    // In a circle: no way leads there from the root, yet they exist.
+    // f and g replicate from each other. No path leads to them from the root, but they must be listed.
     '| + f     | ',
     '| + g     | ',
   ])
   assert.match(out, /\{replicatefrom: b\}/)
 })
 
-test('4.7 the footer tells a scheduled switchover', async () => {
+test('4.7 the footer shows a scheduled switchover', async () => {
   const failover = { leader: 'db1', member: 'db2', scheduled_at: '2030-01-01T10:00:00+00:00' }
   const config = { pause: true }
   const { out } = await testWorld({ orders: { ...ORDERS, failover, config } }).run('list')
@@ -201,7 +201,7 @@ test('4.7 the footer tells a scheduled switchover', async () => {
   )
 })
 
-test('4.8 tsv, json and yaml are for programs', async () => {
+test('4.8 tsv, json and yaml have the exact form that programs parse', async () => {
   const world = testWorld({ orders: TAGGED })
   assert.equal(
     (await world.run('list', '-f', 'tsv')).out,
@@ -235,7 +235,7 @@ orders\tdb3\t10.20.0.13\tReplica\tstreaming\t4\t0/6000000\t0\t0/5A995C0\t5\t{clo
   )
 })
 
-test('4.2 restart columns: flag, reasons (long ones hidden for people only), schedule with its condition', async () => {
+test('4.2 the restart columns show the flag, the reasons and the schedule, and only the pretty table hides long reasons', async () => {
   const long = { old_value: 'x'.repeat(40), new_value: 'y'.repeat(40) }
   const db2 = memberKey('10.20.0.12', {
     pending_restart: true,
@@ -263,7 +263,7 @@ test('4.2 restart columns: flag, reasons (long ones hidden for people only), sch
   assert.equal('Pending restart' in (rows[0] ?? {}), false)
 })
 
-test('4.2 members that publish one position only: received while streaming, else replayed', async () => {
+test('4.2 the only position of an old member counts as received while it streams, and otherwise as replayed', async () => {
   const old = (host: string, replication_state: string) => {
     const { receive_lsn: _r, replay_lsn: _p, ...key } = memberKey(host, { replication_state })
     return key
@@ -293,7 +293,7 @@ test('without a name, a scope and a configuration every command says what is mis
   }
 })
 
-test('4.9 watching reads anew every time and survives a store that fails meanwhile', async () => {
+test('4.9 watching reads the DCS anew every time, and survives its failure', async () => {
   const world = testWorld({ orders: ORDERS })
   world.interactive = true
   const waits: number[] = []
@@ -308,7 +308,7 @@ test('4.9 watching reads anew every time and survives a store that fails meanwhi
   assert.match(err, /^Error: etcd3 at 127.0.0.1:2379 did not answer: timed out \(.*\)\n/)
 })
 
-test('what a person has to mend is told below the table, whose columns stay', async () => {
+test("a member's problem is printed below the table, whose columns stay unchanged", async () => {
   const problems = [
     { code: 'cannot_log_in', text: 'the agent cannot log in to its PostgreSQL: password authentication failed' },
   ]
@@ -319,7 +319,7 @@ test('what a person has to mend is told below the table, whose columns stay', as
   assert.doesNotMatch(tsv, /Problem/)
 })
 
-test('1.2 a store that does not answer is one line and exit code 1', async () => {
+test('1.2 a DCS that does not answer gives one line and exit code 1', async () => {
   const world = testWorld({ orders: ORDERS })
   world.storeAnswers = 'unknown'
   assert.deepEqual(await world.run('list'), {
@@ -329,7 +329,7 @@ test('1.2 a store that does not answer is one line and exit code 1', async () =>
   })
 })
 
-test('4.7 below the table stand the routers that let clients wait when this leader moves', async () => {
+test('4.7 the routers that hold clients during a switchover are listed below the table', async () => {
   const routers = ['app1', 'app2']
   const keys = {
     ...ORDERS,

@@ -11,12 +11,12 @@ import { systemClock } from '../system/clock.ts'
 
 const MAIN = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url))
 
-test('a lost terminal ends the backup tool, which would go on writing where the next run restores', async (t) => {
+test('SIGHUP ends the backup tool, which would otherwise go on writing where the next run restores', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-hangup-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const appears = (name: string): Promise<boolean | null> =>
     pollUntil(systemClock, { everyMs: 20, limitMs: 60_000, signal: t.signal }, () => existsSync(join(folder, name)))
-  // Without a signal it ends when the test removes its folder. Its outputs lose their reader.
+  // Without a signal, the fake tool ends when the test removes its folder. It redirects its outputs, because they lose their reader.
   const tool = `#!/bin/sh
 exec >/dev/null 2>&1
 trap ': >"${folder}/ended"; exit' TERM

@@ -14,13 +14,13 @@ import type { Keywords } from './sql/client.ts'
 import { processTerminal } from './term/process-terminal.ts'
 import { processTools } from './term/process-tools.ts'
 
-/** Called as patronictl (a link, for scripts that know that name) the tool speaks of itself so. */
+/** If it is called as patronictl, through a link for existing scripts, the tool uses that name in its messages. */
 function calledAs(): string {
   const name = process.env['MATRIARCHCTL_NAME'] || basename(process.argv[1] ?? '')
   return name.startsWith('patronictl') ? 'patronictl' : 'matriarchctl'
 }
 
-/** Whoever presses Ctrl-C waits no longer for a reader that hangs. */
+/** After Ctrl-C, the tool waits only this long for its output to be read. */
 const INTERRUPTED_MS = 200
 
 function main(): void {
@@ -28,7 +28,7 @@ function main(): void {
   const interrupted = new AbortController()
   const tools = processTools(process.env)
   const onInterrupt = (): void => {
-    // An editor or a pager has the terminal; Ctrl-C is theirs.
+    // While an editor or a pager has the terminal, Ctrl-C is meant for that program.
     if (tools.isTerminalLent()) return
     tools.cleanUp()
     stderr.write('\nAborted!\n')

@@ -1,7 +1,7 @@
 import { pollUntil } from '../ports/clock.ts'
 import type { Session } from './session.ts'
 
-/** As `pollUntil`, but Ctrl-C ends the command. @returns `null`: the limit has passed */
+/** Like `pollUntil`, but Ctrl-C ends the command. Returns `null` if the limit has passed. */
 export async function poll<T>(
   { clock, signal }: Pick<Session, 'clock' | 'signal'>,
   { everyMs, limitMs }: { readonly everyMs: number; readonly limitMs: number },

@@ -9,13 +9,13 @@ import { ctlLog, logLevel } from './configuration/ctl-log.ts'
 import { Aborted, CtlError, messageOf, SetupError, UsageError } from './errors.ts'
 import type { MemberApi, RaftGroup, Session, Stores } from './session.ts'
 
-/** What the tool runs in: a session without its configuration. */
+/** The tool's environment, which is a session without its configuration. */
 export interface World
   extends Pick<Session, 'program' | 'version' | 'terminal' | 'tools' | 'clock' | 'random' | 'signal' | 'sql'> {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly platform: NodeJS.Platform
   readonly home: string
-  /** In place of the real file system. */
+  /** Tests supply this in place of the real file system. */
   readonly files?: ConfigFiles
   stores(config: CtlConfiguration, log: Log): Stores
   members(config: CtlConfiguration): MemberApi
@@ -37,13 +37,13 @@ export const GLOBAL_OPTIONS = {
 } as const
 
 export const DESCRIPTION = 'Shows and operates PostgreSQL clusters led by Matriarch or Patroni.'
-/** Only where the operator asked for it: by default a refusal of a server is no failure of the tool. */
+/** The exit code for a refusal with `--strict`. By default a server's refusal is no failure of the tool. */
 const REFUSED = 3
 
-/** Runs one command line; every error ends here (spec ctl.md 1.2). @returns the exit code */
+/** Runs one command line and returns the exit code. Every error is handled here (spec ctl.md 1.2). */
 export async function runProgram(world: World, argv: readonly string[]): Promise<number> {
   const { terminal, program } = world
-  // What a usage error is about: the program until the command is known.
+  // A usage error refers to the whole program until the command is known.
   let place: Place = { usage: usageLine(program, null, {}), help: `${program} --help`, foundFile: null }
   try {
     const global = parseOptions(GLOBAL_OPTIONS, argv, true)
@@ -90,7 +90,7 @@ interface GlobalOptions {
   readonly strict: boolean
 }
 
-/** A value on the command line wins; an empty variable is as good as none. */
+/** A value on the command line overrides its variable, and an empty variable counts as unset. */
 function withEnvironment(given: Readonly<Record<string, unknown>>, env: World['env']): GlobalOptions {
   const options = given as unknown as GlobalOptions
   return {
@@ -132,7 +132,7 @@ function openSession(
         outcome,
       )
     },
-    // Opened by the first who needs them: `version` runs without any store.
+    // The clients are opened on first use, because `version` runs without any DCS.
     get stores() {
       if (!stores) log.debug(`The DCS is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)
       stores ??= world.stores(config, log)
@@ -153,7 +153,7 @@ function openSession(
 interface Place {
   readonly usage: string
   readonly help: string
-  /** The configuration file that nobody named. */
+  /** The configuration file, if the tool found it by itself. */
   readonly foundFile: string | null
 }
 

@@ -34,7 +34,7 @@ async function texts(sql: string): Promise<readonly (readonly string[])[]> {
   return answer.rows.map((row) => row.map((value, i) => printValue(value, answer.columns[i]?.typeOid ?? 0)))
 }
 
-test('8.4 values as PostgreSQL sends them', async () => {
+test('8.4 values from a real server are printed in the notation of Python', async () => {
   const sql = `select 7, true, null, 1::float8, 0.1::float4, 1e16::float8, 1.50::numeric, 'x'::text,
     date '2030-05-01', timestamp '2030-05-01 10:17:34.5', timestamptz '2030-05-01 10:17:34+02',
     interval '1 day 2:03:04', array[1,2], array['a',null], '{"a": 1}'::jsonb, '10.0.0.1'::inet`
@@ -45,7 +45,7 @@ test('8.4 values as PostgreSQL sends them', async () => {
   )
 })
 
-test('8.4 several statements: the last one answers; columns of one name stay apart', async () => {
+test('8.4 the last of several statements gives the result, and columns of one name stay apart', async () => {
   assert.deepEqual(await session.run('create table t (a int); insert into t values (1)'), { kind: 'nothing to fetch' })
   assert.deepEqual(await texts('insert into t values (2); select a, a from t order by 1'), [
     ['1', '1'],
@@ -54,7 +54,7 @@ test('8.4 several statements: the last one answers; columns of one name stay apa
   assert.deepEqual(await texts('select a from t where false'), [])
 })
 
-test('8.4 errors have their SQLSTATE, failures to connect their text', async () => {
+test('8.4 an SQL error has its SQLSTATE, and a failed connection its text', async () => {
   const answer = await session.run('selec 1')
   assert.equal(answer.kind === 'failed' && answer.sqlState, '42601')
   const unknown = await connect({ user: 'postgres', dbname: 'nowhere' })
@@ -65,12 +65,12 @@ test('8.4 errors have their SQLSTATE, failures to connect their text', async () 
   assert.match(demanded.kind === 'failed' ? demanded.message : '', /SSL/)
 })
 
-test('8.4 a server that wants a password gets the one of the variable, else says that there is none', async () => {
+test('8.4 a password comes from PGPASSWORD, and a missing one is reported', async () => {
   await session.run("set password_encryption = 'scram-sha-256'; create role app login password 'open sesame'")
   const hba = join(cluster.dataDir, 'pg_hba.conf')
   writeFileSync(hba, `host all app all scram-sha-256\n${readFileSync(hba, 'utf8')}`)
   await session.run('select pg_reload_conf()')
-  // The postmaster reads the file again when it gets to it.
+  // The reload is asynchronous, so the loop waits until the new rule is in force.
   let none = await connect({ user: 'app', dbname: 'postgres' })
   for (let i = 0; i < 50 && none.kind === 'connected'; i += 1) {
     none.session.close()

@@ -17,7 +17,7 @@ const ROW: SqlAnswer = {
   rows: [['7', 't', null]],
 }
 
-/** Servers by host: what they answer; whether they are standbys. */
+/** Fakes a server for each host, with its answer. Only 10.20.0.11 is a primary. */
 function servers(world: ReturnType<typeof testWorld>, answers: Readonly<Record<string, SqlAnswer>>): string[] {
   const asked: string[] = []
   world.connect = ({ host = '', user = '', dbname = '', fallback_application_name: name = '' }) => {
@@ -54,7 +54,7 @@ test('10 query prints the worked examples', async () => {
   assert.match(json.err, /- WARNING - ERROR, SQLSTATE: 42601\n$/)
 })
 
-test('8.4 every format, of rows and of failures', async () => {
+test('8.4 rows and failures are printed in every format', async () => {
   const world = testWorld({ orders: ORDERS })
   servers(world, { '10.20.0.11': ROW })
   const out = async (...argv: string[]) => (await world.run('query', '-c', 'x', ...argv)).out
@@ -74,14 +74,14 @@ test('8.4 every format, of rows and of failures', async () => {
   )
 })
 
-test('8.4 nobody to ask, servers that are not what was asked for, statements without a result', async () => {
+test('8.4 a missing member, a server in the wrong role and a statement without a result each get their message', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   const asked = servers(world, { '10.20.0.11': ROW, '10.20.0.12': { kind: 'nothing to fetch' }, '10.20.0.13': ROW })
   const message = async (...argv: string[]) => (await world.run('query', ...argv, '-c', 'x')).out.split('\t')[1]
   assert.equal(await message('x'), 'No connection is available\n')
   assert.equal(await message('x', '-r', 'primary'), "No connection to role 'primary' is available\n")
   assert.equal(await message('-m', 'db2'), 'ERROR, SQLSTATE: no results to fetch\n')
-  // The store still takes db2 for the leader: the server itself knows better.
+  // The DCS names db2 as the leader, but its server says that it is a standby.
   world.clusters.set('orders', { ...ORDERS, leader: 'db2' })
   assert.equal(await message('-r', 'primary'), "No connection to role 'primary' is available\n")
   asked.length = 0
@@ -94,7 +94,7 @@ test('8.4 nobody to ask, servers that are not what was asked for, statements wit
   assert.equal(await message(), 'ERROR, SQLSTATE: connection refused really\n')
 })
 
-test('8.4 what contradicts itself or is missing', async () => {
+test('8.4 contradicting or missing options are refused', async () => {
   const world = testWorld({ orders: ORDERS })
   const err = async (...argv: string[]) => (await world.run('query', ...argv)).err
   assert.equal(await err('-c', 'x', '-f', 'y'), 'Error: --file and --command are mutually exclusive options\n')
@@ -159,13 +159,13 @@ const VALUES: readonly (readonly [text: string, oid: number, printed: string, js
 ]
 
 for (const [text, oid, printed, json] of VALUES) {
-  test(`8.4 the value ${text} of type ${oid}`, () => {
+  test(`8.4 the value ${text} of type ${oid} is converted for text and JSON`, () => {
     assert.equal(printValue(text, oid), printed)
     assert.deepEqual(jsonValue(text, oid), json)
   })
 }
 
-test('8.4 connections follow the variables of libpq, a service before them', () => {
+test('8.4 connections follow the variables of libpq, and a service takes precedence over them', () => {
   const env = { PGUSER: 'u', PGPASSWORD: 'p', PGSSLMODE: '', PGHOST: 'never' }
   assert.deepEqual(environmentKeywords(env, { user: 's' }), { user: 's', password: 'p' })
   const file = '# comment\n[one]\nhost=h\n[two]\n user = me\n# no\ndbname=d=e\n\n[three]\nuser=x'

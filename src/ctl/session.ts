@@ -22,44 +22,44 @@ export interface Session {
   readonly members: MemberApi
   readonly raft: RaftGroup
   readonly sql: SqlClient
-  /** Aborts when the operator presses Ctrl-C. */
+  /** Aborts when the user presses Ctrl-C. */
   readonly signal: AbortSignal
   /** A session for a cluster that another configuration file describes, perhaps in another DCS. */
   withConfigFile(path: string): Promise<Session>
-  /** A server said no, or nobody knows. Decides the exit code only where the operator asked for it (`--strict`). */
+  /** Notes that a server refused or that the outcome is unknown. This changes the exit code only with `--strict`. */
   noteFailure(): void
-  /** The exit code of a command that answers a question by it. */
+  /** Sets the exit code of a command whose answer is that code, such as `status`. */
   exitWith(code: number): void
 }
 
-/** What the tool reads from its configuration for itself; the rest is for the store and the REST client. */
+/** The settings that commands read. The rest of the configuration is for the DCS and the REST client. */
 export interface CtlSettings {
   /** The default cluster. */
   readonly scope: string | null
-  /** The agent's configuration file, where nobody named one and the tool found it by itself. */
+  /** The agent's configuration file, if the user named none and the tool found it by itself. */
   readonly foundFile: string | null
-  /** REST servers of the agents that the configuration names: its own, and those beside the members of a Raft group. */
+  /** The REST URLs of the agents that the configuration names, which are its own and those of its Raft partners. */
   readonly agentUrls: readonly string[]
-  /** A `matriarch observe` to ask in their place. */
+  /** The URL of a `matriarch observe` to ask instead of the agents. */
   readonly observerUrl?: string
   readonly citus: { readonly group: number; readonly database: string } | null
-  /** All that the file and the variables say, with its secrets. */
+  /** The whole configuration from the file and the variables, including its secrets. */
   readonly document: JsonObject
-  /** The member whose configuration file this is; `null`: it is of the tool alone. */
+  /** The member whose configuration file this is, or `null` if the file is only for the tool. */
   readonly member: LocalMember | null
 }
 
 export interface LocalMember {
   readonly name: string
   readonly dataDir: string
-  /** `null`: where PATH has them. */
+  /** `null` if the binaries are in PATH. */
   readonly binDir: string | null
   readonly superuser: string
-  /** Of the superuser; `null`: libpq finds it by itself. */
+  /** The superuser's password. If it is `null`, libpq looks for it by itself. */
   readonly password: string | null
   /** The superuser's libpq keywords for TLS and authentication. */
   readonly security?: Readonly<Record<string, string>>
-  /** Of standbys and base backups; `null`: it is not configured. */
+  /** The role for standbys and base backups, if one is configured. */
   readonly replication: {
     readonly user: string
     readonly password: string | null
@@ -67,24 +67,24 @@ export interface LocalMember {
   } | null
 }
 
-/** What the tool does with the tree of a cluster; it never takes part in it. */
+/** The operations of the tool on a cluster's keys. The tool never takes part in the cluster. */
 export type ClusterStore = Pick<
   Store,
   'load' | 'loadGroups' | 'writeFailover' | 'writeConfig' | 'writeInitialize' | 'deleteSync' | 'deleteCluster'
 >
 
-/** The stores of clusters, opened once each. */
+/** The DCS clients, which are opened once for each cluster. */
 export interface Stores {
-  /** Which store, for error messages. */
+  /** Names the DCS in error messages. */
   readonly description: string
   /** Its section of the configuration file. */
   readonly section: string
   /**
-   * The tree of a cluster, or of one Citus group of it.
-   * @throws {CtlError} when the store cannot be used, or not reached within the budget
+   * Opens the keys of a cluster, or of one of its Citus groups.
+   * @throws {CtlError} if the DCS cannot be used, or is not reached within the budget
    */
   open(cluster: string, group: number | null, budget: Budget): Promise<ClusterStore>
-  /** The names of all clusters in the configured namespace; `null`: the store did not tell. */
+  /** Returns the names of all clusters in the configured namespace, or `null` if the DCS does not list them. */
   clusters(budget: Budget): Promise<readonly string[] | null>
 }
 
@@ -95,11 +95,11 @@ export interface MemberCall {
   readonly body: JsonObject | null
   /** How long to wait for the answer. */
   readonly limitMs: number
-  /** A read that only those are answered who may act. */
+  /** The request only reads, but the member answers it only with credentials. */
   readonly needsCredentials?: true
 }
 
-/** `not sent`: the member certainly knows nothing of it. `unknown`: it may have acted, or may be acting still. */
+/** `not sent` means that the member certainly did not get the request. `unknown` means that it may have acted, or may still be acting. */
 export type MemberAnswer =
   | { readonly kind: 'answered'; readonly status: number; readonly body: string }
   | { readonly kind: 'not sent'; readonly reason: string }
@@ -115,12 +115,12 @@ export interface RaftMember {
   readonly isVoter: boolean
   readonly isLeader: boolean
   readonly isThere: boolean
-  /** How much of the log it has; `null`: not known to the one who was asked. */
+  /** The last log index that it is known to have, or `null` if the asked member does not know. */
   readonly match: number | null
 }
 
 export interface RaftStatus {
-  /** Who tells this, and as what. */
+  /** The address of the member that reports this. `role` is its Raft role. */
   readonly self: string
   readonly role: string
   readonly leader: string | null
@@ -130,24 +130,24 @@ export interface RaftStatus {
   readonly logLength: number
   /** `null` from a release without group IDs. */
   readonly group?: string | null
-  /** Why the teller takes no part in a group, where it says so. */
+  /** Why the reporting member takes no part in a group, if it gives a reason. */
   readonly waiting?: string | null
   readonly members: readonly RaftMember[]
 }
 
-/** `under way`: begun, or done. `not now`: worth trying again. */
+/** `under way` means that the change has begun or is done. `not now` is worth trying again. */
 export type RaftAnswer =
   | { readonly kind: 'under way' }
   | { readonly kind: 'not now'; readonly reason: string }
   | { readonly kind: 'refused'; readonly reason: string }
 
 /**
- * The embedded Raft group.
- * @throws {CtlError} when there is none, or nobody in it answers
+ * The built-in Raft group.
+ * @throws {CtlError} if there is none, or none of its members answers
  */
 export interface RaftGroup {
   status(budget: Budget): Promise<RaftStatus>
   change(action: 'add' | 'remove' | 'transfer', address: string, budget: Budget): Promise<RaftAnswer>
-  /** Asks one member, with or without a majority. @returns a text: why it cannot be reached */
+  /** Asks one member, with or without a majority. A string result is the reason why it cannot be reached. */
   ask(address: string, request: HostRequest, budget: Budget): Promise<JsonObject | string>
 }

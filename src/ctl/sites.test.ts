@@ -14,7 +14,7 @@ function inSites(first: string, second: string, third: string): Keys {
 
 const TWO_SITES = inSites('east', 'east', 'west')
 
-test('list shows several sites in a column, one site in the title, and none not at all', async () => {
+test('list shows several sites in a column, a single site in the title, and no site if there is none', async () => {
   const list = async (orders: Keys): Promise<string> => (await testWorld({ orders }).run('list')).out
   assert.match(await list(TWO_SITES), /\| Site \| Member \|[^]*\| west \| db3 /)
   const single = await list(inSites('east', 'east', 'east'))

@@ -6,14 +6,14 @@ import { callAt } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
 import type { Session } from '../session.ts'
 
-/** Who waits for the store has waited long enough. */
+/** The limit is short, because the user has already waited for the DCS. */
 const LIMIT_MS = 3000
 
-/** A member, as it says itself while the store is away. */
+/** A member's own report while the DCS is down. */
 export interface LoneMember {
   readonly name: string
   readonly apiUrl: string
-  /** A text: why there is no answer. */
+  /** A string is the reason why there is no answer. */
   readonly status: MemberWords | string
 }
 
@@ -24,7 +24,7 @@ interface MemberWords {
   readonly problems: readonly MemberProblem[]
 }
 
-/** The store does not answer. With what the members say, where any can be asked. */
+/** The DCS does not answer. The message includes the reports of the members that could be asked. */
 export class StoreAway extends SetupError {
   readonly members: readonly LoneMember[]
 
@@ -37,8 +37,8 @@ export class StoreAway extends SetupError {
 }
 
 /**
- * Asks the members themselves: the agent of the configuration file for those that it knows, then each of them. So a person
- * who is called to a cluster without its store sees whether there is a primary.
+ * Asks the configured agent for the members that it knows, and then each of them for its state. So a DBA who is called to a cluster without
+ * its DCS sees whether there is a primary.
  */
 export async function askWithoutStore(
   session: Session,
@@ -133,7 +133,7 @@ export interface RaftTrouble {
   readonly waitingAgent?: string
 }
 
-/** The embedded Raft is away when too few of its members run; `null`: the store is another one, or nobody can say. */
+/** Explains why the built-in Raft does not work, as when too few voters run. Returns `null` with another DCS, or if no voter answers. */
 export async function raftTrouble({ raft, clock, signal }: Session): Promise<RaftTrouble | null> {
   const deadline = later(clock.now(), LIMIT_MS)
   const time = clock.deadline(deadline, signal)

@@ -17,7 +17,7 @@ import { printSeconds } from '../term/time-text.ts'
 export interface RoleChange {
   readonly action: 'demote' | 'promote'
   readonly cluster: string
-  /** For the section `standby_cluster`; `null` removes it. */
+  /** The new section `standby_cluster`, or `null` to remove it. */
   readonly standbyCluster: JsonObject | null
   readonly force: boolean
 }
@@ -57,7 +57,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   await follow(session, { ...change, target, leader })
 }
 
-/** Only proof refuses: this host may be unable to reach the source, or to log in there. */
+/** Refuses a source only if it provably has other data, because this host may be unable to reach the source or to log in there. */
 async function refuseOtherData(session: Session, { view }: Group, change: RoleChange): Promise<void> {
   const source = parsePartnerSite(change.standbyCluster)
   if (!source || !isSystemIdentifier(view.initialize)) return
@@ -69,7 +69,7 @@ async function refuseOtherData(session: Session, { view }: Group, change: RoleCh
   )
 }
 
-/** Without a group these commands work on the coordinator. */
+/** These commands have no `--group`, so in a Citus formation they work on the coordinator. */
 function coordinator(session: Session, cluster: string): Promise<Snapshot> {
   return readSnapshot(session, cluster, session.config.citus === null ? null : 0)
 }

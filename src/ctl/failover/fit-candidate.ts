@@ -12,11 +12,11 @@ import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /**
- * Keeps a switchover away from an unfit member. The agents do not refuse one: operators and rolling updates of any release have to
+ * Keeps a switchover away from an unfit member. The agents do not refuse one, because operators and rolling updates of any release have to
  * get through an update of the C library, during which every updated replica is unfit.
- * @param named empty or `null`: any member will do
- * @returns the candidate to send: `named`, or a fit one where the cluster might choose an unfit one
- * @throws {CtlError} where the switchover would end on an unfit member
+ * @param named the requested candidate, which is empty or `null` if any member will do
+ * @returns the candidate to send, which is `named`, or a fit one if the cluster might choose an unfit one
+ * @throws {CtlError} if the switchover would end on an unfit member
  */
 export async function fitCandidate(
   session: Session,

@@ -28,28 +28,28 @@ export interface ManualOptions {
   readonly site?: string | null
   readonly scheduled: string | null
   readonly force: boolean
-  /** Not before every member follows the new leader is it over. */
+  /** The command waits until every member follows the new leader. */
   readonly wait: boolean
-  /** Of a switchover: only if no client notices it. */
+  /** The switchover happens only if no client would notice it. */
   readonly gentle?: boolean
   readonly allowSlotLoss?: boolean
   readonly allowUnfit?: boolean
 }
 
-/** What will be asked of the cluster, after all questions. */
+/** The request to the cluster, after all prompts have been answered. */
 interface Order {
   readonly action: ManualAction
   readonly leader: string | null
-  /** Empty when the operator was asked and named nobody. */
+  /** Empty if the user left the prompt blank. */
   readonly candidate: string | null
-  /** Of a switchover without a candidate. */
+  /** The target site of a switchover without a candidate. */
   readonly site: string | null
   readonly at: Timestamp | null
   readonly isGentle: boolean
   readonly allowsSlotLoss: boolean
 }
 
-/** Moves the leadership by hand (spec ctl.md 8.13). */
+/** Runs a manual switchover or failover (spec ctl.md 8.13). */
 export async function manualFailover(session: Session, options: ManualOptions): Promise<void> {
   const { terminal } = session
   const { action, cluster } = options
@@ -77,14 +77,14 @@ export async function manualFailover(session: Session, options: ManualOptions): 
   session.noteFailure()
 }
 
-/** A formation has a leader in each group: one must be chosen. */
+/** A formation has a leader in each group, so one group must be chosen. */
 async function oneGroup(session: Session, snapshot: Snapshot, { force, cluster }: ManualOptions): Promise<Snapshot> {
   if (snapshot.extent !== 'formation') return snapshot
   if (force) throw new CtlError('For Citus clusters the --group must me specified')
   return readSnapshot(session, cluster, await askInteger(session.terminal, 'Citus group'))
 }
 
-/** Settles who, whom and when, by the options and by questions. */
+/** Determines the leader, the candidate and the time, from the options and from prompts. */
 async function settle(session: Session, group: Group, options: ManualOptions): Promise<Order> {
   const { action, force } = options
   const leader = lockOwner(group.view)
@@ -116,7 +116,7 @@ async function checkLeader(session: Session, group: Group, options: ManualOption
   const question = group.settings.standbyCluster ? 'Standby Leader' : 'Primary'
   const named = options.leader ?? (options.force ? leader : await askText(session.terminal, question, leader))
   if (named !== leader) throw new CtlError(`Member ${named} is not the leader of cluster ${options.cluster}`)
-  // A leader that knows no routers, such as a Patroni, would not mind the wish.
+  // A leader without routers, such as a Patroni, would ignore `--gentle`.
   if (options.gentle && !leaderMember(group.view)?.data.routers.length)
     throw new CtlError(`No router lets clients of ${leader} wait: see docs/routing.md`)
 }
@@ -140,7 +140,7 @@ async function chooseCandidate(session: Session, group: Group, options: ManualOp
   throw new CtlError(`Member ${named} does not exist in ${place} or is tagged as nofailover`)
 }
 
-/** An asynchronous node may lack transactions that clients were told are safe. */
+/** Asks for another confirmation, because an asynchronous replica may lack acknowledged commits. */
 async function acceptAsynchronous(session: Session, group: Group, candidate: string): Promise<void> {
   const { view, settings } = group
   if (syncMode(settings) === 'off' || view.sync.leader === null || isSyncMember(view.sync, candidate)) return
@@ -161,7 +161,7 @@ async function schedule(
   return at
 }
 
-/** Empty unless the leader leaves its site. */
+/** Returns the phrase about a change of site, which is empty if the leader stays in its site. */
 function siteChange({ view }: Group, { candidate, site }: Order): string {
   const from = view.status.currentSite
   const to = site ?? memberNamed(view, candidate)?.data.site
@@ -185,7 +185,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
   const name = lockOwner(group.view) ?? order.candidate
   const member = memberNamed(group.view, name)
   if (name === null || !member) return { kind: 'not sent', reason: `member ${name} has no REST address` }
-  // The server waits for the outcome for so long before it answers "status unknown".
+  // The limit exceeds the time for which the server awaits the outcome before it answers "status unknown".
   const limitMs = 2 * Math.max(10, loopWaitSeconds(group)) * 1000 + 10_000
   const body: JsonObject = {
     candidate: order.candidate,
@@ -198,7 +198,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
   return callMember(session, { name, member }, { method: 'POST', endpoint: order.action, body, limitMs })
 }
 
-/** The server has accepted: a store that fails now changes nothing about that. @returns the cluster as it is now */
+/** Prints the server's answer and returns the cluster's new state. The request was accepted, so a DCS failure now is only a warning. */
 async function showResult(session: Session, snapshot: Snapshot, text: string): Promise<Snapshot | null> {
   const { terminal, clock, log } = session
   const [{ number }] = snapshot.groups
@@ -229,8 +229,8 @@ async function followNewLeader(session: Session, after: Snapshot): Promise<void>
 }
 
 /**
- * The member could not be reached, so the wish goes into the store, where whoever leads sees it. Only if nobody else
- * has put one there meanwhile.
+ * Writes the request into the DCS, where the leader sees it, because the member could not be reached. The write fails if another request
+ * has been put there meanwhile.
  */
 async function fallBack(session: Session, snapshot: Snapshot, order: Order, reason: string): Promise<void> {
   const { terminal, clock, log, stores } = session

@@ -13,9 +13,9 @@ const POLL_MS = 1000
 export interface PauseOptions {
   readonly cluster: string
   readonly group: number | null
-  /** Not before every member knows is it over. */
+  /** The command waits until every member has seen the change. */
   readonly wait: boolean
-  /** Resumes although a second primary may begin. */
+  /** Resumes even at the risk of a second primary. */
   readonly force?: boolean
 }
 
@@ -44,7 +44,7 @@ export async function setPause(
 
 type Answered = Extract<MemberAnswer, { kind: 'answered' }>
 
-/** Asks one member after the other, the leader first, until one answers whatever it is. */
+/** Asks one member after the other, the leader first, until one gives any answer. */
 export async function firstAnswer(session: Session, group: Group, call: MemberCall): Promise<Answered> {
   for (const target of leaderFirst(group)) {
     const answer = await callMember(session, target, call)
@@ -55,7 +55,7 @@ export async function firstAnswer(session: Session, group: Group, call: MemberCa
   throw new CtlError('Can not find accessible cluster member')
 }
 
-/** @returns whether to announce success; members that did not say so by then are named on standard error */
+/** Returns whether to announce success. Members that have not confirmed the change in time are named. */
 async function waitForAll(
   session: Session,
   before: Group,
@@ -85,7 +85,7 @@ async function waitForAll(
   return false
 }
 
-/** Whether the member has written its key since the request: then it does know, or should. */
+/** Whether the member has written its key since the request, and so should know of the change. */
 function isTouched(target: Target, now: Group): boolean {
   return memberNamed(now.view, target.name)?.version !== target.member.version
 }

@@ -7,9 +7,9 @@ import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 
 /**
- * In pause a primary may have been left without its agent, and go on taking writes. Members that Matriarch runs ask its server before one
- * of them takes over; those that Patroni runs do not, so with them a cluster that is resumed now may get a second primary.
- * @throws {CtlError} when the operator does not want that
+ * In a pause, a primary may have been left without its agent and go on taking writes. Members that Matriarch runs ask its server before one
+ * of them takes over. Those that Patroni runs do not, so with them a resumed cluster may get a second primary.
+ * @throws {CtlError} if the user declines that risk
  */
 export async function makeSureOfPrimary(session: Session, group: Group, force: boolean): Promise<void> {
   const { log, terminal } = session
@@ -36,7 +36,7 @@ export async function makeSureOfPrimary(session: Session, group: Group, force: b
   if (!force && !(await confirm(terminal, 'Resume all the same?'))) throw new CtlError('The cluster stays paused')
 }
 
-/** @returns what is wrong with the leader; `null`: its agent answers */
+/** Returns what is wrong with the leader, or `null` if its agent answers. */
 async function silentLeader(session: Session, group: Group): Promise<string | null> {
   const member = leaderMember(group.view)
   const owner = lockOwner(group.view)

@@ -10,14 +10,16 @@ import { isSameValue } from '../edit-config/config-edit.ts'
 import type { Session } from '../session.ts'
 
 const POLL_MS = 500
-/** Beyond `loop_wait`: the attempt itself, and the member key. */
+/** The time beyond `loop_wait` for the attempt to create the slot and for the update of the member key. */
 const MARGIN_MS = 3000
 
 function slotProblem(view: ClusterView): string | null {
   return leaderMember(view)?.data.problems.find(({ code }) => code === 'slot_unusable')?.text ?? null
 }
 
-/** Only the primary knows whether the database and the plugin of a logical slot exist: waits for its next cycle. */
+/**
+ * Waits for the primary's next cycle and reports a slot that it cannot create. Only the primary knows whether the database and the plugin exist.
+ */
 export async function tellSlotOutcome(
   session: Session,
   cluster: string,
@@ -37,7 +39,7 @@ export async function tellSlotOutcome(
   let { view } = before
   while (elapsedMs(since, clock.now()) < before.settings.loopWaitMs + MARGIN_MS && !signal.aborted) {
     await clock.sleep(POLL_MS, signal)
-    // The change is stored: a DCS that fails now does not make it fail.
+    // The change is already stored, so a DCS failure now does not fail the command.
     const snapshot = await readSnapshot(session, cluster, before.number).catch(() => null)
     view = snapshot?.groups[0].view ?? view
     const has = leaderMember(view)?.data.logicalSlots

@@ -49,7 +49,7 @@ ${after}`,
   ])
 })
 
-test('10 a scheduled switchover by force sends the time as it was given', async () => {
+test('10 a scheduled switchover with --force sends the time as it was given', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(202, 'Switchover scheduled')
   const scheduled = '2030-05-01T22:00+02:00'
@@ -62,7 +62,7 @@ test('10 a scheduled switchover by force sends the time as it was given', async 
   })
 })
 
-test('a gentle switchover is asked for only where routers can let clients wait', async () => {
+test('a gentle switchover is requested only if routers can hold the clients', async () => {
   const plain = testWorld({ orders: ORDERS })
   const refused = await plain.run('switchover', '--gentle', '--force')
   assert.equal(refused.code, 1)
@@ -140,7 +140,7 @@ for (const [title, keys, argv, message] of REFUSALS) {
   })
 }
 
-test('8.13 what the server refuses is told with exit code 0, with --strict 3', async () => {
+test('8.13 a refusal by the server gives exit code 0, and 3 with --strict', async () => {
   const world = testWorld({ orders: ORDERS })
   const text = 'switchover is not possible: no good candidates have been found'
   world.answer = () => answered(412, text)
@@ -150,7 +150,7 @@ test('8.13 what the server refuses is told with exit code 0, with --strict 3', a
   assert.equal((await world.run('--strict', 'switchover', '--force')).code, 3)
 })
 
-test('8.13 an answer that knows nothing is called unknown', async () => {
+test('8.13 an answer without an outcome is reported as an unknown result', async () => {
   const world = testWorld({ orders: ORDERS })
   const text = 'Failover status unknown after 20 seconds; operation may still be in progress'
   world.answer = () => answered(503, text)
@@ -159,7 +159,7 @@ test('8.13 an answer that knows nothing is called unknown', async () => {
   assert.deepEqual(world.sent[0]?.body, { candidate: 'db2' })
 })
 
-test('8.13 a leader that cannot be reached: the wish goes into the store', async () => {
+test('8.13 if the leader cannot be reached, the request is written to the DCS', async () => {
   const world = testWorld({ orders: ORDERS })
   const table = await tableOf(world)
   const { code, out, err } = await world.run('switchover', '--force', '--candidate', 'db3')
@@ -174,7 +174,7 @@ test('8.13 a leader that cannot be reached: the wish goes into the store', async
   ])
 })
 
-test('8.13 a broken connection after the request left queues no second switchover', async () => {
+test('8.13 a connection that breaks after the request was sent queues no second switchover', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => ({ kind: 'unknown', reason: 'https://10.20.0.11:8008: socket hang up' })
   const { out } = await world.run('switchover', '--force')
@@ -185,7 +185,7 @@ test('8.13 a broken connection after the request left queues no second switchove
   assert.deepEqual(world.written, [])
 })
 
-test('8.13 a store that fails after the server accepted changes nothing about success', async () => {
+test('8.13 a DCS failure after the server has accepted does not turn success into failure', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => {
     world.storeAnswers = 'unknown'
@@ -197,7 +197,7 @@ test('8.13 a store that fails after the server accepted changes nothing about su
   assert.deepEqual([code, world.written], [0, []])
 })
 
-test('10 a failover to an asynchronous node wants one more answer; without a leader the candidate is called', async () => {
+test('10 a failover to an asynchronous node needs another confirmation, and without a leader it is sent to the candidate', async () => {
   const config = { synchronous_mode: true }
   const sync = { leader: 'db1', sync_standby: 'db2', quorum: 0 }
   const world = testWorld({ orders: { ...ORDERS, config, sync } })
@@ -218,7 +218,7 @@ test('10 a failover to an asynchronous node wants one more answer; without a lea
   assert.equal(world.sent.at(-1)?.url, 'https://10.20.0.12:8008/failover')
 })
 
-test('8.13 in a formation a group is asked for, and demanded with --force', async () => {
+test('8.13 in a formation the group is prompted for, and is mandatory with --force', async () => {
   const world = testWorld({ 'shop/0': { ...ORDERS }, 'shop/1': AFTER })
   world.env = { ...world.env, PATRONI_CITUS_GROUP: '0', PATRONI_CITUS_DATABASE: 'shop' }
   const forced = await world.run('switchover', 'shop', '--force')
@@ -260,7 +260,7 @@ test('--wait follows every member until the new leader leads and the others foll
   assert.equal(contradiction.err, 'Error: --wait and --scheduled are mutually exclusive options\n')
 })
 
-test('--wait ends at its limit and says where it stands', async () => {
+test('--wait ends at its limit and reports the state of each member', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ method }) =>
     method === 'POST' ? answered(200, 'done') : answered(200, '{"role": "replica", "state": "starting"}')

@@ -7,10 +7,10 @@ import { at } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Host } from '../../system/host-files.ts'
 
-/* What `admit-site` makes of the dynamic configuration. Pure. */
+/* Computes the dynamic configuration that `admit-site` writes. This module is pure. */
 
 interface AdmissionFacts {
-  /** Of the agent on this host. */
+  /** The configuration file of the agent on this host. */
   readonly file: JsonObject
   readonly dynamic: JsonObject
   readonly members: readonly string[]
@@ -21,7 +21,7 @@ interface AdmissionPlan {
   readonly notes: readonly string[]
 }
 
-/** @returns a text for a refusal */
+/** Returns the plan, or the reason for a refusal. */
 export function planAdmission(
   facts: AdmissionFacts,
   hosts: readonly Host[],
@@ -33,7 +33,7 @@ export function planAdmission(
   const before = otherSiteHosts(facts.dynamic)
   const gone = before.filter((address) => !addresses.includes(address))
   const { standbyCluster } = clusterSettings(facts.dynamic, DEFAULT_TIMING)
-  // A load balancer's address, or a port for each host, is the user's own choice.
+  // `standby_cluster.host` stays if it is the user's own choice, such as a load balancer's address or a port for each host.
   const follows =
     standbyCluster?.host?.split(',').every((host) => before.includes(host)) && !standbyCluster.port?.includes(',')
   const host = addresses.join(',')

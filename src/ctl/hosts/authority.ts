@@ -26,12 +26,12 @@ export function daysOf(given: number | null): number {
   throw new UsageError(`Invalid value for '--days': ${given} is not a number from 1 to ${VALID_DAYS}.`)
 }
 
-/** @param directory of `--ca` @throws {CtlError} unless it holds a CA that can sign now */
+/** Reads the CA from the directory of `--ca`. Throws a CtlError unless it can sign now. */
 export function readAuthority({ clock }: Pick<Session, 'clock'>, directory: string | null): Authority {
   return fromDirectory(directory, (path) => ({ ...readSigner(path, clock.wallMs()), directory: path }))
 }
 
-/** As `mustBeTrusted`, also for a directory without the CA's key. @returns the directory */
+/** Like `mustBeTrusted`, but it also accepts a directory without the CA's key. Returns the directory. */
 export function trustedDirectory(directory: string | null, authorities: string, by: string): string {
   const [path, offered] = fromDirectory(directory, (one) => [one, certificatesIn(readAuthorities(one))] as const)
   if (!offered.some((root) => isTrusted({ root }, authorities))) throw distrust(by, path)
@@ -48,10 +48,10 @@ function fromDirectory<T>(directory: string | null, read: (directory: string) =>
   }
 }
 
-/** What clients trust while the CA changes. */
+/** The file that clients trust during a rotation. */
 export const BOTH_AUTHORITIES = 'old-and-new-ca.crt'
 
-/** A directory that exists is from an earlier run, or from another host. @param trusted the CAs of today, as PEM */
+/** Creates a new CA unless the directory exists, as from an earlier run or another host. `trusted` has the current CAs as PEM. */
 export function readOrCreateAuthority(
   session: Pick<Session, 'clock'>,
   directory: string | null,

@@ -34,15 +34,15 @@ export interface LocalHolder extends Holder {
 
 export interface Holders {
   readonly present: readonly Holder[]
-  /** For each host that cannot take part: why. */
+  /** The reason for each host that cannot take part. */
   readonly absent: readonly string[]
 }
 
-/** Longer than the member waits for its own reload. */
+/** This is longer than the member waits for its own reload. */
 const CHANGE_MS = 40_000
 const AGAIN = 'The members still trust each other; run the same command again'
 
-/** This host, by its files. It needs no agent and no DCS. @throws {CtlError} */
+/** Reads this host's certificates from its files, without an agent or a DCS. Throws a CtlError if that fails. */
 export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
   const { document, member } = config
   if (member === null && !isWitness(document))
@@ -66,13 +66,13 @@ export async function localHolder({ config, clock }: Pick<Session, 'config' | 'c
   }
 }
 
-/** All hosts, through their agents. Only the built-in Raft knows of those that are down. */
+/** Reads the certificates of all hosts through their agents. Only the built-in Raft knows of hosts that are down. */
 export async function clusterHolders(session: Session): Promise<Holders> {
   const listed = allTargets(await readSnapshot(session, clusterName(session, null), null))
   const group = session.stores.section === 'raft' ? (await raftStatus(session)).members : null
   const isAt = (target: Target, address: string): boolean =>
     raftAddressOf(target.member.data) === address || memberHost(target) === splitHostPort(address, null).host
-  // The key of a removed host stays for `ttl`.
+  // Members outside the Raft group are left out, because the key of a removed host stays for `ttl`.
   const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
   const found: (Holder | string)[] = []
   for (const target of targets) found.push(await memberHolder(session, target))
@@ -122,7 +122,7 @@ async function memberHolder(session: Session, target: Target): Promise<Holder | 
   })
   const body = answer.kind === 'answered' ? parseJson(answer.body) : undefined
   const { certificate, authorities } = isObject(body) ? body : {}
-  // An older agent takes the path for a health check.
+  // An older agent treats the unknown path as a health check.
   if (typeof certificate !== 'string' || typeof authorities !== 'string')
     return `${name}: ${isObject(body) ? 'its agent is older than 5.1; upgrade it first' : reasonOf(answer)}`
   return {

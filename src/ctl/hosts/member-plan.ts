@@ -16,8 +16,8 @@ import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../..
 import type { RaftMember } from '../session.ts'
 
 /*
- * What changes when a host joins or leaves. The `pg_hba` rules in the dynamic configuration are the list of hosts: each has a
- * replication rule for its own address. A new host gets a copy of every rule of the host on which the command runs.
+ * Plans the changes when a host joins or leaves. The `pg_hba` rules in the dynamic configuration serve as the list of hosts, because each
+ * host has a replication rule for its own address. A new host gets a copy of every rule of the host on which the command runs.
  */
 
 export interface MemberFacts {
@@ -25,24 +25,24 @@ export interface MemberFacts {
   readonly own: Host
   readonly file: JsonObject
   readonly dynamic: JsonObject
-  /** Those with a member key. */
+  /** The hosts that have a member key. */
   readonly running: readonly Host[]
   readonly members: readonly Member[]
   readonly leader: string | null
-  /** By the `sync` key. */
+  /** The synchronous standbys in the `sync` key. */
   readonly synchronous: readonly string[]
   readonly group: readonly RaftMember[]
 }
 
 export interface MemberRequest {
-  /** A name or an address. */
+  /** The name or the address of the host that leaves. */
   readonly leaving: string | null
   readonly joining: Host | null
   readonly isWitness: boolean
 }
 
 export interface MemberPlan {
-  /** The address of the host that leaves. `null`: the command only adds a host, or an earlier run has removed the old one. */
+  /** The address of the host that leaves. It is `null` if the command only adds a host, or an earlier run has removed the old one. */
   readonly leaving: string | null
   readonly leavingVoters: readonly string[]
   readonly dynamic: JsonObject
@@ -53,7 +53,7 @@ export interface MemberPlan {
 
 const HBA = ['postgresql', 'pg_hba']
 
-/** @returns a text for a refusal */
+/** Returns the plan, or the reason for a refusal. */
 export function planMembers(
   facts: MemberFacts,
   { leaving: named, joining, isWitness }: MemberRequest,
@@ -66,7 +66,7 @@ export function planMembers(
   const known = [...hosts, ...group.map(voterHost), ...awaitedHosts(dynamic)]
   const address = running.find(({ name }) => name === named)?.address ?? named
   const leaving = address !== null && known.includes(address) ? address : null
-  // A witness leaves no rule by which a repeated run could be told.
+  // A witness gets no pg_hba rule that would reveal a repeated run, so any unknown IP address is taken as already removed.
   const isRepeated = joining !== null && (isWitness ? isIP(named ?? '') !== 0 : hosts.includes(joining.address))
   if (named !== null && leaving === null && !isRepeated) return unknownHost(named, facts, known)
   const refusal = (leaving && whyNotLeave(leaving, facts)) ?? (joining && whyNotJoin(joining, leaving, facts))
@@ -90,7 +90,7 @@ export function planMembers(
   }
 }
 
-/** The rules of a cluster made by `matriarch init`, for these hosts in place of those that they name. Other rules stay as they are. */
+/** Rewrites the rules of a cluster made by `matriarch init` for these hosts, in place of those that they name. Other rules stay as they are. */
 export function withHosts(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
   const rules = rulesIn(dynamic)
   const hosts = hostsIn(rules)
@@ -105,7 +105,7 @@ export function withHosts(dynamic: JsonObject, addresses: readonly string[]): Js
   return mergePatch(dynamic, { postgresql: { pg_hba: changed } })
 }
 
-/** What `status` has to know later: which hosts are awaited, and that the cluster has had three voters. */
+/** Records what `status` needs later: which hosts have yet to join, and that the cluster has had three voters. */
 function records(
   { dynamic, group }: MemberFacts,
   leaving: string | null,
@@ -124,7 +124,9 @@ function records(
 
 const awaitedHosts = (dynamic: JsonObject): readonly string[] => clusterSettings(dynamic, DEFAULT_TIMING).joiningHosts
 
-/** The forecast once the new host runs and all standbys have caught up. A host that is down now is taken to stay down. */
+/**
+ * Forecasts the single points of failure once the new host runs and all standbys have caught up. A host that is down now is assumed to stay down.
+ */
 function risks(
   { own, running, leader: present, members }: MemberFacts,
   dynamic: JsonObject,
@@ -176,7 +178,7 @@ function whyNotLeave(address: string, { own, running, leader, group }: MemberFac
 }
 
 function whyNotJoin({ name, address }: Host, leaving: string | null, { running, group }: MemberFacts): string | null {
-  // The key of a removed host stays for `ttl`.
+  // Members outside the Raft group are left out, because the key of a removed host stays for `ttl`.
   const others = running.filter(
     (one) => one.address !== leaving && group.some((voter) => voterHost(voter) === one.address),
   )
@@ -255,7 +257,7 @@ function joiningFile(
   const stays = running.filter(({ address }) => voters.some((one) => voterHost(one) === address))
   const merged = mergePatch(file, {
     name: host.name,
-    // These describe one host.
+    // `tags` and `site` are not copied, because they describe one host.
     tags: null,
     site: null,
     restapi: { ...moved('restapi', 'listen'), ...moved('restapi', 'connect_address') },
@@ -272,7 +274,7 @@ function joiningFile(
   })
   const bootstrap = isObject(file['bootstrap']) ? file['bootstrap'] : {}
   const members = [...new Set([...stays.map(({ name }) => name), own.name, host.name])]
-  // `bootstrap.dcs` counts only if the DCS is ever empty. A pause, an upgrade or a suspension of today must not come back then.
+  // `bootstrap.dcs` is used only if the DCS is ever empty. Today's pause, upgrade or suspension must not come back then.
   const dcs = mergePatch(dynamic, { pause: null, upgrade: null, strict_mode_suspended: null, joining_hosts: null })
   return { ...merged, bootstrap: { ...bootstrap, members, dcs } }
 }

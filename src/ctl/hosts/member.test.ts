@@ -88,7 +88,7 @@ test('a new server gets the file with which this host reaches the other site, an
   assert.ok(!existsSync(join(out, 'other-site.yml')))
 })
 
-test('member replace of a lost host takes its vote and its rules, also when it is run again', async () => {
+test('member replace of a lost host removes its vote and its rules, also when it is run again', async () => {
   const { member, hosts, voters, lose, file, out, config } = cluster()
   lose('db3', '192.0.2.13')
   for (const round of [1, 2]) {

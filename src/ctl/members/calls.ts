@@ -6,7 +6,7 @@ import { withProgress } from '../term/progress.ts'
 /** For requests that a member answers at once. */
 export const QUICK_MS = 10_000
 
-/** One request to a member's REST server; a member without an address is as good as one that cannot be reached. */
+/** Sends one request to a member's REST server. A member without an address counts as unreachable. */
 export async function callMember(
   session: Session,
   target: Pick<Target, 'name' | 'member'>,
@@ -20,7 +20,7 @@ export async function callMember(
   return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
 }
 
-/** As `callMember`, for an address that the store does not know, without a word on the terminal. */
+/** Like `callMember`, but for any address, and without a progress display. */
 export async function callAt(
   { members }: Session,
   apiUrl: string,
@@ -30,7 +30,7 @@ export async function callAt(
   return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
 }
 
-/** What a server says; some refusals come as a page for browsers, of which one line counts. */
+/** Returns the message in a server's answer. Some refusals come as an HTML page, of which only one line matters. */
 export function answerText(body: string): string {
   const message = /<p>Message: ([^<]*?)\.?<\/p>/.exec(body)?.[1]
   const explanation = /<p>Error code explanation: \d+ - ([^<]*?)\.?<\/p>/.exec(body)?.[1]
@@ -39,7 +39,7 @@ export function answerText(body: string): string {
   return text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&')
 }
 
-/** Prints what became of a request that did not succeed; the exit code stays what it is (spec ctl.md 7). */
+/** Prints the outcome of a request that did not succeed. Only `--strict` changes the exit code for it (spec ctl.md 7). */
 export function reportFailure(session: Session, what: string, answer: MemberAnswer): void {
   const details =
     answer.kind === 'answered' ? `status code=${answer.status}, (${answerText(answer.body)})` : answer.reason
@@ -53,7 +53,7 @@ export function isAnswer(answer: MemberAnswer, ...statuses: readonly number[]): 
   return answer.kind === 'answered' && statuses.includes(answer.status)
 }
 
-/** What to do about a refusal; `null`: the answer says it all. */
+/** Returns the remedy for a refusal, or `null` if the answer explains itself. */
 function statusHint(status: number): string | null {
   switch (status) {
     case 401:

@@ -35,7 +35,7 @@ function listen(server: Server): Promise<number> {
   })
 }
 
-/** @returns the URL of a member that shows this certificate */
+/** Starts a member that presents this certificate, and returns its URL. */
 async function secure(pair: { readonly cert: string; readonly key: string }): Promise<string> {
   const options = { cert: readFileSync(pair.cert), key: readFileSync(pair.key), ca: readFileSync(certificates.ca) }
   const server = createTlsServer({ ...options, requestCert: true, rejectUnauthorized: false }, (request, response) => {
@@ -78,7 +78,7 @@ test('2.6 the endpoint replaces the path of the address', async () => {
   assert.equal((await call('ftp://h/patroni', GET)).kind, 'not sent')
 })
 
-test('2.6 a connection that breaks after the request left: only what is harmless is sent again', async () => {
+test('2.6 after a connection breaks with the request sent, only an idempotent request is repeated', async () => {
   handle = (request) => request.socket.destroy()
   assert.equal((await call(url, GET)).kind, 'unknown')
   assert.equal(requests.length, 3)
@@ -89,14 +89,14 @@ test('2.6 a connection that breaks after the request left: only what is harmless
   assert.equal(requests.length, 1)
 })
 
-test('2.6 nobody listens: the request certainly was not sent', async () => {
+test('2.6 a refused connection means that the request was not sent', async () => {
   const closed = createServer()
   const port = await listen(closed)
   await new Promise((resolve) => closed.close(resolve))
   assert.equal((await call(`http://127.0.0.1:${port}/patroni`, POST)).kind, 'not sent')
 })
 
-test('12.3 a server that does not answer is left at the limit, and not asked again', async () => {
+test('12.3 a request to a server that does not answer ends at the limit, and is not repeated', async () => {
   handle = () => {}
   const answer = await call(url, { ...GET, limitMs: 200 })
   assert.match(answer.kind === 'unknown' ? answer.reason : '', /timed out$/)
@@ -115,7 +115,7 @@ test('2.6 redirects are followed, but credentials never leave the host', async (
   assert.equal((await call(url, GET)).kind, 'answered')
 })
 
-test('2.6 TLS: who is verified how', async () => {
+test('2.6 the server is verified according to cacert, insecure and the client certificate', async () => {
   const { ca, stranger, server, misnamed, client } = certificates
   const good = await secure(server)
   const misnamedUrl = await secure(misnamed)
@@ -148,7 +148,7 @@ test('2.6 TLS: who is verified how', async () => {
   for (const [title, to, access, expected] of cases) assert.equal(bodyOf(await call(to, GET, access)), expected, title)
 })
 
-test('2.6 a certificate that signed itself is trusted when it is named as the authority', async () => {
+test('2.6 a self-signed certificate is trusted when it is named as the CA', async () => {
   const to = await secure(certificates.stranger)
   assert.equal(
     bodyOf(

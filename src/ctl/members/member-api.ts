@@ -7,7 +7,7 @@ import type { RestAccess } from '../configuration/configuration.ts'
 import type { MemberAnswer, MemberApi, MemberCall } from '../session.ts'
 
 const CONNECT_MS = 5000
-/** A request that never reached the server may be sent again; one that did only where twice is as good as once. */
+/** A request that never reached the server may be sent again. One that did is repeated only if its method is idempotent. */
 const TRIES = 3
 const HARMLESS_TWICE: readonly MemberCall['method'][] = ['GET', 'DELETE']
 const REDIRECTS = [301, 302, 303, 307, 308]
@@ -42,7 +42,7 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
   }
 }
 
-/** Scheme and authority of the member's address with another path. */
+/** Replaces the path of the member's address with the endpoint. */
 function endpointUrl(apiUrl: string, endpoint: string | null): URL | null {
   if (!URL.canParse(apiUrl)) return null
   const url = new URL(apiUrl)
@@ -50,7 +50,7 @@ function endpointUrl(apiUrl: string, endpoint: string | null): URL | null {
   return endpoint === null ? url : new URL(`/${endpoint}`, url)
 }
 
-/** With a client certificate the server's chain is checked even where the operator asked not to (spec ctl.md 2.6). */
+/** With a client certificate, the server's chain is verified even with `--insecure` (spec ctl.md 2.6). */
 function tlsFor({ certfile, keyfile, keyfilePassword, cacert, insecure }: RestAccess): TlsOutcome {
   const files = { cacert, cert: certfile, key: keyfile, keyPassword: keyfilePassword }
   return loadTls(files, !insecure ? 'full' : certfile === null ? 'none' : 'chain')
@@ -82,7 +82,7 @@ async function send(
   }
 }
 
-/** Elsewhere on the same host only: credentials go with every order. */
+/** Follows a redirect only on the same host, because the request carries credentials. */
 function redirected(location: string | undefined, from: URL): URL | null {
   if (location === undefined || !URL.canParse(location, from.href)) return null
   const target = new URL(location, from)

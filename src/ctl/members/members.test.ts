@@ -10,7 +10,7 @@ function below(out: string): string {
   return out.slice(out.lastIndexOf('-+\n') + 3)
 }
 
-test('8.10 reload: every answer has its line, unreachable members do not stop the others', async () => {
+test('8.10 reload prints a line for each member, and an unreachable member does not stop the others', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ url }) => {
     if (url.includes('10.20.0.11')) return answered(202, 'reload scheduled')
@@ -29,7 +29,7 @@ No changes to apply on member db3
   assert.deepEqual(world.sent[0], { method: 'POST', url: 'https://10.20.0.11:8008/reload', body: null })
 })
 
-test('7 names that are no candidates are left out; none left is an error', async () => {
+test('7 names that match no candidate are left out, and it is an error if none remains', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(202, '')
   const partly = await world.run('reload', 'orders', 'db2', 'db9', '--force')
@@ -73,7 +73,7 @@ const { 'members/db3': _, ...TWO_MEMBERS } = PENDING
 const restarts = ({ method }: { readonly method: string }) =>
   answered(200, method === 'POST' ? 'restarted successfully' : '{"state": "running", "replication_state": "streaming"}')
 
-test('10 restart of pending members by force', async () => {
+test('10 restart --pending --force restarts only the pending members', async () => {
   const world = testWorld({ orders: TWO_MEMBERS })
   world.answer = () => answered(200, 'restarted successfully')
   const { out } = await world.run('restart', 'orders', '--pending', '--force')
@@ -103,7 +103,7 @@ test('a restart of pending members where none is marked says that nothing happen
   assert.deepEqual(world.sent, [])
 })
 
-test('10 a restart for a setting that no standby may have less of than its leader: raised replicas first, lowered the leader', async () => {
+test('10 for a limit that standbys must match, replicas restart first if it is raised, and the leader if it is lowered', async () => {
   const orderOf = async (old_value: string, new_value: string): Promise<string[]> => {
     const more = { pending_restart: true, pending_restart_reason: { max_connections: { old_value, new_value } } }
     const keys = Object.fromEntries(
@@ -171,7 +171,7 @@ test('8.11 a scheduled restart replaces the one that a member already has', asyn
   )
 })
 
-test('8.11 restart refuses what cannot be', async () => {
+test('8.11 restart refuses a schedule in a pause, and a malformed version', async () => {
   const world = testWorld({ orders: { ...ORDERS, config: { pause: true } } })
   const refused = async (...argv: string[]) => (await world.run('restart', 'orders', '--force', ...argv)).err
   assert.equal(await refused('--scheduled', '2030-05-02'), "Error: Can't schedule restart in the paused state\n")
@@ -189,7 +189,7 @@ test('8.11 --any restarts one member', async () => {
   assert.equal(code, 0)
 })
 
-test('10 reinit offers to cancel what is running, and says who is meant', async () => {
+test('10 reinit prompts for the member, and offers to cancel a running action', async () => {
   const world = testWorld({ orders: ORDERS })
   world.input = ['db2', 'y', 'y']
   world.answer = ({ body }) =>
@@ -216,7 +216,7 @@ Success: reinitialize for member db2
   assert.equal((await world.run('reinit', 'orders')).err, 'Error: db1 is not a member of cluster\n')
 })
 
-test('10 reinit waits for its end', async () => {
+test('10 reinit --wait ends when every copy runs', async () => {
   const world = testWorld({ orders: ORDERS })
   const polls: Record<string, number> = {}
   world.answer = ({ method, url }) => {
@@ -226,7 +226,7 @@ test('10 reinit waits for its end', async () => {
     polls[url] = (polls[url] ?? 0) + 1
     const enough = url.includes('10.20.0.13') ? 1 : 4
     if (polls[url] === 2) return { kind: 'not sent', reason: 'connect ECONNREFUSED' }
-    // Between two attempts nothing is copied, and nothing is there.
+    // Between two attempts the member is stopped, which must not count as finished.
     const state = polls[url] >= enough ? 'running' : polls[url] === 1 ? 'creating replica' : 'stopped'
     return answered(200, JSON.stringify({ state, replication_state: 'streaming' }))
   }
@@ -244,7 +244,7 @@ Reinitialize is completed on: db2
   )
 })
 
-test('8.12 while a member is copied a live line tells how far it is, and until when it is waited for', async () => {
+test('8.12 during a copy, a live line shows the progress and the time limit', async () => {
   const world = testWorld({ orders: ORDERS })
   world.showsProgress = true
   let polls = 0
@@ -293,7 +293,7 @@ test('8.12 waiting ends when a member stays silent', async () => {
   assert.equal(code, 3)
 })
 
-test('10 version: the tool, then members', async () => {
+test("10 version prints the tool's version, and then those of the members", async () => {
   const world = testWorld({ orders: ORDERS })
   assert.equal((await world.run('version')).out, 'patronictl version 4.1.4\n')
   world.answer = ({ url }) => {
@@ -314,7 +314,7 @@ db3: failed to get version: connect ECONNREFUSED (nothing listens there: does it
   assert.equal(world.sent[0]?.url, 'https://10.20.0.11:8008/patroni')
 })
 
-test('10 flush: a scheduled restart, a scheduled switchover', async () => {
+test('10 flush cancels a scheduled restart or a scheduled switchover', async () => {
   const db2 = memberKey('10.20.0.12', { scheduled_restart: { schedule: '2030-05-01T12:00:00+00:00' } })
   const world = testWorld({ orders: { ...ORDERS, 'members/db2': db2 } })
   world.answer = () => answered(200, 'scheduled restart deleted')
@@ -336,7 +336,7 @@ test('10 flush: a scheduled restart, a scheduled switchover', async () => {
   ])
 })
 
-test('8.3 dsn: the leader, a role, a member', async () => {
+test('8.3 dsn selects the leader, a role or a member', async () => {
   const world = testWorld({ orders: ORDERS })
   assert.equal((await world.run('dsn')).out, 'host=10.20.0.11 port=5432\n')
   assert.equal((await world.run('dsn', '-r', 'replica')).out, 'host=10.20.0.12 port=5432\n')
@@ -369,7 +369,7 @@ Member db2 is in service again
   assert.equal(polls, 2)
 })
 
-test('7 a refusal that comes as a page for browsers is told in one line', async () => {
+test('7 a refusal that comes as an HTML page is printed in one line', async () => {
   const world = testWorld({ orders: ORDERS })
   const page =
     '<html><body><p>Error code: 400</p>\n<p>Message: Bad Request.</p>\n<p>Error code explanation: 400 - The body is &lt;odd&gt;.</p></body></html>'
@@ -393,7 +393,7 @@ test('reinit --wait does not take the old server, which still streams, for the n
   assert.deepEqual(states, [])
 })
 
-test('reinit --wait tells of a failed attempt, once', async () => {
+test('reinit --wait reports a failed attempt once', async () => {
   const world = testWorld({ orders: ORDERS })
   const failing = { state: 'stopped', problems: [{ code: 'cannot_copy', text: 'directory exists but is not empty' }] }
   const states = [{ state: 'stopped' }, failing, failing, { state: 'running', replication_state: 'streaming' }]
@@ -404,7 +404,7 @@ test('reinit --wait tells of a failed attempt, once', async () => {
 
 const GAP = { cdc: { lsn: 900, timeline: 1, database: 'd', plugin: 'p', gap: 'missing' } }
 
-test('reinit names a logical slot that the primary lacks: it asks, or with --force warns', async () => {
+test('reinit asks before it deletes a logical slot that the primary lacks, and only warns with --force', async () => {
   const db2 = { ...(ORDERS['members/db2'] as JsonObject), logical_slots: { cdc: 'ready' } }
   const world = testWorld({ orders: { ...ORDERS, 'members/db2': db2, status: { logical_slots: GAP } } })
   world.answer = () => answered(200, 'reinitialize started')

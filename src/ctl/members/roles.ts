@@ -33,7 +33,7 @@ function inGroup(group: Group, role: RoleFilter): Target[] {
   }
 }
 
-/** Whoever has a REST address, the leader first (spec ctl.md 3). */
+/** Returns the members that have a REST address, the leader first (spec ctl.md 3). */
 export function leaderFirst(group: Group): Target[] {
   const reachable = group.view.members
     .filter(({ data }) => data.apiUrl !== null)

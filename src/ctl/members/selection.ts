@@ -14,7 +14,7 @@ export interface SelectionRequest {
   readonly force: boolean
 }
 
-/** Shows the cluster and settles which members are meant (spec ctl.md 7). */
+/** Prints the cluster and selects the members that a command acts on (spec ctl.md 7). */
 export async function selectMembers(
   session: Session,
   snapshot: Snapshot,
@@ -55,7 +55,7 @@ function noneOf(
     : `No '${role}' among provided members`
 }
 
-/** Step 7; a restart asks its own question. */
+/** Asks the user to confirm the selection (spec ctl.md 7). `restart` asks its own question instead. */
 export async function confirmMembers(session: Session, action: Action, members: readonly Target[]): Promise<void> {
   const question = `Are you sure you want to ${action} members ${nameList(members)}?`
   if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborted ${action}`)
@@ -65,7 +65,7 @@ export function nameList(members: readonly Target[]): string {
   return members.map(({ name }) => name).join(', ')
 }
 
-/** To copy a database again is nothing to do to everybody at once: it needs a name. */
+/** Without names, a command acts on all candidates. `reinit` needs a name instead, because it must not recopy all replicas at once. */
 async function namesWithoutAny(
   session: Session,
   candidates: readonly Target[],

@@ -3,13 +3,14 @@ import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { callAt } from './calls.ts'
 
-/** Whoever lists members waits for it. */
+/** The limit is short, because the user who lists the members waits for these requests. */
 const ASK_MS = 1000
 const REASON_SHOWN = 200
 
 /**
- * The store keeps the last word of a member until its lease ends: a leader that was killed is `running` there. So below a table for
- * people stands whose agent does not answer. Where none does, this machine may not reach them, and nothing is said.
+ * Returns a note for each member whose agent does not answer, to print below the pretty table. The DCS keeps a member's last state until
+ * its lease ends, so a killed leader is still `running` there. If no agent answers, this machine may be unable to reach them, and there is
+ * no note.
  */
 export async function silentMembers(session: Session, snapshot: Snapshot): Promise<string> {
   const members = allTargets(snapshot).flatMap(({ name, member: { data } }) =>

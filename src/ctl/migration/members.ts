@@ -4,7 +4,7 @@ import type { Group, Target } from '../dcs/snapshot.ts'
 import { callMember, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
-/** Reads the members of a cluster, and asks the agent of each what it knows. */
+/** Asks the agent of each member for its status. */
 export async function migratingMembers(session: Session, group: Group): Promise<readonly MigratingMember[]> {
   const answers = await Promise.all(
     group.view.members.map((member) => ask(session, { name: member.name, group, member })),
@@ -12,7 +12,7 @@ export async function migratingMembers(session: Session, group: Group): Promise<
   return migratingMembersOf(group.view, group.settings, answers)
 }
 
-/** @returns what its agent says of it; a text: why it says nothing */
+/** Returns the agent's status, or the reason why there is none. */
 async function ask(session: Session, target: Target): Promise<JsonObject | string> {
   const call = { method: 'GET', endpoint: 'patroni', body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, target, call)

@@ -7,7 +7,7 @@ const HOSTS: Readonly<Record<string, string>> = { db1: '10.20.0.11', db2: '10.20
 const PATRONI = '4.1.4'
 const OURS = '5.0.0'
 
-/** db1 leads. Versions of the agents of db1, db2 and db3. */
+/** Returns the keys of a cluster that db1 leads. `versions` are those of the agents of db1, db2 and db3. */
 function keys(versions: readonly string[], more: Keys = {}, member: JsonObject = {}): Keys {
   const members = Object.entries(HOSTS).map(([name, host], i) => {
     const role = name === 'db1' ? { role: 'primary', replication_state: '' } : {}
@@ -23,7 +23,7 @@ function world(of: Keys): TestWorld {
   return found
 }
 
-test('the order: one replica, the primary, the others; and back the primary last', async () => {
+test('the order is one replica, the primary and then the others, and on the way back the primary comes last', async () => {
   for (const [to, versions, next] of [
     ['matriarch', [PATRONI, PATRONI, PATRONI], /^Next: Matriarch for db2 \(try the agent on a replica first/m],
     ['matriarch', [PATRONI, OURS, PATRONI], /^Next: Matriarch for db1 \(the primary: from then on its lease guard/m],
@@ -38,7 +38,7 @@ test('the order: one replica, the primary, the others; and back the primary last
   }
 })
 
-test('who runs each member, in what they differ, and what is lost with an agent', async () => {
+test("migrate shows each member's agent, their differences, and what the loss of an agent would do", async () => {
   const differing = keys([PATRONI, OURS, '4.0.6'], {
     'members/db3': memberKey('10.20.0.13', { version: '4.0.6', tags: { nofailover: true } }),
   })
@@ -52,7 +52,7 @@ test('who runs each member, in what they differ, and what is lost with an agent'
   assert.match((await world(keys([OURS, PATRONI, OURS])).run('migrate')).out, /its lease guard ends PostgreSQL before/)
 })
 
-test('what is not safe or not understood is told, and no step is named', async () => {
+test('an unsafe or unknown state is reported, and no step is named', async () => {
   const all = [PATRONI, PATRONI, PATRONI]
   const cases: readonly (readonly [Keys, RegExp])[] = [
     [keys([PATRONI, '3.3.2', PATRONI]), /- db2: Patroni 3\.3\.2 is too old to be beside Matriarch: update it/],
@@ -77,7 +77,7 @@ test('what is not safe or not understood is told, and no step is named', async (
   assert.match((await silent.run('migrate')).out, /- db3: its agent does not answer \(refused/)
 })
 
-test('on Kubernetes the primary moves by a switchover: its lock and its server belong to one pod', async () => {
+test('on Kubernetes the primary moves by a switchover, because its lock and its server belong to one pod', async () => {
   const found = world(keys([PATRONI, OURS, PATRONI]))
   found.storeSection = 'kubernetes'
   const { out } = await found.run('migrate', '--step', '--force')
@@ -94,7 +94,7 @@ test('nothing is changed without --step, and with it only after a yes', async ()
   assert.ok(found.sent.every(({ method }) => method === 'GET'))
 })
 
-test('--step pauses, waits for the other agent, and resumes; when it does not come the cluster stays paused', async () => {
+test('--step pauses, waits for the other agent and resumes, and the cluster stays paused if that agent does not come', async () => {
   const before = keys([PATRONI, PATRONI, PATRONI])
   const paused = (versions: readonly string[]): Keys => keys(versions, { config: { pause: true } }, { pause: true })
   for (const [comes, last] of [
@@ -111,7 +111,7 @@ test('--step pauses, waits for the other agent, and resumes; when it does not co
       return answer(sent)
     }
     found.onWait = (waitedMs) => {
-      // The store is away for a while.
+      // The DCS is down for a while.
       found.storeAnswers = waitedMs > 10_000 && waitedMs < 40_000 ? 'unknown' : 'done'
       if (comes && waitedMs > 60_000 && waitedMs < 63_000)
         found.clusters.set('orders', paused([PATRONI, OURS, PATRONI]))
@@ -151,7 +151,7 @@ test('status, why and backups do not take a healthy Patroni for an agent that is
   assert.match((await found.run('backups')).err, /run by Patroni, which makes no backups/)
 })
 
-test('--step asks to stop no agent that does not know of the pause: it would stop PostgreSQL', async () => {
+test('--step does not tell the user to stop an agent that has not seen the pause, because it would stop PostgreSQL', async () => {
   const all = [PATRONI, PATRONI, PATRONI]
   for (const status of [200, 401]) {
     const found = world(keys(all))
@@ -168,7 +168,7 @@ test('--step asks to stop no agent that does not know of the pause: it would sto
   }
 })
 
-test('every command that is named for a group of Citus names that group', async () => {
+test('every command that is printed for a Citus group names that group', async () => {
   const found = world({})
   found.clusters.set('orders/2', keys([PATRONI, PATRONI, PATRONI]))
   Object.assign(found.env, { PATRONI_CITUS_GROUP: '0', PATRONI_CITUS_DATABASE: 'shop' })

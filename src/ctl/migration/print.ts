@@ -12,7 +12,7 @@ import {
 import { prettyTable } from '../../terminal/pretty.ts'
 import type { Session } from '../session.ts'
 
-/** Who runs each member, in what they differ, and what that means when something is lost. */
+/** Prints each member's agent, the differences between the members, and their protection against split-brain. */
 export function membersText(cluster: string, members: readonly MigratingMember[]): string {
   const columns = ['Member', 'Role', 'State', 'Agent', 'PostgreSQL'].map(
     (header) => ({ header, align: 'left' }) as const,
@@ -39,13 +39,13 @@ export function hostText({ name, host }: MigratingMember): string {
   return host === null || host === name ? name : `${name} (${host})`
 }
 
-/** The cluster that migrates; of a Citus formation one group. */
+/** The cluster that migrates, or one group of a Citus formation. */
 export interface Place {
   readonly cluster: string
   readonly group: number | null
 }
 
-/** As a command line names it. Without its group a command would act on the group of the configuration file. */
+/** Formats the place for a command line. Without `--group`, a command would act on the group of the configuration file. */
 export function placeText({ cluster, group }: Place): string {
   return group === null ? cluster : `${cluster} --group ${group}`
 }

@@ -11,12 +11,12 @@ import { migratingMembers } from './members.ts'
 import { exchangeCommands, hostText, type Place, placeText } from './print.ts'
 
 const POLL_MS = 2000
-/** For a person who has to log in to another host. */
+/** The limit leaves time for a person to log in to another host. */
 const LIMIT_MS = 1_800_000
 
 /**
- * Pauses the cluster, waits until a person has exchanged the agent of a member, looks whether PostgreSQL went on, and resumes.
- * @throws {CtlError} when that did not happen: the cluster stays paused, since it may have a primary without an agent
+ * Pauses the cluster, waits until the user has exchanged the agent of a member, checks whether PostgreSQL kept running, and resumes.
+ * @throws {CtlError} if the exchange did not happen. The cluster then stays paused, because it may have a primary without an agent.
  */
 export async function takeStep(
   session: Session,
@@ -46,14 +46,14 @@ export async function takeStep(
 }
 
 /**
- * An agent that does not know of the pause stops PostgreSQL when it ends, or takes over from a primary whose agent is away.
- * @throws {CtlError} when not every member has said within `ttl` that it knows
+ * An agent that has not seen the pause stops PostgreSQL when it ends, or takes over from a primary whose agent is away.
+ * @throws {CtlError} unless every member confirms the pause within `ttl`
  */
 async function pauseConfirmed(session: Session, place: Place): Promise<void> {
   const { clock, signal, program } = session
   const since = clock.now()
   for (;;) {
-    // Also before the first read: the server of the store that answers may be a moment behind.
+    // The sleep also precedes the first read, because the DCS server that answers may be a moment behind.
     await clock.sleep(POLL_MS, signal)
     signal.throwIfAborted()
     const [{ view, settings }] = (await readSnapshot(session, place.cluster, place.group)).groups
@@ -67,7 +67,7 @@ async function pauseConfirmed(session: Session, place: Place): Promise<void> {
   }
 }
 
-/** @returns the member as it is then; `null`: it took too long */
+/** Returns the member under its new agent, or `null` if the limit has passed. */
 async function exchanged(
   session: Session,
   { cluster, group }: Place,
@@ -80,7 +80,7 @@ async function exchanged(
   while (clock.now() < deadline) {
     await clock.sleep(POLL_MS, signal)
     signal.throwIfAborted()
-    // To end here would leave the cluster paused while its operator is busy on another host.
+    // A DCS outage is waited out, because an exit here would leave the cluster paused while the user is busy on another host.
     const snapshot = await readSnapshot(session, cluster, group).catch((error: unknown) => {
       if (!(error instanceof StoreAway)) throw error
       line.show('the DCS does not answer')

@@ -20,7 +20,7 @@ test('the partner needs a primary with the same data and the slot', () => {
   assert.match(blockers(primary('7', [])), /no replication slot other_site/)
 })
 
-test("the site loses every way to its old archive, and keeps the partner's slot only for a promotion", () => {
+test("the site loses all settings for its old archive, and keeps the partner's slot only for a promotion", () => {
   const document = rejoiningDocument(
     {
       ttl: 30,

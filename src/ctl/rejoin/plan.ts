@@ -1,4 +1,4 @@
-/** What `demote-cluster --rejoin` checks, writes and waits for. Pure. */
+/** Decides what `demote-cluster --rejoin` checks, writes and waits for. This module is pure. */
 import { agentKind } from '../../cluster/agent-kind.ts'
 import type { Member } from '../../cluster/keys/member.ts'
 import { isNostream } from '../../cluster/keys/tags.ts'
@@ -19,7 +19,7 @@ export type PartnerAnswer = ServerAddress &
         readonly kind: 'primary'
         readonly systemIdentifier: string
         readonly slots: readonly string[]
-        /** Tells one server from another, whatever addresses they have. */
+        /** The postmaster's start time, which identifies a server whatever addresses it has. */
         readonly startedAt: string
       }
     | { readonly kind: 'unfit'; readonly reason: string; readonly systemIdentifier?: string }
@@ -48,12 +48,12 @@ export function restoreCommandKeys(document: JsonObject): readonly string[] {
   return presentKeys(document, RESTORE_COMMANDS)
 }
 
-/** Such an agent would rewind its data instead of keeping them. */
+/** An agent that is too old for `--rejoin` would rewind its data instead of keeping them. */
 function isTooOld({ data }: Member): boolean {
   return agentKind(data) !== 'matriarch' || /^5\.[0-2](\.|$)/.test(data.agentVersion ?? '')
 }
 
-/** @param file the member's file on this host */
+/** `file` is the member's configuration file on this host. */
 export function ownBlockers({ view, settings }: Group, file: JsonObject): readonly string[] {
   return [
     ...(settings.standbyCluster ? ['it is a standby cluster already'] : []),
@@ -67,8 +67,8 @@ export function ownBlockers({ view, settings }: Group, file: JsonObject): readon
 }
 
 /**
- * For `--force` without `--host`. Each site's `partner_site` names the other, so that command would succeed in both. No history tells
- * which is the living one: a drill and a real promotion look the same.
+ * Guards `--force` without `--host`. Each site's `partner_site` names the other, so that command would succeed in both. No timeline history
+ * shows which site is the live one, because a drill and a real promotion look the same.
  */
 export function unnamedSiteBlockers({ members }: ClusterView, { host }: PartnerSite): readonly string[] {
   if (members.some(({ data }) => data.problems.some(({ code }) => code === 'site_replaced'))) return []
@@ -77,7 +77,7 @@ export function unnamedSiteBlockers({ members }: ClusterView, { host }: PartnerS
   ]
 }
 
-/** For a repeated command, whose agents follow the section `standby_cluster` already. */
+/** Refuses a repeated command with another source, because the agents already follow the section `standby_cluster`. */
 export function changedSourceBlockers(document: JsonObject, given: JsonObject): readonly string[] {
   return Object.entries(given).flatMap(([key, value]) => {
     const [stored, wanted] = [textForm(at(document, ['standby_cluster', key]) ?? ''), textForm(value)]
@@ -88,7 +88,7 @@ export function changedSourceBlockers(document: JsonObject, given: JsonObject): 
   })
 }
 
-/** @param leader the answer of this site's own leader */
+/** `leader` is the answer of this site's own leader. */
 export function partnerBlockers(
   view: ClusterView,
   partner: PartnerSite,
@@ -143,7 +143,7 @@ function removal([key = '', ...below]: readonly string[]): JsonObject {
   return { [key]: below.length === 0 ? null : removal(below) }
 }
 
-/** @returns what is still missing; nothing: the site is a standby cluster, and all its members stream */
+/** Returns the steps that are still missing. The list is empty when the site is a standby cluster and all its members stream. */
 export function pendingSteps(view: ClusterView): readonly string[] {
   const rejoined = rejoinedMembers(view.config?.document ?? {}) ?? []
   const members = view.members.flatMap(({ name, data }) => {

@@ -8,7 +8,7 @@ const PARTNER = { partner_site: { host: 'west1' } }
 const CLOSED = { state: 'stopped', problems: [{ code: 'site_replaced', text: 'closed' }] }
 const REJOINED = { standby_cluster: { host: 'west1', port: 5432, rejoined: ['east1'] } }
 
-/** The east, with one member. Every server is a primary of its database; `east-vip` is another address of `east1`. */
+/** The east site, with one member. Every server answers as a primary, and `east-vip` is another address of `east1`. */
 function east(member: JsonObject, config: JsonObject = PARTNER) {
   const keys = (data: JsonObject, config: JsonObject) => ({
     initialize: '7',

@@ -37,7 +37,7 @@ export interface RejoinRequest {
 }
 
 const ANSWER_MS = 10_000
-/** A copy takes as long as the database is large. */
+/** The limit is a day, because the copy of a large database takes long. */
 const COPYING = { everyMs: 1000, limitMs: 86_400_000 }
 const QUESTION = `SELECT pg_catalog.pg_is_in_recovery(), system_identifier::text,
 (SELECT pg_catalog.string_agg(slot_name::text, ',') FROM pg_catalog.pg_replication_slots WHERE slot_type = 'physical'),

@@ -2,7 +2,7 @@ import { lockOwner } from '../../cluster/keys/view.ts'
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import type { Target } from '../dcs/snapshot.ts'
 
-/** A standby never runs with less than its leader: PostgreSQL would not let it replay. */
+/** PostgreSQL stops a standby's replay if one of these settings is lower than on its primary. */
 const NOT_BELOW_LEADER = [
   'max_connections',
   'max_prepared_transactions',
@@ -14,8 +14,8 @@ const NOT_BELOW_LEADER = [
 type Change = 'raised' | 'lowered' | 'other'
 
 /**
- * Replicas come first, so that a change that cannot start never reaches the leader. Only where such a setting is lowered, and none
- * raised, the leader has to precede them. One replica then tries the other changes before it, and so is listed twice.
+ * Replicas come first, so that a change with which PostgreSQL cannot start never reaches the leader. The leader precedes them only if one
+ * of the settings above is lowered and none raised. One replica then tries the other changes before it, and so is listed twice.
  */
 export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   const changes = new Set(members.flatMap(changesOf))
@@ -27,7 +27,7 @@ export function inRestartOrder(members: readonly Target[]): readonly Target[] {
   return [...trial, ...leaders, ...replicas]
 }
 
-/** @param reasons a member's `pending_restart_reason` */
+/** `reasons` is a member's `pending_restart_reason`. */
 export function loweredLimits(reasons: Json | undefined): string[] {
   return Object.entries(isObject(reasons) ? reasons : {})
     .filter((entry) => changeOf(entry) === 'lowered')

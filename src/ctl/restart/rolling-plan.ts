@@ -10,17 +10,17 @@ import { nameList } from '../members/selection.ts'
 import { loweredLimits } from './restart-order.ts'
 
 /*
- * Invariant: a member is stopped only while all members are in service, and the leader only by a switchover. Each step follows
- * from what the members say now, so a command that was interrupted goes on where it was when it is run again.
+ * Invariant: a member is stopped only while all members are in service, and the leader only by a switchover. Each step follows from what
+ * the members report now, so an interrupted command continues when it is run again.
  */
 
 export interface LiveMember extends Target {
-  /** Its `GET /patroni`, which is newer than its key in the DCS; `null`: no answer. */
+  /** Its answer to `GET /patroni`, which is newer than its key in the DCS, or `null` if there is none. */
   readonly status: JsonObject | null
 }
 
 export interface RollingOrder {
-  /** Empty: all members. */
+  /** An empty list means all members. */
   readonly names: readonly string[]
   readonly onlyPending: boolean
 }
@@ -41,7 +41,7 @@ export function isOrdered(member: LiveMember, { names, onlyPending }: RollingOrd
   return (names.length === 0 || names.includes(member.name)) && (!onlyPending || isPending(member))
 }
 
-/** @param due those of `members` that are still to be restarted */
+/** `due` has those of `members` that are still to be restarted. */
 export function nextRollingStep(group: Group, members: readonly LiveMember[], due: readonly LiveMember[]): RollingStep {
   const leaderName = lockOwner(group.view)
   const leader = due.find(({ name }) => name === leaderName)
@@ -54,7 +54,7 @@ export function nextRollingStep(group: Group, members: readonly LiveMember[], du
   return leader ? switchover(leader, members) : { kind: 'finished' }
 }
 
-/** Known before the first replica is restarted. */
+/** Finds what would block the leader's switchover, so that the command fails before the first replica is restarted. */
 function leaderObstacle({ name, group, status }: LiveMember): string | null {
   const inPlace = `restart ${name} in place, without --rolling`
   const lowered = loweredLimits(status?.['pending_restart_reason'])
@@ -78,7 +78,10 @@ function unsettled({ view }: Group, members: readonly LiveMember[]): string | nu
   return null
 }
 
-/** An older minor version may be unable to replay what a newer one writes, and the update would be undone for the clients. */
+/**
+ * Only a replica with the new minor version may take over. An older one may be unable to replay what a newer one writes, and the clients
+ * would lose the update.
+ */
 function switchover(leader: LiveMember, members: readonly LiveMember[]): RollingStep {
   const { group } = leader
   const wanted = versionAfterRestart(leader)

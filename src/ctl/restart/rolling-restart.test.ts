@@ -6,7 +6,7 @@ import { answered, type Keys, memberKey, ORDERS, testWorld } from '../testing/wo
 const STREAMING = { state: 'running', replication_state: 'streaming' }
 const numberOf = (url: string): string | undefined => /0\.1(\d):/.exec(url)?.[1]
 
-/** @returns also the requests, as `POST 2` for db2 */
+/** Runs the restart, and also returns its requests, such as `POST 2` for db2. */
 async function restart(keys: Keys, status: () => JsonObject, post = answered(200, 'restarted successfully')) {
   const world = testWorld({ orders: { ...ORDERS, ...keys } })
   world.answer = ({ method }) => (method === 'POST' ? post : answered(200, JSON.stringify(status())))
@@ -45,7 +45,7 @@ test("the first failure ends the restart, with PostgreSQL's reason", async () =>
   )
 })
 
-test('a replica that does not stream again ends it; one that did not stream before only has to run', async () => {
+test('a replica that does not stream again ends the restart, but one that did not stream before only has to run', async () => {
   const stuck = await restart({}, () => ({ state: 'running' }))
   assert.deepEqual([stuck.code, stuck.posts], [1, ['POST 2']])
   assert.match(stuck.err, /db2 is not back in service/)
@@ -53,7 +53,7 @@ test('a replica that does not stream again ends it; one that did not stream befo
   assert.deepEqual((await restart(fromArchive, () => ({ state: 'running' }))).posts, ['POST 2', 'POST 3'])
 })
 
-test('a member that the conditions leave out is no failure of the change', async () => {
+test('a member that the conditions exclude does not end the restart', async () => {
   const { posts, code } = await restart({}, () => STREAMING, answered(503, 'restart conditions are not satisfied'))
   assert.deepEqual([code, posts], [0, ['POST 2', 'POST 3', 'POST 1']])
 })

@@ -24,8 +24,8 @@ export type Restart = (target: Target) => Promise<MemberAnswer>
 
 /**
  * Restarts one member after the other, each only when the one before it is back.
- * @param wait also for the last one
- * @throws {CtlError} when a failure leaves members out
+ * @param wait whether to wait for the last member too
+ * @throws {CtlError} if a failure leaves members without their restart
  */
 export async function restartInTurn(
   session: Session,
@@ -44,7 +44,7 @@ export async function restartInTurn(
   }
 }
 
-/** Sees a restart through, given its answer. @returns why no other member may be stopped now */
+/** Waits for a member to return after its restart. Returns why no other member may be stopped now, or `null`. */
 export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
   if (textOf(answer) === NOT_MEANT) return null
   if (textOf(answer) === FAILED) await tellReason(session, target)
@@ -56,7 +56,7 @@ export function textOf(answer: MemberAnswer): string | null {
   return answer.kind === 'answered' ? answerText(answer.body) : null
 }
 
-/** A replica that streamed has to stream again: replay from the archive confirms no commit. Any other member has to run. */
+/** A replica that streamed has to stream again, because replay from the archive confirms no commit. Any other member only has to run. */
 function asBefore({ name, member, group }: Target): Work {
   const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name
   return {

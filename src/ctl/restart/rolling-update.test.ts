@@ -19,7 +19,7 @@ function cluster(states: Readonly<Record<string, JsonObject>> = {}, keys: Keys =
   const world = testWorld({ orders: { ...ORDERS, ...keys } })
   const members: Record<string, JsonObject> = { db1: PENDING, db2: PENDING, db3: PENDING, ...states }
   const posts: string[] = []
-  /** Given in place of the next successes. */
+  /** These answers replace the next successful ones. */
   const refusals: MemberAnswer[] = []
   world.answer = ({ method, url, body }) => {
     const name = `db${/0\.1(\d):/.exec(url)?.[1]}`
@@ -75,7 +75,7 @@ test('a busy replica and a switchover without a candidate are asked again, for a
   }
 })
 
-test('the first failure ends it', async () => {
+test('the first failure ends the rolling restart', async () => {
   const { run, posts, refusals } = cluster()
   refusals.push(answered(503, 'restart failed'))
   const { code, err } = await run()
@@ -93,7 +93,7 @@ test('named members restart without being pending', async () => {
   assert.deepEqual([(await run('orders', ...NAMES)).code, posts], [0, ['db2', 'db3', 'switchover to any']])
 })
 
-test('where it cannot succeed, it stops no member', async () => {
+test('a rolling restart that cannot succeed stops no member', async () => {
   const tags = { tags: { nofailover: true } }
   const noCandidate = { 'members/db2': memberKey('10.20.0.12', tags), 'members/db3': memberKey('10.20.0.13', tags) }
   const scheduled = { failover: { leader: 'db1', scheduled_at: '2031-01-01T00:00:00+00:00' } }

@@ -35,7 +35,7 @@ type Outcome =
 const delayed = (reason: string, limitMs = COME_BACK_MS): Outcome => ({ kind: 'delayed', reason, limitMs })
 
 /**
- * `restart --rolling`: restarts the replicas and switches over, which restarts the old leader. One Citus group after the other.
+ * Runs `restart --rolling`, one Citus group after the other. It restarts the replicas and then switches over, which restarts the old leader.
  * @throws {CtlError} at the first failure
  */
 export async function rollingUpdate(
@@ -70,7 +70,7 @@ async function updateGroup(
   const { terminal, clock, signal } = session
   const display = new ProgressDisplay(session)
   const done = new Set<string>()
-  /** By limit, since the last step that succeeded: a long wait for a member leaves the switchover its own time. */
+  /** When each kind of delay began, keyed by its limit. So a long wait for a member does not use up the switchover's time. */
   const delayedSince = new Map<number, Instant>()
   let announced = ''
   const take = (step: Action, total: number): Promise<Outcome> => {
@@ -151,7 +151,7 @@ async function restartReplica(session: Session, { member }: Action, restart: Res
   const { name } = member
   const answer = await restart(member)
   const text = textOf(answer) ?? ''
-  // It has become the leader, or is at the restart that an interrupted command has asked for.
+  // The member has become the leader, or is busy with a restart that an interrupted command has requested.
   if (text === NOT_MEANT || text.endsWith('already in progress')) return delayed(`${name} answers: ${text}`)
   if (!isAnswer(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
   const reason = await awaitReturn(session, member, answer)
@@ -171,7 +171,10 @@ async function handOver(session: Session, { member, candidate }: Action & { kind
   return { kind: 'done', name }
 }
 
-/** The old leader may have fallen back to its last good parameters, which no answer to a restart has shown. */
+/**
+ * Fails if a restarted member is still pending. The old leader may have fallen back to its last good parameters, and no answer to a restart
+ * has shown that.
+ */
 async function requireApplied(session: Session, stillPending: readonly LiveMember[]): Promise<void> {
   for (const member of stillPending) await tellReason(session, member)
   const texts = stillPending.map((member) => `${member.name} (${pendingText(member)})`)
