@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { citations, citedByTitle, numberedHeadings, testTitles } from './sections.ts'
+import { citations, citedByTitle, citedFiles, numberedHeadings, testTitles } from './sections.ts'
 
 const root = process.cwd()
 const PAGES = readdirSync(join(root, 'docs/spec'))
@@ -36,6 +36,35 @@ test('every section of docs/spec/ that comments and titles of tests cite exists'
   }
   assert.ok(count > 0)
   assert.deepEqual(unknown, [])
+})
+
+test('every document and source file that a comment cites exists', () => {
+  const folders = ['src', 'test', 'bench', 'scripts', 'fence', 'extension', 'docs', 'examples', 'packaging']
+  const files = [
+    ...readdirSync(root),
+    ...folders.flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+    ),
+  ]
+  const cited = files
+    .filter((file) => /\.(?:tsx?|mjs|c|h)$/.test(file) && file !== 'test/repository/sections.test.ts')
+    .flatMap((file) => citedFiles(readFileSync(join(root, file), 'utf8')).map((name) => ({ file, name })))
+  assert.ok(cited.length > 0)
+  assert.deepEqual(
+    cited.filter(({ name }) => !files.some((file) => `/${file}`.endsWith(`/${name}`))),
+    [],
+  )
+})
+
+test('a cited file is found in any comment, but not in code, a URL or a pattern', () => {
+  const source = [
+    '/** A rule (spec gone.md 3.2; see `../core/plan.ts`). */',
+    "import { a } from './a.ts' // As in docs/raft.md.",
+    '/**',
+    ' * Not https://example.org/page.md, *.test.ts or /scripts/run.sh, but guard.c.',
+    ' */',
+  ].join('\n')
+  assert.deepEqual(citedFiles(source), ['gone.md', 'core/plan.ts', 'docs/raft.md', 'guard.c'])
 })
 
 test('citations are read as people write them', () => {

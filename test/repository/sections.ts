@@ -33,6 +33,16 @@ export function citations(file: string, source: string, pages: readonly string[]
   })
 }
 
+const COMMENT = /(?:^|\s)\/\/.*$|^\s*(?:\/\*|\*).*$/gm
+/** A name that follows `/`, `*` or `:` is part of an absolute path, a pattern or a URL, and no file of the repository. */
+const FILE_NAME = /(?<![\w./*:-])(?:\.\.?\/)*([\w-][\w./-]*\.(?:md|tsx?|mjs|c|sh))(?![\w-]|\.\w)/g
+
+/** @returns the documents and source files that comments name, each as the end of its path, such as `core/writers.ts` */
+export function citedFiles(source: string): readonly string[] {
+  const comments = source.match(COMMENT) ?? []
+  return comments.flatMap((comment) => [...comment.matchAll(FILE_NAME)].map(([, name = '']) => name))
+}
+
 /** Pages that a bare number at the head of a title means in the tests of a folder. */
 const HOME: Readonly<Record<string, readonly string[]>> = {
   'src/api/': ['rest-api'],
