@@ -1,7 +1,7 @@
-/** An array of PostgreSQL: texts, nulls and arrays in it. */
+/** A PostgreSQL array of strings, nulls and nested arrays. */
 export type SqlArray = readonly (string | null | SqlArray)[]
 
-/** Reads PostgreSQL's text of an array: `{a,NULL,"b c",{d}}`, bounds before it allowed. @returns `null` for anything else */
+/** Parses an array literal such as `{a,NULL,"b c",{d}}`, with optional bounds before it. Returns `null` for any other text. */
 export function parseArray(text: string): SqlArray | null {
   const start = /^(?:\[[^=]*=)?(?=\{)/.exec(text)
   if (!start) return null

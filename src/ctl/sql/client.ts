@@ -1,10 +1,10 @@
-/** A column of a result; the type is PostgreSQL's number for it. */
+/** A column of a result, with the OID of its type. */
 export interface SqlColumn {
   readonly name: string
   readonly typeOid: number
 }
 
-/** Texts as the server sent them. */
+/** Each value is in the text format that the server sent. */
 export interface SqlRows {
   readonly kind: 'rows'
   readonly columns: readonly SqlColumn[]
@@ -13,7 +13,7 @@ export interface SqlRows {
 
 export interface SqlFailure {
   readonly kind: 'failed'
-  /** `null`: it is no error of a server. */
+  /** This is `null` if the error did not come from a server. */
   readonly sqlState: string | null
   readonly message: string
 }

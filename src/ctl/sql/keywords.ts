@@ -12,7 +12,7 @@ const VARIABLES: Readonly<Record<string, string>> = {
   PGAPPNAME: 'application_name',
 }
 
-/** What the environment says about connections; a service comes before single variables. */
+/** Returns the connection parameters of the environment. A service takes precedence over single variables. */
 export function environmentKeywords(env: Readonly<Record<string, string | undefined>>, service: Keywords): Keywords {
   const own = Object.entries(VARIABLES).flatMap(([variable, keyword]) => {
     const value = env[variable]
@@ -21,7 +21,7 @@ export function environmentKeywords(env: Readonly<Record<string, string | undefi
   return { ...securityKeywords(env), ...Object.fromEntries(own), ...service }
 }
 
-/** The parameters of one service in a connection service file (INI); `null` when the file does not know it. */
+/** Returns the parameters of one service in a connection service file, or `null` if the file does not define it. */
 export function serviceKeywords(text: string, name: string): Keywords | null {
   let found: Record<string, string> | null = null
   for (const line of text.split('\n').map((one) => one.trim())) {

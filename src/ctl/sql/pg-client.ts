@@ -18,7 +18,7 @@ import { environmentKeywords, serviceKeywords } from './keywords.ts'
 
 const CONNECT_MS = 5000
 
-/** Connects as libpq would: variables, service file, password file, the ways of sslmode (spec ctl.md 8.4). */
+/** Connects as libpq does, with its variables, service file, password file and `sslmode` fallbacks (spec ctl.md 8.4). */
 export function pgClient(env: NodeJS.ProcessEnv, clock: Clock): SqlClient {
   return {
     connect: async (given) => {
@@ -38,7 +38,7 @@ async function serviceOf(env: NodeJS.ProcessEnv): Promise<Keywords> {
   const path = env['PGSERVICEFILE'] || join(homedir(), '.pg_service.conf')
   const found = serviceKeywords(await readFile(path, 'utf8').catch(() => ''), name)
   if (!found) throw new Error(`definition of service "${name}" not found in ${path}`)
-  // Where to connect is known from the cluster.
+  // The DCS provides the address, so the address of the service is ignored.
   const { host: _host, hostaddr: _address, port: _port, ...rest } = found
   return rest
 }
@@ -110,10 +110,10 @@ function sessionOn(client: pg.Client): SqlSession {
   }
 }
 
-/** Values stay what the server sent. */
+/** Turns off the driver's type parsers, so that values stay in the server's text format. */
 const RAW: pg.CustomTypesConfig = { getTypeParser: () => (text: unknown) => text }
 
-/** The simple protocol answers each statement; only the last one counts. */
+/** The simple query protocol returns a result for each statement. Only the last one is shown. */
 function lastOf(answer: pg.QueryArrayResult<(string | null)[]> | pg.QueryArrayResult<(string | null)[]>[]): SqlAnswer {
   const last = Array.isArray(answer) ? answer.at(-1) : answer
   if (!last || last.fields.length === 0) return { kind: 'nothing to fetch' }

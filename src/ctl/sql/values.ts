@@ -10,7 +10,7 @@ const JSON_TYPES = [114, 3802]
 const TIMES = [1083, 1266, 1114, 1184]
 const INTERVAL = 1186
 
-/** Array types and what is in them; arrays of other types stay text. */
+/** Maps the OID of an array type to that of its element type. Arrays of other types stay text. */
 const ELEMENTS: Readonly<Record<number, number>> = {
   1000: BOOLEAN,
   1005: 21,
@@ -36,7 +36,7 @@ const ELEMENTS: Readonly<Record<number, number>> = {
   3807: 3802,
 }
 
-/** A value as people and scripts have always seen it in tables: `None`, `True`, `1.0`, `['a', None]` (spec ctl.md 8.4). */
+/** Prints a value as patronictl does in tables: `None`, `True`, `1.0`, `['a', None]` (spec ctl.md 8.4). */
 export function printValue(text: string | null, typeOid: number): string {
   if (text === null) return 'None'
   const element = ELEMENTS[typeOid]
@@ -59,14 +59,14 @@ function printArray(array: SqlArray, element: number): string {
     const printed = printValue(item, element)
     if (element === NUMERIC) return `Decimal('${printed}')`
     const isPlain = element === BOOLEAN || INTEGERS.includes(element) || FLOATS.includes(element)
-    // JSON in a list shows its own quotes.
+    // A JSON value in a list is quoted only if it is a string.
     if (JSON_TYPES.includes(element)) return textForm([parseJson(item) ?? item]).slice(1, -1)
     return isPlain ? printed : textForm([printed]).slice(1, -1)
   })
   return `[${items.join(', ')}]`
 }
 
-/** The shortest form that reads back equal, with a point: `1.0`, `0.1`, `1e+16`, `1e-05`. */
+/** Prints the shortest form that parses to the same number, as Python does: `1.0`, `0.1`, `1e+16`, `1e-05`. */
 function printFloat(text: string): string {
   const value = Number(text)
   if (Number.isNaN(value)) return 'nan'
@@ -79,7 +79,7 @@ function printFloat(text: string): string {
   return Number.isInteger(value) ? `${Object.is(value, -0) ? '-0' : value}.0` : String(value)
 }
 
-/** Fractions have six digits and offsets their minutes. */
+/** Pads fractional seconds to six digits, and adds the minutes to a UTC offset. */
 function printTime(text: string): string {
   return text
     .replace(/(:\d{2})\.(\d{1,6})/, (_, seconds: string, fraction: string) => `${seconds}.${fraction.padEnd(6, '0')}`)
@@ -88,7 +88,10 @@ function printTime(text: string): string {
 
 const DAY_US = 86_400_000_000
 
-/** `1 day, 2:03:04`; a year has 365 days, a month 30. A negative one counts up from the day before. */
+/**
+ * Prints an interval as Python does: `1 day, 2:03:04`. A year has 365 days and a month 30.
+ * A negative interval has a negative number of days and a positive time.
+ */
 function printInterval(text: string): string {
   const parts =
     /^(?:(-?\d+) years? ?)?(?:(-?\d+) mons? ?)?(?:(-?\d+) days? ?)?(?:([+-]?)(\d+):(\d{2}):(\d{2})(?:\.(\d+))?)?$/.exec(
@@ -111,7 +114,7 @@ function printInterval(text: string): string {
   return dayCount === 0 ? exact : `${dayCount} day${Math.abs(dayCount) === 1 ? '' : 's'}, ${exact}`
 }
 
-/** A value for JSON and YAML: what these can hold exactly is what it is, everything else is PostgreSQL's text. */
+/** Converts a value for JSON and YAML output. A value that these formats cannot hold exactly stays PostgreSQL's text. */
 export function jsonValue(text: string | null, typeOid: number): Json {
   if (text === null) return null
   const element = ELEMENTS[typeOid]

@@ -7,21 +7,21 @@ import { callAt } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
 import type { Session } from '../session.ts'
 
-/** An agent answers within two seconds, whatever hangs; the rest is for the way, and for a busy machine. */
+/** An agent answers within two seconds, even if something hangs. The rest allows for the network and a busy machine. */
 const ASK_MS = 5_000
-/** The store only says where the other members are. Who is called because it is away does not wait for it. */
+/** The DCS only provides the addresses of the other members. A user who was paged for a DCS outage should not wait for it. */
 export const STORE_MS = 3_000
 
 export interface Asked {
-  /** As the member that knows most says it; `null`: nobody could say anything. */
+  /** The report of the agent that reaches the most members, or `null` if no agent gave one. */
   readonly state: ClusterState | null
-  /** Those that did not, and why. */
+  /** Why the DCS or an agent gave no answer, one line for each. */
   readonly failed: readonly string[]
 }
 
 /**
- * Asks the agents how the cluster is: the one of the configuration file at once, the others as soon as the store says where they
- * are. The first that hears all members decides; else the one that hears most.
+ * Asks the agents for the state of the cluster: the agent of the configuration file at once, and the others as soon as
+ * their addresses are known. The report of the agent that reaches the most members wins.
  */
 export async function askAgents(session: Session, cluster: string, group: number | null): Promise<Asked> {
   const told: ClusterState[] = []
@@ -60,7 +60,7 @@ function heard({ members }: ClusterState): number {
   return members.filter(({ answers }) => answers).length
 }
 
-/** One hears everybody and knows; or all that are heard by anybody have spoken. */
+/** Reports are enough if one agent reaches all members and has a verdict, or if every reachable member has reported. */
 function isEnough(told: readonly ClusterState[]): boolean {
   if (told.some((state) => heard(state) === state.members.length && state.verdict.code !== 'not-known')) return true
   // An agent that waits for its Raft group knows no member, and the others may be running without it.

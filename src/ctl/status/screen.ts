@@ -14,7 +14,7 @@ import { displayWidth } from '../../terminal/width.ts'
 const WIDTH = 80
 const SIGNS = { error: '!', warning: '!', note: '-' } as const
 
-/** The first screen for somebody who was paged: can clients write, what is to be done, who is left, what happened. */
+/** The first screen for a DBA who was paged: whether clients can write, what to do, which members are left, and what happened. */
 export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
   const { scope, verdict, members, ifLeaderIsLost, planned, lockOwner } = state
   // An older agent lists no problem beside a bad verdict.
@@ -54,7 +54,7 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
   ].join('\n')}\n`
 }
 
-/** A minor update leaves the same note on every member. */
+/** Merges equal notes into one, because a minor update leaves the same note on every member. */
 function withNotesMerged(problems: readonly Problem[]): readonly Problem[] {
   const isPlainNote = ({ severity, member, consequences }: Problem): boolean =>
     severity === 'note' && member !== null && !consequences

@@ -40,7 +40,7 @@ async function status(changes: JsonObject, ...options: string[]) {
   return world.run('status', 'orders', ...options)
 }
 
-test('the same note on several members is listed once, and stays one for each in JSON', async () => {
+test('the same note on several members is listed once in text, and once for each member in JSON', async () => {
   const note = (member: string, command: string) => ({
     severity: 'note',
     member,
@@ -75,7 +75,7 @@ Seen by db1; last DCS contact 0 s ago.
   )
 })
 
-test('its exit code is the answer, as checks of monitoring systems give it', async () => {
+test('the exit code of status follows the convention of monitoring checks', async () => {
   const codes = async (...changes: JsonObject[]) =>
     Promise.all(changes.map(async (one) => (await status(one, '--json')).code))
   const verdict = (code: string): JsonObject => ({ verdict: { code, sentence: 'x' } })
@@ -86,7 +86,7 @@ test('its exit code is the answer, as checks of monitoring systems give it', asy
   assert.deepEqual(await codes(verdict('not-known')), [3])
 })
 
-test('without the store it asks the agent of the configuration, and those that this one names', async () => {
+test('without the DCS, status asks the agent of the configuration file and the members that it names', async () => {
   const world = testWorld({ orders: ORDERS })
   world.storeAnswers = 'unknown'
   world.env = { ...world.env, PATRONI_RESTAPI_CONNECT_ADDRESS: '10.20.0.12:8008' }
@@ -95,7 +95,7 @@ test('without the store it asks the agent of the configuration, and those that t
   assert.deepEqual([code, out.split('\n')[0]], [0, 'orders: WRITABLE. db1 leads, for 2 min.'])
 })
 
-test('where nobody answers it says so, and how to get an answer', async () => {
+test('if no agent answers, status says so and tells the user what to try', async () => {
   const world = testWorld({ orders: ORDERS })
   const { code, out } = await world.run('status')
   assert.equal(code, 3)
@@ -115,7 +115,7 @@ test('the status of one group of a Citus formation is not asked of an agent of a
   assert.ok(!isOwnAsked())
 })
 
-test('on a Citus coordinator it names the worker groups that take no writes', async () => {
+test('on a Citus coordinator, status names the worker groups that take no writes', async () => {
   const worker = (host: string, version: string) => ({
     leader: 'w',
     'members/w': memberKey(host, { role: 'primary', version }),
@@ -142,7 +142,7 @@ test('on a Citus coordinator it names the worker groups that take no writes', as
   assert.deepEqual([code, (await world.run('status', '--group', '0')).code], [1, 0])
 })
 
-test('a failover that only the journals know is not passed off as the last one', async () => {
+test('status does not present a failover from the journals as the last one if another member has taken over since', async () => {
   const at = 1_900_000_000_000 - 60_000
   const entries = [
     { at, kind: 'saw', what: 'leader', detail: { from: 'db1', to: null } },
@@ -165,13 +165,13 @@ test('a failover that only the journals know is not passed off as the last one',
   )
 })
 
-test('consequences stand beneath their cause', async () => {
+test('consequences are listed beneath their cause', async () => {
   const consequences = [{ severity: 'error', member: 'db1', text: 'commits wait', todo: 'Or:', command: 'x' }]
   const { out } = await status({ problems: [{ severity: 'error', member: 'db2', text: 'is down', consequences }] })
   assert.match(out, /TO DO\n ! db2: is down\n {5}Consequences:\n {5}> db1: commits wait\n {9}Or:\n {9}\$ x\n\n/)
 })
 
-test('why a member once declined to lead is not shown beside a primary', async () => {
+test('status shows why a member declined to lead only while there is no primary', async () => {
   const at = 1_900_000_000_000 - 60_000
   const entries = [{ at, kind: 'decided', what: 'stand back', detail: { because: 'promote another', rule: 'x' } }]
   const records = [{ number: 1, at, until: at, times: 1, rule: 'no-action', text: '', tookMs: 1, entries }]

@@ -42,7 +42,7 @@ async function troubleOf(session: Session, cluster: string, group: number, view:
     const { canWrite, word } = VERDICTS[state.verdict.code]
     return canWrite || state.verdict.code === 'follows' ? null : `${word}. ${state.verdict.sentence}`
   }
-  // Patroni gives no verdict, so its member key has to do.
+  // Patroni gives no verdict, so the state in its member key is used instead.
   const leader = leaderMember(view)?.data
   if (leader && agentKind(leader) === 'patroni') return leader.state === 'running' ? null : 'its primary does not run'
   return `${view.leader ? '' : 'it has no leader, and '}none of its agents answers`

@@ -39,7 +39,7 @@ export function blockers(source: Side, target: Side): readonly string[] {
   return found.filter((text) => text !== false)
 }
 
-/** What the source has and the target will not. */
+/** Lists what the source has and the target will lack after the swap. */
 export function cautions(source: Side, target: Side): readonly string[] {
   const { permanentSlots, synchronousMode } = source.settings
   const permanent = Object.keys(permanentSlots).filter((slot) => isLogical(permanentSlots[slot]))
@@ -52,9 +52,9 @@ export function cautions(source: Side, target: Side): readonly string[] {
   ]
 }
 
-/** These differ by design, or the swap sets them. */
+/** These keys differ by design, or the swap sets them. */
 const OWN_KEYS = ['standby_cluster', 'former_standby_cluster', 'cluster_swap', 'partner_site', 'slots', 'pause']
-/** Their values may hold a password. */
+/** The values of these keys may contain a password. */
 const UNSHOWN = /command|conninfo|password|secret|pg_hba/
 
 /** Each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
@@ -71,7 +71,7 @@ function differences(source: Side, target: Side): readonly string[] {
     )
 }
 
-/** By dotted key. `200` and `"200"` are the same setting. */
+/** Flattens a document into dotted keys. Numbers become strings, because `200` and `"200"` are the same setting. */
 function leaves(document: JsonObject, prefix = ''): readonly (readonly [string, Json])[] {
   return Object.entries(document).flatMap(([key, value]) => {
     if (isObject(value)) return leaves(value, `${prefix}${key}.`)
@@ -93,7 +93,10 @@ function slotBlocker({ name, settings, view }: Side): string | false {
   return isTaken && `${name} already uses the slot name ${slot}; choose another standby_cluster.primary_slot_name`
 }
 
-/** @param mark where the source's primary was when the check began. @returns `null`: the target has replayed that */
+/**
+ * Describes the lag of the target, or returns `null` if it has replayed `mark`.
+ * @param mark the WAL position of the source's primary when the check began
+ */
 export function lag(target: Side, mark: Lsn | null): string | null {
   const { leader, name } = target
   if (leader.kind !== 'standby' || mark === null) return `the replication lag of ${name} is unknown`
@@ -101,7 +104,7 @@ export function lag(target: Side, mark: Lsn | null): string | null {
   return `${name} lags: it has replayed ${printLsn(leader.replayedLsn)}, ${mark - leader.replayedLsn} bytes short of ${printLsn(mark)}`
 }
 
-/** `null`: both leaders take part in this swap, on one timeline. */
+/** Returns `null` if both leaders have acknowledged this swap and are on the same timeline, and otherwise the reason. */
 export function unreadiness(source: Side, target: Side, id: string): string | null {
   const unaware = [source, target].find(({ view }) => leaderMember(view)?.data.raw['cluster_swap'] !== id)
   if (unaware) return `the leader of ${unaware.name} has not acknowledged the swap; Patroni and older agents cannot`
@@ -109,7 +112,7 @@ export function unreadiness(source: Side, target: Side, id: string): string | nu
   return from === to ? null : `${target.name} is on timeline ${to}, ${source.name} on ${from}`
 }
 
-/** `null`: the target's leader has received the shutdown checkpoint. */
+/** Returns `null` if the target's leader has received the shutdown checkpoint, and otherwise the reason. */
 export function missingCheckpoint(
   { leader, name }: Side,
   { lsn, timeline }: NonNullable<ClusterSwap['shutdown']>,
@@ -118,7 +121,7 @@ export function missingCheckpoint(
   return `${name} lacks the shutdown checkpoint at ${printLsn(lsn)} on timeline ${timeline}: ${describe(leader)}`
 }
 
-/** `null`: the member of the demoted source that a rollback would promote has all WAL of its last primary. */
+/** Returns `null` if the member that a rollback would promote has all WAL of the demoted source's last primary. */
 export function rollbackLoss({ name, view, leader, formerLeader }: Side, swap: ClusterSwap): string | null {
   if (swap.leader !== null && lockOwner(view) === swap.leader) return null
   if (leader.kind === 'standby') {

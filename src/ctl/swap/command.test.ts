@@ -62,7 +62,7 @@ test('--check lists the settings that differ, without the text of commands', asy
   assert.equal(code, 0)
 })
 
-test('bad input, a lagging standby cluster and a "no" change nothing', async () => {
+test('bad input, a lagging standby cluster and a declined confirmation change nothing', async () => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
     [[], /Name the standby cluster with --to/],
     [['--to', 'orders'], /names the cluster itself/],

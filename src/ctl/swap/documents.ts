@@ -6,7 +6,7 @@ import { permanentSlotsKey } from '../../cluster/settings/settings.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import type { Side } from './facts.ts'
 
-// The dynamic configuration of a cluster after each step of a swap.
+// These functions return the dynamic configuration of a cluster after each step of a swap.
 
 export interface Address {
   readonly host: string
@@ -52,7 +52,10 @@ export function demotedSource({ document, view }: Side, swap: ClusterSwap, addre
   )
 }
 
-/** Every member that can become the target's primary, so that replication survives a failover there. `null`: none has an address. */
+/**
+ * Lists every member that can become the target's primary, so that replication survives a failover there.
+ * Returns `null` if none of them has an address.
+ */
 export function addressOfMembers({ view }: Side): Address | null {
   const addresses = view.members
     .filter((member) => mayBePromoted(member) || member.name === lockOwner(view))
@@ -77,9 +80,9 @@ export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: 
   )
 }
 
-/** Nobody reads the slot of the promoted cluster any more: it would retain WAL for ever. */
+/** Removes the slot for the promoted cluster, which has no consumer any more and would retain WAL forever. */
 export function finishedSource(source: Side, swap: ClusterSwap): JsonObject {
-  // A slot for primary clusters only is dropped anyway. The partner needs its entry to rejoin after the next promotion.
+  // A slot with `cluster_type: primary` is dropped anyway. The partner site needs its entry to rejoin after the next promotion.
   const entry = swap.slot === null ? null : source.settings.permanentSlots[swap.slot]
   const stays = 'partner_site' in source.document && isObject(entry) && entry['cluster_type'] === 'primary'
   return without(stays ? source.document : withoutSlot(source, swap.slot), 'cluster_swap', 'former_standby_cluster')

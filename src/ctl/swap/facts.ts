@@ -8,13 +8,13 @@ import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
 /** One of the two clusters of a swap. */
 export interface Side {
   readonly scope: string
-  /** For messages: the scope, with the DCS where both have the same. */
+  /** The name for messages: the scope, followed by the DCS if both clusters have the same scope. */
   readonly name: string
   readonly view: ClusterView
   readonly document: JsonObject
   readonly settings: ClusterSettings
   readonly leader: Server
-  /** The last primary of a demoted source, where it has lost the lock. */
+  /** The last primary of a demoted source, if it no longer holds the leader lock. */
   readonly formerLeader: Server | null
 }
 
@@ -25,13 +25,13 @@ export interface Sides {
   readonly other: Side
 }
 
-/** What a member says about its server. `down`: its agent answers. `silent`: nothing does. */
+/** What a member reports about its server. The kind is `down` if only the agent runs, and `silent` if nothing answers. */
 export type Server =
   | { readonly kind: 'down' | 'silent'; readonly reason: string }
   | { readonly kind: 'primary'; readonly lsn: Lsn; readonly timeline: Timeline | null }
   | {
       readonly kind: 'standby'
-      /** Received or replayed. */
+      /** The higher of the received and the replayed position. */
       readonly lsn: Lsn
       readonly replayedLsn: Lsn
       readonly timeline: Timeline | null

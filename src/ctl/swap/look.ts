@@ -30,7 +30,7 @@ export async function look({ wanted, other }: Sites): Promise<Sides> {
     const second = await read(other, label(other))
     const first = await read(wanted, label(wanted))
     if (first.config?.version === before.config?.version) {
-      // The stopped primary has said all that matters, and clients are waiting: a slow answer of it would delay the promotion.
+      // The stopped primary has published its shutdown checkpoint and is not asked: a slow answer would delay the promotion.
       const decides = (view: ClusterView): boolean => groupOf(null, view).settings.clusterSwap?.phase === 'prepared'
       const [one, two] = await Promise.all([
         sideOf(wanted, label(wanted), first, decides(second)),

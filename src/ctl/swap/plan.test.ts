@@ -78,7 +78,7 @@ const WEST = {
 }
 const clusters = (): readonly [Model, Model] => [new Model('east', EAST), new Model('west', WEST)]
 
-/** One run of the command. Its look and its write are separate events, so a write can be arbitrarily late. */
+/** One run of the command. Its read and its write are separate events, so a write can be arbitrarily late. */
 class Command {
   run: Run
   step: Step | null = null
@@ -106,7 +106,10 @@ class Command {
   }
 }
 
-/** Runs a command in a healthy world, to its end or to the first step that `stopsBefore`. @returns its writes, then how it ended */
+/**
+ * Runs the command without faults, to its end or to the first write that matches `stopsBefore`.
+ * @returns its writes, followed by how it ended
+ */
 function drive(wanted: Model, other: Model, stopsBefore?: RegExp): readonly string[] {
   const command = new Command(`${wanted.revision}-${other.revision}`, wanted, other)
   const told: string[] = []
@@ -143,7 +146,7 @@ test('a swap moves the slot, points at every member, and a swap back restores bo
   assert.deepEqual([east.document, west.document], [EAST, WEST])
 })
 
-test('a swap that stopped before any step can be resumed, and can be rolled back', () => {
+test('a swap that was interrupted at any step can be resumed or rolled back', () => {
   for (const step of [/Prepare east/, /Demote/, /Promote/, /Finish in east/, /Finish in west/]) {
     for (const rollsBack of [false, true]) {
       const [east, west] = clusters()
@@ -155,7 +158,7 @@ test('a swap that stopped before any step can be resumed, and can be rolled back
   }
 })
 
-test('runs in both directions, killed, delayed and giving up at random, never make two writable clusters or lose WAL', () => {
+test('concurrent runs in both directions that are killed, delayed or give up never leave two writable clusters or lose WAL', () => {
   let promotions = 0
   for (let seed = 1; seed <= 60; seed++) {
     let state = seed * 7919
@@ -194,7 +197,7 @@ function reasonOf(step: Step): string {
   return step.kind === 'refuse' ? step.reasons.join('\n') : step.kind === 'wait' ? step.reason : step.kind
 }
 
-test('what rules a swap out is named before the first write', () => {
+test('every obstacle to a swap is reported before the first write', () => {
   const standby =
     (changes: object) =>
     (side: Side): Side => ({ ...side, leader: { ...side.leader, ...changes } })
@@ -252,7 +255,7 @@ test('a rollback does not promote a member that lacks WAL of the last primary', 
   assert.match(reasonOf(new Command('1', east, west).look()), /may lack commits of its last primary east1/)
 })
 
-test('a demoted cluster is not promoted again on the word of a cluster that is not its target', () => {
+test('a demoted cluster is promoted again only if its own target confirms the rollback', () => {
   const [east, west] = clusters()
   drive(west, east, /Promote/)
   assert.match(reasonOf(new Command('1', east, new Model('north', WEST)).look()), /unfinished swap with cluster west/)

@@ -16,19 +16,22 @@ import {
 } from './documents.ts'
 import type { Side, Sides } from './facts.ts'
 
-/** What one run of the command remembers. It only ends fights between runs: safety rests on the two DCSs alone. */
+/**
+ * The memory of one run of the command. It only keeps concurrent runs from undoing each other forever.
+ * Safety rests on the two DCSs alone.
+ */
 export interface Run {
-  /** For the swap that it may begin. */
+  /** The ID of the swap, if this run begins one. */
   readonly newId: string
-  /** `null`: the members of the target. */
+  /** The address that the source will replicate from. If it is `null`, the members of the target are used. */
   readonly address: Address | null
-  /** It has not yet seen a swap on the way to its goal. One that is rolled back is not begun again. */
+  /** True until the run sees a swap in its direction. This keeps it from beginning again after a rollback. */
   readonly mayBegin: boolean
-  /** The swap that it rolls back: one that it found going the other way, or has given up. */
+  /** The ID of the swap that this run rolls back, because it goes in the other direction or has timed out. */
   readonly abortsId: string | null
-  /** The versions of both configurations at the last look; `null` before the first. */
+  /** The versions of both configurations at the last read, or `null` before the first. */
   readonly versions: string | null
-  /** The first WAL position of a primary that it has seen with these versions. */
+  /** The first WAL position of a primary that the run has seen with these versions. */
   readonly mark: Lsn | null
 }
 
@@ -61,9 +64,9 @@ export type Step =
 export interface Wait {
   readonly kind: 'wait'
   readonly reason: string
-  /** `lag`: `--max-lag`. `answer`: for what takes a moment unless something is broken. `step`: `--timeout`. */
+  /** Which time limit applies: `--max-lag` for `lag`, `--timeout` for `step`, and a short fixed one for `answer`. */
   readonly limit: 'lag' | 'answer' | 'step'
-  /** The swap to roll back when the time is over; `null`: the command fails and leaves things as they are. */
+  /** The swap to roll back on a timeout. If this is `null`, the command fails and leaves things as they are. */
   readonly abortsId: string | null
 }
 
@@ -111,7 +114,7 @@ export function nextStep(sides: Sides, run: Run): Step {
 interface Pair {
   readonly source: Side
   readonly target: Side
-  /** As the target has it, and as the source has it; `null`: not yet, or no longer. */
+  /** The target's record of the swap. `own` is the source's record, or `null` if the source has none. */
   readonly swap: ClusterSwap
   readonly own: ClusterSwap | null
 }
@@ -119,7 +122,7 @@ interface Pair {
 function withoutTarget({ wanted, other }: Sides, run: Run): Step {
   const left = [wanted, other].find(({ settings }) => settings.clusterSwap)
   if (isStandby(wanted) && isStandby(other))
-    // Without the target's word that it will never be promoted, the source is not promoted again.
+    // The source is promoted again only after the target has recorded that it will never be promoted.
     return refuse(`both ${wanted.name} and ${other.name} are standby clusters, and no swap between them is in progress`)
   if (left) return write(left, withoutSwap(left), `Remove what an earlier swap left in ${left.name}`)
   if (!isStandby(wanted))
@@ -155,13 +158,13 @@ function advance({ source, target, swap, own }: Pair, run: Run): Step {
   }
   const missing = missingCheckpoint(target, own.shutdown)
   if (missing) return wait(missing, 'answer', id)
-  // In pause the lock holder would not be promoted.
+  // In maintenance mode the lock holder would not be promoted.
   if (target.settings.paused) return wait(`${target.name} is paused`, 'answer', id)
   const text = `Promote ${target.name}, which has the shutdown checkpoint at ${printLsn(own.shutdown.lsn)}`
   return write(target, promotedTarget(target, swap, own.shutdown), text)
 }
 
-/** The source's record goes first: the target's is what says how the swap was decided. */
+/** The source's record is removed first, because the target's record holds the outcome of the swap. */
 function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
   const promoting = awaitPrimary(target)
   if (promoting) return promoting

@@ -18,15 +18,15 @@ export interface SwapOptions {
   readonly force: boolean
 }
 
-/** Clients wait meanwhile, so the first looks are close together. */
+/** Clients wait during a swap, so the first polls are close together. */
 const FIRST_PAUSE_MS = 40
 const LONGEST_PAUSE_MS = 1000
 const ANSWER_MS = 10_000
-/** A wait is shown after so long, and again each `ANSWER_MS`. */
+/** A wait is shown after this time, and again every `ANSWER_MS`. */
 const QUIET_MS = 2000
 const RESUME = 'Run the command again to resume, or with --rollback'
 
-/** Takes steps until `wanted` is the primary cluster. All state is in the two DCSs, so it may be killed anywhere. */
+/** Takes steps until `wanted` is the primary cluster. All state is in the two DCSs, so the command may be killed at any point. */
 export function swapClusters(sites: Sites, options: SwapOptions): Promise<void> {
   return new Swapper(sites, options).run()
 }
@@ -39,7 +39,7 @@ class Swapper {
   #isConfirmed: boolean
   #isUnderWay = false
   #gaveUpBecause = 'another run, or a change by hand, ended it'
-  /** For each limit the wait that has begun since either configuration last changed. */
+  /** The running wait for each time limit. A change of either configuration clears them. */
   readonly #waits = new Map<Wait['limit'], { readonly since: Instant; readonly showAtMs: number }>()
 
   constructor(sites: Sites, options: SwapOptions) {
@@ -64,7 +64,7 @@ class Swapper {
     }
   }
 
-  /** In the middle of a swap a DCS gets time to come back. `null`: look again. */
+  /** Reads both clusters. During a swap, a failed read waits for the DCS to come back and returns `null` for another try. */
   async #look(): Promise<Sides | null> {
     try {
       const sides = await look(this.#sites)
@@ -98,7 +98,7 @@ class Swapper {
     }
   }
 
-  /** The facts are old after the answer, so the step is planned anew. */
+  /** The facts are stale by the time the user has answered, so the step is planned again. */
   async #confirm({ wanted, other }: Sides): Promise<void> {
     const question = `Are you sure you want to make ${wanted.name} the primary cluster, and ${other.name} its standby cluster?`
     if (!(await confirm(this.#session.terminal, question))) throw new CtlError('Aborted cluster swap')
@@ -106,7 +106,7 @@ class Swapper {
     this.#waits.clear()
   }
 
-  /** A write that was refused, or whose outcome is unknown, is not repeated blindly: the next look shows what holds. */
+  /** A write that was refused, or whose outcome is unknown, is not repeated blindly: the next read shows the actual state. */
   async #write({ side, document, text }: Extract<Step, { kind: 'write' }>, sides: Sides): Promise<void> {
     const { session, scope } = side === sides.wanted ? this.#sites.wanted : this.#sites.other
     const version = side.view.config?.version ?? null

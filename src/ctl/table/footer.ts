@@ -3,10 +3,10 @@ import { scheduledSwitchover } from '../../cluster/reports/member-rows.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Group, Snapshot } from '../dcs/snapshot.ts'
 
-/** Characters of the names of routers. */
+/** The maximum length of the list of routers, in characters. */
 const ROUTERS_SHOWN = 200
 
-/** What stands below the table: maintenance mode, a switchover that waits for its time, and what a person has to mend (spec ctl.md 4.7). */
+/** The lines below the table: maintenance mode, a scheduled switchover, and problems that need a DBA (spec ctl.md 4.7). */
 export function footer(snapshot: Snapshot): string {
   return snapshot.groups
     .flatMap((group) => {

@@ -4,13 +4,13 @@ import { printSpacedJson } from './json.ts'
 export const FORMATS = ['pretty', 'tsv', 'json', 'yaml', 'yml'] as const
 export type Format = (typeof FORMATS)[number]
 
-/** Records in a form for programs, with the end of line (spec ctl.md 4.8). */
+/** Prints records as JSON or YAML, with a final newline (spec ctl.md 4.8). */
 export async function printRecords(format: 'json' | 'yaml' | 'yml', records: readonly JsonObject[]): Promise<string> {
   if (format === 'json') return `${printSpacedJson(records)}\n`
   return `${await yamlText(records)}\n`
 }
 
-/** Block YAML with its final newline. The printer is loaded only where somebody asks for YAML. */
+/** Prints block YAML with a final newline. The printer is loaded only when it is needed. */
 export async function yamlText(value: Json): Promise<string> {
   const { printYaml } = await import('../../config/yaml/yaml-print.ts')
   return printYaml(value)

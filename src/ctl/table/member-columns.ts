@@ -4,7 +4,7 @@ import { isTruthy, roundHalfEven, textForm } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
 
-/** A value of the member table before it is laid out; empty text: blank. */
+/** A value of the member table before layout. An empty string is a blank cell. */
 export type Cell = string | number | JsonObject
 
 export type ColumnName =
@@ -49,7 +49,7 @@ export function memberRecords(snapshot: Snapshot): MemberRecord[] {
   )
 }
 
-/** The columns to show, in order: the last four only where somebody has something to say, or on request (spec ctl.md 4.3). */
+/** Returns the columns in order. The last four appear only if a member has a value for them, or on request (spec ctl.md 4.3). */
 export function memberColumns(snapshot: Snapshot, records: readonly MemberRecord[], extended: boolean): ColumnName[] {
   const isUsed = (column: ColumnName): boolean =>
     extended || records.some(({ row, cells }) => row.host !== null && cells[column] !== '')
@@ -102,7 +102,7 @@ function positionCells(row: MemberRow): Pick<MemberCells, 'Receive LSN' | 'Recei
   if (!row.positions) return { 'Receive LSN': '', 'Receive Lag': '', 'Replay LSN': '', 'Replay Lag': '' }
   let { receive, replay } = row.positions
   const { location } = row.positions
-  // Members before 4.1 publish one position only: a streaming one tells what it received, any other what it replayed.
+  // Members before 4.1 publish only one position: the received one while they stream, and otherwise the replayed one.
   if (!receive && !replay && location) {
     if (row.state === 'streaming') receive = location
     else replay = location
@@ -137,10 +137,10 @@ function printReason({ name, change }: PendingReason): string {
   return `${name}: ${change}`
 }
 
-/** Of a server that was adopted: no single setting waits for the restart. */
+/** The reason shown for an adopted server, whose restart is not pending for any single setting. */
 const OTHER_FILES = 'config_file: the server still reads other files'
 
-/** In tables for people a long reason would push everything else off the screen. */
+/** Hides long reasons, which would push everything else off the screen in a pretty table. */
 export function shortenedReasons(row: MemberRow): string {
   return pendingReasons(row.published['pending_restart_reason']).map(shortenedReason).join('\n')
 }

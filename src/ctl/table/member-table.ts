@@ -17,7 +17,7 @@ import { replicationTree } from './tree.ts'
 
 const RIGHT_ALIGNED: readonly ColumnName[] = ['Group', 'TL', 'Receive LSN', 'Receive Lag', 'Replay LSN', 'Replay Lag']
 
-/** Characters of a site in the title. */
+/** The maximum length of a site name in the title, in characters. */
 const SITE_SHOWN = 63
 
 export interface TableOptions {
@@ -25,13 +25,13 @@ export interface TableOptions {
   readonly extended?: boolean
   /** Only the members of this site. */
   readonly site?: string | null
-  /** Members as a tree of who replicates from whom; `pretty` only. */
+  /** Shows the members as a replication tree, in the `pretty` format only. */
   readonly tree?: boolean
-  /** Columns of the terminal: what does not fit is left out, and said to be. */
+  /** The width of the terminal. Columns that do not fit are left out, and a note names them. */
   readonly width?: number | undefined
 }
 
-/** The members of a cluster in the form asked for, with what stands below the table (spec ctl.md 4). */
+/** Prints the members of a cluster in the requested format, with the footer (spec ctl.md 4). */
 export async function memberTable(snapshot: Snapshot, options: TableOptions = {}): Promise<string> {
   const { format = 'pretty', extended = false, tree = false } = options
   const all = memberRecords(snapshot)
@@ -59,7 +59,7 @@ async function plainCell(cell: Cell): Promise<string> {
   return isObject(cell) ? yamlFlowText(cell) : String(cell)
 }
 
-/** What is least missed, first. */
+/** The columns that a narrow terminal drops, least important first. */
 const LEFT_OUT_FIRST: readonly ColumnName[] = [
   'Tags',
   'Pending restart reason',
@@ -132,7 +132,7 @@ function prettyColumn(column: ColumnName): PrettyColumn {
   }
 }
 
-/** A site that all members share stands in the title, in place of a column. */
+/** A site that all members share is shown in the title instead of a column. */
 function commonSite(records: readonly MemberRecord[], columns: readonly ColumnName[]): string {
   const site = records[0]?.cells.Site
   return typeof site === 'string' && site !== '' && !columns.includes('Site')

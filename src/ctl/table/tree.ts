@@ -4,13 +4,13 @@ import { isObject } from '../../cluster/text/json.ts'
 
 export interface TreeRow {
   readonly row: MemberRow
-  /** The member's name with what draws the tree before it. */
+  /** The member's name, preceded by the indentation of the tree. */
   readonly label: string
 }
 
 /**
- * One group as a tree of who replicates from whom (spec ctl.md 4.6). Members in a `replicatefrom` circle hang below
- * the root at the end: they exist, so they must be seen.
+ * Arranges one group as a replication tree (spec ctl.md 4.6). Members whose `replicatefrom` tags form a cycle come
+ * last, below the root, so that no member is hidden.
  */
 export function replicationTree(rows: readonly MemberRow[]): TreeRow[] {
   const root = rows.find((row) => row.role.endsWith('leader')) ?? null

@@ -11,8 +11,8 @@ export interface Streams {
 }
 
 /**
- * The terminal, or the pipes in its place. A pipe is read by one reader that lasts, so that lines that came together
- * answer several prompts; a terminal is held only while a question is open, so that an editor or a pager can have it.
+ * Wraps the terminal, or the pipes in its place. A pipe has a single reader, so that lines that arrive together answer
+ * several prompts. A terminal is held only while a prompt is open, so that an editor or a pager can use it.
  */
 export function processTerminal(streams: Streams, onInterrupt: () => void): Terminal {
   const { input, output, error } = streams
@@ -25,7 +25,7 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
     get width() {
       return output.isTTY ? output.columns : undefined
     },
-    // Into a pipe or a file goes what is there, byte for byte.
+    // Control characters are escaped only for a terminal. A pipe or a file gets the text unchanged.
     write: (text) => void output.write(output.isTTY ? visible(text) : text),
     writeError: (text) => void error.write(error.isTTY ? visible(text) : text),
     clear: (what) => void (what === 'screen' ? output : error).write(CLEAR[what]),
@@ -52,7 +52,7 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
   }
 }
 
-/** Lines of a pipe, kept until somebody asks for them. */
+/** Buffers the lines of a pipe until a prompt reads them. */
 class PipedLines {
   readonly #lines: string[] = []
   readonly #waiting: ((line: string | null) => void)[] = []
@@ -97,7 +97,7 @@ function askTerminal(streams: Streams, question: string, onInterrupt: () => void
   })
 }
 
-/** Passwords are typed there even where standard input is a pipe. */
+/** Passwords are read from the controlling terminal even if standard input is a pipe. */
 function controllingTerminal(): ReadStream | null {
   try {
     return new ReadStream(openSync('/dev/tty', 'r'))
@@ -106,7 +106,7 @@ function controllingTerminal(): ReadStream | null {
   }
 }
 
-/** In raw mode nobody shows what is typed, and nobody but us understands the keys that end it. */
+/** Raw mode turns off the echo. It also turns off line editing and Ctrl-C, so this function handles those keys. */
 async function askHidden(
   terminal: ReadStream,
   output: NodeJS.WriteStream,

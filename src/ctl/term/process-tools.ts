@@ -9,9 +9,9 @@ import { CtlError } from '../errors.ts'
 import type { Tools } from './tools.ts'
 
 export interface ProcessTools extends Tools {
-  /** Removes temporary files that are in use; for the way out on Ctrl-C. */
+  /** Removes the temporary files that are in use, before the process exits on Ctrl-C. */
   cleanUp(): void
-  /** Another program has the terminal: Ctrl-C is for it. */
+  /** True while another program has the terminal, so that Ctrl-C is meant for that program. */
   isTerminalLent(): boolean
 }
 
@@ -53,7 +53,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
         temporary.delete(path)
       }
     },
-    // A path with blanks is one program; anything else may have arguments, which the shell understands.
+    // An existing program is run directly, even if its path has spaces. Any other text may have arguments, so the shell runs it.
     runWithTerminal: (commandLine, argument) =>
       lend(() =>
         which(commandLine) === null
@@ -100,7 +100,7 @@ function exitCode(program: string, args: readonly string[]): Promise<number> {
 function feed(program: string, args: readonly string[], text: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ['pipe', 'inherit', 'inherit'] })
-    // Whoever quits the pager early does not read to the end.
+    // The write fails if the user quits the pager before the end.
     child.stdin.on('error', () => {})
     child.once('error', (error) => reject(new CtlError(`Can not run ${program}: ${reasonOf(error)}`)))
     child.once('close', () => resolve())

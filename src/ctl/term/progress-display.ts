@@ -5,7 +5,7 @@ import { LiveLine } from './progress.ts'
 
 const BAR_WIDTH = 10
 const REDRAW_MS = 500
-/** A pipe or a log file gets a line so often. */
+/** A pipe or a log file gets one line at this interval. */
 const LOG_EVERY_MS = 10_000
 
 /** The progress of a long operation, on standard error: one line that changes on a terminal, a line now and then in a pipe. */
@@ -23,12 +23,12 @@ export class ProgressDisplay {
     this.#loggedAt = session.clock.now()
   }
 
-  /** For work in this process, which `during` shows. */
+  /** Reports the progress of work in this process, which `during` shows. */
   get report(): ProgressMeter['report'] {
     return this.#meter.report
   }
 
-  /** Keeps showing what is reported. @param detail what the step is working on */
+  /** Shows the reported progress while `work` runs. @param detail what the step is working on */
   async during<T>(work: () => Promise<T>, detail = ''): Promise<T> {
     const finished = new AbortController()
     const redraw = async (): Promise<void> => {
@@ -68,7 +68,7 @@ export class ProgressDisplay {
     }
   }
 
-  /** Before anything else is printed. */
+  /** Must be called before anything else is printed. */
   clear(): void {
     this.#line.clear()
   }

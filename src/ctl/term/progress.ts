@@ -2,10 +2,10 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { Session } from '../session.ts'
 import type { Terminal } from './terminal.ts'
 
-/** Shorter waits are not worth a word. */
+/** A shorter wait is not shown. */
 const SILENT_MS = 1500
 
-/** One line on a terminal that changes in place and disappears in the end; nothing at all into a pipe. */
+/** A terminal line that changes in place and disappears in the end. A pipe gets nothing. */
 export class LiveLine {
   readonly #terminal: Terminal
   #shown = false
@@ -27,7 +27,7 @@ export class LiveLine {
   }
 }
 
-/** Says on a terminal what is being waited for and until when. */
+/** Shows on a terminal what the command waits for, with the elapsed time and the limit. */
 export async function withProgress<T>(
   session: Pick<Session, 'terminal' | 'clock'>,
   what: string,

@@ -1,7 +1,7 @@
 import { Aborted, CtlError } from '../errors.ts'
 import type { Terminal } from './terminal.ts'
 
-/** Reads one line, verbatim. Empty input takes `fallback`; without one the question is put again (spec ctl.md 1.3). */
+/** Reads one line verbatim. An empty line yields `fallback`, or repeats the question if there is none (spec ctl.md 1.3). */
 export async function askText(terminal: Terminal, question: string, fallback?: string): Promise<string> {
   for (;;) {
     const answer = await line(terminal, `${question}${fallback === undefined ? '' : ` [${fallback}]`}: `)
@@ -18,7 +18,7 @@ export async function askInteger(terminal: Terminal, question: string): Promise<
   }
 }
 
-/** Yes or no; nothing typed means no. */
+/** Asks for yes or no. An empty answer means no. */
 export async function confirm(terminal: Terminal, question: string): Promise<boolean> {
   for (;;) {
     const answer = (await line(terminal, `${question} [y/N]: `)).trim().toLowerCase()
@@ -42,7 +42,7 @@ async function line(terminal: Terminal, question: string): Promise<string> {
   return answer
 }
 
-/** Before a step that loses data. @throws {CtlError} unless the user types the name of the cluster */
+/** Confirms a step that loses data. @throws {CtlError} unless the user types the name of the cluster */
 export async function confirmName(terminal: Terminal, cluster: string): Promise<void> {
   if ((await askText(terminal, 'Type the name of the cluster to go on', 'no')) !== cluster)
     throw new CtlError('Nothing was changed')

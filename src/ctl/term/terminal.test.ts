@@ -20,7 +20,7 @@ function piped(input: string): { readonly terminal: Terminal; readonly output: (
   return { terminal: processTerminal(streams, () => assert.fail()), output: () => text }
 }
 
-test('1.3 lines that came together answer one prompt after the other, verbatim', async () => {
+test('1.3 piped lines answer one prompt after the other, verbatim', async () => {
   const { terminal, output } = piped('\n two \r\nlast')
   assert.equal(await askText(terminal, 'A', 'x'), 'x')
   assert.equal(await askText(terminal, 'B'), ' two ')
@@ -29,7 +29,7 @@ test('1.3 lines that came together answer one prompt after the other, verbatim',
   assert.equal(output(), 'A [x]: B: C []: D: ')
 })
 
-test('1.3 without a default the question is put again; wrong numbers and answers are told', async () => {
+test('1.3 a prompt without a default is repeated, and invalid numbers and answers are reported', async () => {
   const { terminal, output } = piped('\n\nx\n 7\n maybe\n YES \n')
   assert.equal(await askInteger(terminal, 'Group'), 7)
   assert.equal(await confirm(terminal, 'Sure?'), true)
@@ -39,7 +39,7 @@ test('1.3 without a default the question is put again; wrong numbers and answers
   )
 })
 
-test('names from the store cannot act on a terminal; a pipe gets them as they are', () => {
+test('control characters in names from the DCS are replaced on a terminal and kept in a pipe', () => {
   const evil = 'db\u001b]0;title\u0007\u009b2J\r\u202e1\tx\n'
   const shown = (isTTY: boolean): string => {
     let text = ''
@@ -52,7 +52,7 @@ test('names from the store cannot act on a terminal; a pipe gets them as they ar
   assert.equal(shown(false), evil)
 })
 
-test('4.5 wide characters count two, combining ones none', () => {
+test('4.5 a wide character takes two columns, and a combining character takes none', () => {
   const table = prettyTable(
     [
       { header: 'M', align: 'left' },

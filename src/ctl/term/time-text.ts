@@ -11,7 +11,7 @@ import { CtlError } from '../errors.ts'
 
 export { printSeconds }
 
-/** `YYYY-MM-DD HH:MM:SS.fffff`: five digits, as these lines have always had. */
+/** Prints `YYYY-MM-DD HH:MM:SS.fffff`, with five fractional digits as patronictl does. */
 export function printMoment(wallMs: number): string {
   const { microsecond } = localTimestamp(wallMs)
   return `${printSeconds(wallMs)}.${String(microsecond).padStart(6, '0').slice(0, 5)}`
@@ -23,14 +23,14 @@ export function exampleTime(wallMs: number): string {
 }
 
 /**
- * A time as an operator types it (spec ctl.md 6).
- * @returns `null`: now
- * @throws {CtlError} where it cannot be understood
+ * Parses a time that the user has typed (spec ctl.md 6).
+ * @returns `null` for "now"
+ * @throws {CtlError} if the text cannot be parsed
  */
 export function parseScheduled(text: string | null, wallMs: number): Timestamp | null {
   if (text === null || text === '' || text === 'now') return null
   const parsed = parseTimestamp(text, localDate(wallMs))
-  // A zone that is only a name (EST) means different things to different people.
+  // A zone abbreviation such as EST is ambiguous.
   if (!parsed || (parsed.offsetMinutes === null && /(?:\d|[ap]m)\s*(?!am$|pm$)[a-z]{3,5}$/i.test(text)))
     throw new CtlError(
       `Unable to parse scheduled timestamp (${text}). It should be in an unambiguous format (e.g. ISO 8601)`,

@@ -9,8 +9,8 @@ export const WATCH_OPTIONS = {
 } as const
 
 /**
- * Prints what `render` makes once, or again and again until Ctrl-C (spec ctl.md 4.9). While watching, an error is
- * shown in the place of the picture: who watches a cluster in trouble wants to see it come back.
+ * Prints the result of `render` once, or repeatedly until Ctrl-C (spec ctl.md 4.9). An error in a later round is shown
+ * and does not end the command, because a user who watches a cluster in trouble wants to see it recover.
  */
 export async function watched(
   session: Session,

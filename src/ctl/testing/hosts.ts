@@ -8,7 +8,7 @@ import type { RaftMember } from '../session.ts'
 import { memberKey, type TestWorld, testWorld } from './world.ts'
 
 export const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' } as const
-/** The time of `testWorld`. */
+/** The current time in `testWorld`. */
 export const NOW_MS = Date.parse('2030-05-01T10:14:00Z')
 
 export interface HostsWorld {
@@ -17,7 +17,7 @@ export interface HostsWorld {
   /** The agents' files, by name. */
   readonly documents: Readonly<Record<string, JsonObject>>
   voters: readonly RaftMember[]
-  /** On db1. */
+  /** Runs the tool with the configuration file of db1. */
   readonly run: TestWorld['run']
 }
 

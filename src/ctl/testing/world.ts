@@ -25,15 +25,15 @@ export interface Sent {
 export interface TestWorld {
   /** Cluster name to its keys; `shop/0` is a group of a formation. */
   readonly clusters: Map<string, Keys>
-  /** `unknown`: the store does not answer. `refused`: only writes are. */
+  /** With `unknown` the DCS does not answer. With `refused` it answers reads and refuses writes. */
   storeAnswers: 'done' | 'refused' | 'unknown'
-  /** Which kind of store it is. */
+  /** The type of the DCS. */
   storeSection: string
-  /** A read with less time than this fails. */
+  /** A read fails if its deadline is nearer than this. */
   storeTakesMs: number
-  /** Answers of members, asked in the order of the calls. */
+  /** Answers the REST calls to members. */
   answer: (sent: Sent) => MemberAnswer | Promise<MemberAnswer>
-  /** What the operator types; nothing more is the end of input. */
+  /** The lines that the user types. The input ends after the last one. */
   input: string[]
   env: Record<string, string>
   files: Record<string, string>
@@ -44,7 +44,7 @@ export interface TestWorld {
   edit: (text: string) => { readonly code: number; readonly text: string }
   /** Called before each wait, with the milliseconds waited so far. */
   onWait: (waitedMs: number) => void
-  /** Called before each write into the store. */
+  /** Called before each write to the DCS. */
   onWrite: () => void
   /** Answers connections to PostgreSQL. */
   connect: (keywords: Keywords) => ReturnType<SqlClient['connect']> | Awaited<ReturnType<SqlClient['connect']>>
@@ -54,7 +54,7 @@ export interface TestWorld {
   browse: (answer: (request: LocalRequest) => Promise<LocalAnswer>) => Promise<void>
   readonly sent: Sent[]
   readonly paged: string[]
-  /** What was written into the store. */
+  /** The writes to the DCS so far. */
   readonly written: { readonly cluster: string; readonly key: string; readonly value: Json }[]
   run(...argv: string[]): Promise<{ readonly code: number; readonly out: string; readonly err: string }>
 }
@@ -62,7 +62,7 @@ export interface TestWorld {
 /** 2030-05-01 10:14:36.139 UTC, the moment of the worked examples. */
 const NOW_MS = Date.UTC(2030, 4, 1, 10, 14, 36, 139)
 
-/** A world without processes, network or time of its own, for tests of commands. */
+/** A simulated environment for tests of commands, without processes, network or real time. */
 export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
   let waitedMs = 0
   let out = ''

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { archiverIn, ofArchiver } from './archiver.ts'
 
-test('only a command that pushes WAL with a backup tool names an archiver', () => {
+test('an archiver is recognised only in a command that pushes WAL with a backup tool', () => {
   const program = (command: string): string | undefined => archiverIn(command)?.program
   assert.equal(program('test ! -e x && pgbackrest --config=/etc/pgbackrest --stanza=a archive-push %p'), 'pgbackrest')
   assert.equal(program('envdir /etc/env "/opt/bin/wal-g" wal-push %p'), '/opt/bin/wal-g')
   for (const command of ['', '/bin/true', 'cp %p /srv/pgbackrest /%f']) assert.equal(program(command), undefined)
 })
 
-test('a tool that is too old blocks the upgrade, and support that its makers have not stated is called unknown', () => {
+test('a backup tool that is too old blocks the upgrade, and one without stated support gives a warning', () => {
   const verdict = (tool: 'pgbackrest' | 'wal-g', version: string | null, major: number): string =>
     ofArchiver({ tool, program: tool }, version, major)
       .map(({ severity, text, todo }) => `${severity} ${text} ${todo[0]}`)

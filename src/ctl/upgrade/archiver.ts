@@ -24,7 +24,7 @@ export async function checkArchiver(server: Server, major: number, signal: Abort
 }
 
 async function versionOf({ tool, program }: Archiver, signal: AbortSignal): Promise<string | null> {
-  // The database's superuser has chosen the path, and must not get a program run as root by that.
+  // The database superuser controls this path, and must not be able to run a program as root through it.
   if (process.geteuid?.() === 0 && program !== tool && program !== `/usr/bin/${tool}`) return null
   const told = await runTool([program, tool === 'wal-g' ? '--version' : 'version'], {
     limitMs: VERSION_LIMIT_MS,
@@ -33,14 +33,14 @@ async function versionOf({ tool, program }: Archiver, signal: AbortSignal): Prom
   return told.kind === 'done' ? (/(?:pgBackRest |version v?)(\d+(?:\.\d+)+)/.exec(told.output)?.[1] ?? null) : null
 }
 
-/** @returns `null`: the command names neither tool */
+/** Returns `null` if the command runs neither pgBackRest nor WAL-G. */
 export function archiverIn(command: string): Archiver | null {
   const [, program, name] =
     /(?:^|[\s;&|("'])((?:\/[\w./+-]*\/)?(pgbackrest|wal-g))["']?\s.*\b(?:archive|wal)-push\b/.exec(command) ?? []
   return program === undefined ? null : { tool: name === 'wal-g' ? 'wal-g' : 'pgbackrest', program }
 }
 
-/** @param version of the tool on this host; `null`: it does not tell */
+/** @param version the version of the tool on this host, or `null` if it is unknown */
 export function ofArchiver({ tool, program }: Archiver, version: string | null, major: number): readonly Finding[] {
   const title = TITLES[tool]
   const support = version === null ? null : supportOf(tool, version, major)

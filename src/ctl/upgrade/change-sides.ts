@@ -13,18 +13,18 @@ import { openTree, recordOf, withSides } from './sides.ts'
 import { agentRoles, obstaclesOf, upgradeStatus, type Waivers } from './status.ts'
 import { warnOfContents, warnOfJobs, warnOfSetup } from './warnings.ts'
 
-/** A subscription that has just begun to follow needs up to 5 s for it. */
+/** A subscription that was just enabled needs up to 5 s to become ready. */
 const READY_MS = 60_000
 const POLL_MS = 250
 
 export interface ChangeOptions extends Waivers {
-  /** Where clients are to be. */
+  /** The side that clients move to. */
   readonly to: Side
   readonly limitMs: number
   readonly endsTransactions: boolean
 }
 
-/** Moves the clients to the other side. Until they wait nothing happens to them. */
+/** Moves the clients to the other side. The checks before the cutover do not affect clients. */
 export async function changeSides(
   session: Session,
   scope: string,
@@ -53,7 +53,7 @@ export async function changeSides(
         `Clients stay where they are. ${obstacles.map(({ text }) => text).join('; ')}. See matriarchctl upgrade status ${scope}`,
       )
     if (waivers.isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
-    // The side that clients leave follows next: it has to know the tables that were made meanwhile.
+    // The side that clients leave becomes the subscriber, so its subscription must cover the tables created since.
     const { server: left } = sides[record.clients]
     for (const database of Object.keys(record.slots))
       if ((await unfollowedTables(left, database)).length > 0) await resubscribe(left, database)

@@ -80,7 +80,7 @@ export function standsInTheWay({ findings }: Checked): boolean {
   return findings.some(({ severity }) => severity === 'error')
 }
 
-/** What an operator reads. */
+/** Formats the result of the check for the user. */
 export function checkText(cluster: string, { source, target, findings }: Checked): string {
   const bytes = source.databases.reduce((sum, database) => sum + database.bytes, 0)
   const names = source.databases.map(({ name }) => name).join(', ')

@@ -41,7 +41,7 @@ for (const [action, clients] of [
   ['abort', 'old'],
   ['finish', 'new'],
 ] as const) {
-  test(`${action} changes nothing when a move of the clients wins the record`, async () => {
+  test(`${action} changes nothing if a concurrent cutover updates the record first`, async () => {
     const world = await prepared({ clients })
     world.storeAnswers = 'refused'
     assert.equal((await world.run('upgrade', action)).code, 1)
@@ -54,14 +54,14 @@ for (const [action, clients] of [
     assert.equal(await traces(), '0')
   })
 
-  test(`after ${action} routers find the cluster by the name and the step that they know`, async () => {
+  test(`after ${action}, routers still find the cluster by the name and the step that they know`, async () => {
     const world = await prepared({ clients, routed_as: 'first' })
     await world.run('upgrade', action)
     assert.match(JSON.stringify(world.written.at(-1)), /"upgrade":\{"of":"first","finished":6\}/)
   })
 }
 
-test('finish opens a side that its agent has not opened yet: afterwards no agent would', async () => {
+test('finish opens a side that its agent has not opened yet, because no agent would do so afterwards', async () => {
   const world = await prepared({ clients: 'new' })
   await setSide(server, { step: 5, isOpen: false })
   assert.equal((await world.run('upgrade', 'finish')).code, 0)

@@ -50,7 +50,10 @@ export async function abort(session: Session, scope: string): Promise<void> {
   )
 }
 
-/** Commits that only the cluster has that is given up. An upgrade has to end also when that cluster is gone. */
+/**
+ * Lists the writes that exist only in the cluster that is given up.
+ * A failure is only logged, because an upgrade must be able to end when that cluster is gone.
+ */
 function abandonedWrites(session: Session, scope: string, record: UpgradeRecord): Promise<readonly string[]> {
   return withSide(session, scope, (side) => localWriteTexts(side, record)).catch((error: unknown) => {
     session.log.warning(`${scope} was not checked for writes of superusers: ${messageOf(error)}`)
@@ -59,8 +62,8 @@ function abandonedWrites(session: Session, scope: string, record: UpgradeRecord)
 }
 
 /**
- * Writes down that clients stay on that side. This comes first: a move that begins at the same time either wins or is refused.
- * @param review runs while the upgrade can still go on, and throws if it has to
+ * Records that clients stay on `side`. This write comes first, so that a concurrent cutover either wins or is refused.
+ * @param review runs before the write, and throws if the upgrade must not end yet
  */
 async function lastRecord(
   session: Session,
@@ -85,10 +88,10 @@ async function lastRecord(
   return last
 }
 
-/** Makes the side with the clients a cluster like any other. Routers go on knowing it by its name, and remember the step. */
+/** Turns the side that has the clients into an ordinary cluster. Its configuration keeps the name and the step that routers know. */
 function keepSide(session: Session, scope: string, record: UpgradeRecord, routedAs: string): Promise<void> {
   return withSide(session, scope, async ({ server, follow }) => {
-    // Its agent lets go of clients that still wait. If the agent is away, the side has to open all the same.
+    // The agent releases clients that still wait. If the agent is down, the side must still be opened.
     await follow()
     if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
     await removeTraces(server)
@@ -107,7 +110,7 @@ async function withSide<T>(session: Session, scope: string, work: (side: Cluster
   }
 }
 
-/** Also gives up the slots and settings of the upgrade. */
+/** The same write removes the slots and settings of the upgrade. */
 async function writeSection(
   session: Session,
   scope: string,

@@ -7,12 +7,12 @@ import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import type { SqlSession } from '../sql/client.ts'
 
-/** The primary of a cluster: one connection to each database that was asked, kept until `close`. */
+/** The primary of a cluster. It keeps one connection to each database that was queried, until `close`. */
 export class LeaderServer implements Server {
   readonly login: Login
   readonly #session: Session
   readonly #open = new Map<string, SqlSession>()
-  /** A connection runs one statement at a time. */
+  /** The last statement of each database. The next one waits for it, because a connection runs one at a time. */
   readonly #last = new Map<string, Promise<Rows>>()
 
   constructor(session: Session, login: Login) {
@@ -73,7 +73,7 @@ export class LeaderServer implements Server {
 
 /**
  * Logs in as the superuser of the configuration file, or as the variables and files of libpq say.
- * @throws {CtlError} when nobody leads the cluster
+ * @throws {CtlError} when the cluster has no leader
  */
 export function leaderServer(session: Session, cluster: string, { view }: Group): LeaderServer {
   const leader = memberNamed(view, lockOwner(view))

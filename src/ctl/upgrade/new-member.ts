@@ -33,7 +33,7 @@ export interface NewMemberOptions {
   readonly restPort: number | null
 }
 
-/** Writes the configuration of a member of the new cluster, beside the one whose configuration this tool was given. */
+/** Writes the configuration file of a member of the new cluster, derived from that of the old member on this host. */
 export async function writeMemberFile(session: Session, scope: string, options: NewMemberOptions): Promise<void> {
   const { config, signal, terminal } = session
   const { to, file } = options
@@ -65,7 +65,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
     slots: record.slots,
     command: `matriarchctl -c ${file} upgrade copy --to ${to}${config.member.binDir === null ? '' : ` --old-bin-dir ${config.member.binDir}`}`,
   })
-  // It has passwords, and is nobody's yet.
+  // The file contains passwords, so only its owner may read it. An existing file is never overwritten.
   await writeFile(file, printYaml(document, { sortKeys: false }), { mode: 0o600, flag: 'wx' }).catch((error: Error) => {
     throw new CtlError(`${file} was not written: ${error.message}`)
   })
@@ -77,7 +77,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   terminal.write('It has no callbacks, virtual_ip, watchdog, permanent slots, archive or backups of the old cluster\n')
 }
 
-/** The `bootstrap` command of the new cluster: copies the old one into the data directory, and turns the copy into the new version. */
+/** The `bootstrap` command of the new cluster. It copies the old cluster and converts the copy to the new version. */
 export async function copyCluster(
   session: Session,
   { to, oldBinDir }: { readonly to: number; readonly oldBinDir: string | null },
@@ -94,13 +94,13 @@ export async function copyCluster(
   const group = (await readSnapshot(session, pointer.of, null)).groups[0]
   const server = leaderServer(session, pointer.of, group)
   try {
-    // A copy moves the slots on: a cluster that follows already would miss what lies between.
+    // A copy advances the slots, so a cluster that already subscribes would miss the changes in between.
     if (record.isFinished || (await unsubscribed(server, record.slots)).length < Object.keys(record.slots).length)
       throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${pointer.of}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
     const here = await collationVersion(signal)
-    // An agent would take a half-made data directory for a cluster: the data move there when they are whole.
+    // An agent would mistake a partial data directory for a cluster, so the data move there only when they are complete.
     const dataDir = await realpath(member.dataDir).catch(() => member.dataDir)
     const folder = scratchFolder(`${dataDir}.copy`)
     const fresh = join(folder, 'new')
@@ -159,7 +159,7 @@ function scratchFolder(path: string): string {
   return path
 }
 
-/** Only a running server says by which ICU it sorts. In doubt the answer is yes. */
+/** Only a running server reports its ICU version, so a trial server is started. If that fails, the answer is `true`. */
 async function hasOtherIcu(
   source: SourceFacts,
   login: Login,

@@ -38,7 +38,7 @@ export interface PrepareOptions {
 }
 
 /**
- * Makes everything that the new cluster follows the old one by. Run again it goes on: what is there already stays as it is.
+ * Sets up the logical replication between the old and the new cluster. A second run resumes, and keeps what exists.
  * @returns whether the new cluster follows
  */
 export async function prepare(session: Session, scope: string, options: PrepareOptions): Promise<boolean> {
@@ -93,7 +93,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   return true
 }
 
-/** Writes down that there is an upgrade; from then on the agents take part. */
+/** Records the upgrade in the DCS. From then on the agents take part. */
 async function begin(session: Session, scope: string, group: Group, options: PrepareOptions): Promise<UpgradeRecord> {
   const { view } = group
   const others = view.members.filter(({ data }) => agentKind(data) !== 'matriarch').map(({ name }) => name)
@@ -133,7 +133,7 @@ async function begin(session: Session, scope: string, group: Group, options: Pre
   return record
 }
 
-/** Both directions at once: the way back is there before the first client writes on the new version. */
+/** Subscribes in both directions at once, so that the way back exists before the first client writes on the new version. */
 async function connect(session: Session, record: UpgradeRecord, old: ClusterSide, next: ClusterSide): Promise<void> {
   const position = await notedPosition(next.server)
   if (position === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
@@ -146,7 +146,7 @@ async function connect(session: Session, record: UpgradeRecord, old: ClusterSide
   const missing = await missingSlots(next.server, record.slots)
   if (missing.length > 0)
     throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
-  // The copy has inherited the note about the old leader.
+  // The copy has inherited the recorded timeline of the old leader, which would count as a change of leader.
   if (isFresh) await acceptLeader(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)

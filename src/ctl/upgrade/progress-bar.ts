@@ -14,7 +14,7 @@ export class ProgressBar {
     this.#totalBytes = totalBytes
   }
 
-  /** @param work may say which part of its bytes is done, from 0 to 1 */
+  /** @param work may report the fraction of its bytes that is done, from 0 to 1 */
   async during<T>(what: string, bytes: number, work: (onProgress: (part: number) => void) => Promise<T>): Promise<T> {
     this.#signal.throwIfAborted()
     const before = this.#doneBytes

@@ -26,7 +26,7 @@ export interface Installations {
   readonly target: Installation
 }
 
-/** @throws {CtlError} where one of the versions is not on this host */
+/** @throws {CtlError} if one of the two versions is not installed on this host */
 export async function bothInstallations(
   { signal }: Session,
   version: number,
@@ -42,7 +42,7 @@ export async function bothInstallations(
   throw new CtlError(`PostgreSQL ${missing} is not installed on this host: both versions are needed for the copy`)
 }
 
-/** A replica has less to do than the leader. @throws {CtlError} */
+/** Prefers a replica as the source of the copy, because it has less load than the leader. @throws {CtlError} */
 export function copySource({ config }: Session, { view }: Group): Login {
   const leader = lockOwner(view)
   const fit = view.members.filter(({ data }) => data.state === 'running')
@@ -57,7 +57,7 @@ export function replicationUser(member: LocalMember | null): Pick<Login, 'user' 
   return { user: member?.superuser ?? 'postgres', password: member?.password ?? null, security: member?.security ?? {} }
 }
 
-/** Upgrades a full copy in a spare folder and throws it away. What fails here costs nothing. */
+/** Upgrades a full copy in a spare folder and throws it away. A failure here does not affect the cluster. */
 export async function rehearse(
   session: Session,
   server: LeaderServer,
@@ -115,7 +115,7 @@ export async function rehearse(
         onProgress: display.report,
         finish: async ({ socketDir, port }, superuser) => {
           const amcheck = join(target.binDir, 'pg_amcheck')
-          // It came with PostgreSQL 14.
+          // pg_amcheck came with PostgreSQL 14.
           if (!existsSync(amcheck)) return null
           const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
           const read = await runTool(argv, {

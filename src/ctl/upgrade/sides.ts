@@ -20,9 +20,9 @@ export interface ClusterSide extends MovingSide {
   readonly scope: string
   readonly group: Group
   readonly server: LeaderServer
-  /** The routers that hear its leader, read anew. */
+  /** Reads the names of the routers that are currently connected to its leader. */
   readonly routers: () => Promise<readonly string[]>
-  /** Waits until these routers lead their clients here. @returns why they do not; `null`: they do */
+  /** Waits until these routers send their clients here. Returns `null` on success, and otherwise the reason. */
   readonly awaitRouters: (routers: readonly string[]) => Promise<string | null>
 }
 
@@ -30,7 +30,7 @@ export async function openTree({ stores, clock, signal }: Session, scope: string
   return withBudget(clock, STORE_LIMIT_MS, signal, (budget) => stores.open(scope, null, budget))
 }
 
-/** @throws {CtlError} when the store does not answer, or `scope` is the new cluster of an upgrade that is under way */
+/** @throws {CtlError} when the DCS does not answer, or `scope` is the new cluster of an upgrade that is under way */
 export async function recordOf(session: Session, scope: string): Promise<StoredRecord | null> {
   const tree = await openTree(session, scope)
   const found = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) => readRecord(tree, budget))
@@ -43,7 +43,7 @@ export async function recordOf(session: Session, scope: string): Promise<StoredR
   return null
 }
 
-/** @throws {CtlError} where nobody leads it */
+/** @throws {CtlError} when the cluster has no leader */
 export async function openSide(session: Session, scope: string): Promise<ClusterSide> {
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = leaderServer(session, scope, group)

@@ -18,12 +18,12 @@ import type { ClusterSide } from './sides.ts'
 const LINES_MAX = 10
 const LOST_SLOT =
   'A replication slot was lost, so the other cluster lacks rows permanently. End the upgrade where the clients are'
-/** Clients would wait while the other side applies this. */
+/** The highest lag that allows a cutover. Clients wait while the other side applies it. */
 const LAG_MAX_BYTES = 4_000_000
 
 export interface UpgradeStatus {
   readonly record: UpgradeRecord
-  /** Of the side where clients are not. */
+  /** The subscriptions of the side that has no clients. */
   readonly followers: readonly Follower[]
   readonly differences: readonly Differences[]
   readonly verification: Verification | null
@@ -31,11 +31,11 @@ export interface UpgradeStatus {
   readonly doubts: readonly string[]
   /** Clusters that were promoted since clients last moved: they may lack rows. */
   readonly newLeaders: readonly string[]
-  /** Routers that lead clients now, and do not hear the leader of the other side. */
+  /** Routers that serve clients now, and are not connected to the leader of the other side. */
   readonly strandedRouters: readonly string[]
 }
 
-/** What the operator answers for. */
+/** The checks that the user waives. */
 export interface Waivers {
   /** New leaders came by planned switchovers, which lose nothing. */
   readonly isAfterSwitchover?: boolean
@@ -44,11 +44,11 @@ export interface Waivers {
 
 export interface Obstacle {
   readonly text: string
-  /** It may be over in a moment. */
+  /** True if the obstacle may go away by itself in a moment. */
   readonly passes: boolean
 }
 
-/** @param agents roles of the agents: each cluster has its own passwords for them */
+/** @param agents the roles of the agents, for which each cluster has its own passwords */
 export async function upgradeStatus(
   record: UpgradeRecord,
   sides: { readonly old: ClusterSide; readonly new: ClusterSide },
@@ -92,7 +92,7 @@ export function pathFunctionText(database: string, { name, schemas }: PathFuncti
 export const KNOWN_DIFFERENCE =
   'the last verify found a difference. Repair it and verify again, or add --accept-differences'
 
-/** @returns why clients cannot move now; empty: they can */
+/** Returns the reasons why clients cannot move now. The list is empty if they can. */
 export function obstaclesOf(
   { record, followers: known, differences, newLeaders, strandedRouters, verification, doubts }: UpgradeStatus,
   { isAfterSwitchover, acceptsDifferences }: Waivers = {},
@@ -166,7 +166,7 @@ export function differenceLines(differences: readonly Differences[], at: string,
   ])
 }
 
-/** What the store alone says: the upgrade has ended, or the new cluster has no leader to ask. */
+/** Describes the upgrade from the DCS alone, when it has ended or the new cluster has no leader to ask. */
 export function oneSideText(scope: string, { peer, clients, isFinished }: UpgradeRecord, next: ClusterView): string {
   const head = `Clients are on ${clients === 'old' ? scope : peer}`
   if (isFinished) return `${head}. The upgrade has ended\n`

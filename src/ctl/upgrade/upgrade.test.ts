@@ -30,7 +30,7 @@ function answering(world: TestWorld, answers: Readonly<Record<string, Json>>): s
   return asked
 }
 
-test('upgrade check asks the primary, names what stands in the way, and ends with 3', async () => {
+test('upgrade check asks the primary, lists the blocking issues, and exits with code 3', async () => {
   const world = testWorld({ orders: ORDERS })
   const asked = answering(world, { postgres: CLUSTER, shop: SHOP })
   const { code, out } = await world.run('upgrade', 'check', '--to', '99')
@@ -61,7 +61,7 @@ test('upgrade check --in-place warns that a second site cannot follow', async ()
   }
 })
 
-test('upgrade says what it needs: a version, a leader, a server that answers', async () => {
+test('upgrade check reports a missing version, a missing leader and a server that does not answer', async () => {
   const world = testWorld({ orders: ORDERS, idle: {} })
   const error = async (...argv: string[]) => (await world.run('upgrade', 'check', ...argv)).err
   assert.match(await error(), /Missing option '--to'/)
@@ -80,7 +80,7 @@ test('upgrade names the old cluster to a user who gives it the new one', async (
     assert.match((await world.run('upgrade', action, 'next')).err, /Name the old one in this command: orders\n/)
 })
 
-test('upgrade status says how far the new cluster is while that has no leader', async () => {
+test('upgrade status shows the progress of the new cluster while it has no leader', async () => {
   const upgrade = { peer: 'next', step: 1, clients: 'old', moving: false, slots: {} }
   for (const [next, says] of [
     [{}, /next is not made yet/],
@@ -93,7 +93,7 @@ test('upgrade status says how far the new cluster is while that has no leader', 
   }
 })
 
-test('on Raft and Kubernetes the way with a second cluster is refused at once, and the other way is named', async () => {
+test('on Raft and Kubernetes an upgrade with a second cluster is refused at once, and the error suggests upgrade in-place', async () => {
   const world = testWorld({ orders: ORDERS })
   for (const section of ['raft', 'kubernetes'] as const) {
     world.storeSection = section

@@ -42,7 +42,7 @@ interface Work {
 
 /**
  * Compares definitions and rows of both clusters and checks their indexes, while clients work.
- * @param limitMs the writers of a table wait so long at most
+ * @param limitMs the longest time that the writers of a table wait
  * @returns whether everything was checked and is in order
  */
 export async function verify(session: Session, scope: string, limitMs: number): Promise<boolean> {
@@ -64,7 +64,7 @@ export async function verify(session: Session, scope: string, limitMs: number): 
   })
 }
 
-/** Not part of the saved result: each move compares them again. */
+/** The result is not saved, because each cutover compares the definitions again. */
 async function verifyDefinitions(session: Session, record: UpgradeRecord, [source, follower]: Sides): Promise<boolean> {
   session.terminal.write(`Comparing ${follower.scope} with ${source.scope}, which has the clients\n`)
   const databases = Object.keys(record.slots)
@@ -98,7 +98,7 @@ async function verifyData(
   )
   let result = newVerification(clock.wallMs())
   for (const work of plan) {
-    // A session in a template keeps CREATE DATABASE from using it.
+    // A session in a template database would keep CREATE DATABASE from using it, so all sessions are closed.
     for (const server of servers) server.close()
     for await (const [name, verdict] of verdictsOf(session, sides, work, { limitMs, bar })) {
       result = withVerdict(result, `${work.database}: ${name}`, verdict)
@@ -107,7 +107,7 @@ async function verifyData(
           `  ${work.database}: ${name} ${verdict.kind === 'different' ? 'differs' : 'was not checked'}: ${verdict.reason}\n`,
         )
       }
-      // A difference stays known if the command is interrupted.
+      // Saving at once keeps a difference on record if the command is interrupted.
       if (verdict.kind === 'different') await saveVerification(servers, result)
     }
   }
@@ -156,7 +156,7 @@ async function* verdictsOf(
         compareRows(pair, table, { names, onProgress }),
       )
       yield [table.name, verdict]
-      // Ends the command if replication has stopped: each further table would wait in vain.
+      // This throws if replication has stopped, because each further table would wait in vain.
       if (verdict.kind === 'unchecked') await awaitFollower(pair)
     }
     for (const [{ scope, server }, list] of indexes) {

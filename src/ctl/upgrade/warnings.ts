@@ -48,7 +48,7 @@ export async function warnOfJobs({ log }: Pick<Session, 'log'>, left: LeaderServ
   const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`
   const database = (await left.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
   if (!database || from === to) return
-  // The library can be loaded without the extension, or its database.
+  // The library can be loaded although the extension or its database does not exist.
   const jobs = await left.rows(database, `SELECT jobid FROM cron.job WHERE nodeport = ${from} LIMIT 1`).catch(() => [])
   if (jobs.length > 0)
     log.warning(
@@ -56,7 +56,7 @@ export async function warnOfJobs({ log }: Pick<Session, 'log'>, left: LeaderServ
     )
 }
 
-/** Warns of what no replication carries. @param left the side that clients leave */
+/** Warns of materialized views and unlogged tables, which are not replicated. @param left the side that clients leave */
 export async function warnOfContents(
   { log }: Pick<Session, 'log'>,
   left: Server,

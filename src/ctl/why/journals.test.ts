@@ -8,7 +8,7 @@ const demoted = (number: number) => {
   return { number, at, until: at, times: 1, rule: 'demoted-renewal-refused', text: 'demoted', tookMs: 1, entries }
 }
 
-test('why reads a long journal on where the answer before ended, and tells what it has when that fails', async () => {
+test('why reads a long journal page by page, and uses the pages that it has if a later one fails', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ url }) => {
     if (url.includes('before=7')) return { kind: 'unknown', reason: 'timed out' }
@@ -22,7 +22,7 @@ test('why reads a long journal on where the answer before ended, and tells what 
   assert.deepEqual([...queries], [null, '9', '7'])
 })
 
-test('why does not repeat the state in the key of a member that does not answer', async () => {
+test('why does not show the stale state from the key of a member that does not answer', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ url }) =>
     url.includes('10.20.0.12') ? { kind: 'not sent', reason: 'no route to host' } : answered(200, '{}')

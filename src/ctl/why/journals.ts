@@ -11,20 +11,24 @@ export interface MemberAddress {
   readonly apiUrl: string | null
 }
 
-/** A member that tells nothing, and why. */
+/** A member that gave no journal, and the reason. */
 export interface Unanswered {
   readonly member: string
   readonly reason: string
-  /** Its agent is there, but has no journal. */
+  /** Set if the agent answers but keeps no journal. */
   readonly answers?: true
 }
 
-/** A story may have begun so long before the time that was asked for. */
+/** An incident may have begun this long before the requested time. */
 const BEFORE_MS = 10 * 60_000
-/** A member gives a long journal in pieces, of half a megabyte each at most. */
+/** A member sends a long journal in pages of at most half a megabyte. */
 const PIECES_MAX = 50
 
-/** The journals of all members. @param sinceMs `null`: all that they have @param limitMs for each answer */
+/**
+ * Reads the journals of all members.
+ * @param sinceMs `null` for all records
+ * @param limitMs the time limit for each answer
+ */
 export async function readJournals(
   session: Session,
   members: readonly MemberAddress[],
@@ -52,7 +56,7 @@ async function journalOf(
     const before = records[0] ? `&before=${records[0].number}` : ''
     const endpoint = `journal?limit=1000${since}${before}`
     const answer = await callAt(session, apiUrl, { method: 'GET', endpoint, limitMs })
-    // The newest ones are worth telling without those before them.
+    // The newest records are useful even without the earlier ones.
     if (answer.kind !== 'answered') return records.length > 0 ? { member, records } : { member, reason: answer.reason }
     const document = parseJson(answer.body)
     if (!isObject(document) || !Array.isArray(document['records']))

@@ -14,7 +14,7 @@ import type { Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
 import { openTree } from '../sides.ts'
 
-/** A cluster with its upgrade in place. */
+/** A cluster and the record of its in-place upgrade. */
 export interface InPlace {
   readonly scope: string
   readonly group: Group
@@ -25,14 +25,14 @@ const POLL_MS = 250
 const ASK_EVERY_MS = 1000
 const LIMIT_MS = 3_600_000
 
-/** @returns `null`: the cluster has never begun one */
+/** Returns `null` if the cluster has never begun an in-place upgrade. */
 export async function readInPlace(session: Session, scope: string): Promise<InPlace | null> {
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const record = inPlaceRecordOf(group.view.config?.document)
   return record && { scope, group, record }
 }
 
-/** @throws {CtlError} if the configuration is not that of `group` any more */
+/** @throws {CtlError} if the configuration has changed since `group` was read */
 export async function writeInPlace(session: Session, { scope, group, record }: InPlace): Promise<void> {
   const { config } = group.view
   if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
@@ -45,7 +45,7 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
     throw new CtlError(`The DCS did not answer: ${written.reason}. See matriarchctl upgrade status ${scope}`)
 }
 
-/** Tells each phase, until the agents have done their work and a primary runs. They do not need this tool for it. */
+/** Prints each phase until the agents have finished and a primary runs. The agents do not depend on this command. */
 export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
   const display = new ProgressDisplay(session)
   const showWork = workWatch(session, display)
@@ -66,7 +66,7 @@ export async function awaitPrimary(session: Session, scope: string): Promise<InP
   return settled
 }
 
-/** Shows what the leader is working on. It is asked beside the poll: a slow answer must not delay the next phase. */
+/** Shows what the leader is working on. The poll does not wait for the leader, so a slow answer cannot delay the next phase. */
 function workWatch(session: Session, display: ProgressDisplay): (upgrade: InPlace) => void {
   const { clock } = session
   const began = clock.now()
@@ -104,7 +104,7 @@ export function primaryRuns(view: ClusterView): boolean {
   return leader?.role === 'primary' && leader.state === 'running'
 }
 
-/** The phase, and what keeps members from going on. */
+/** Describes the phase, and the problems that block members. */
 export function inPlaceText(upgrade: InPlace): string {
   const stuck = upgrade.group.view.members.flatMap(({ name, data }) =>
     data.problems
