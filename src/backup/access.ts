@@ -2,7 +2,10 @@ import type { Checkup } from '../ports/checkup.ts'
 import { mismatch } from './core/due.ts'
 import type { BackupTool } from './tools/port.ts'
 
-/** Whether this host can read the cluster's backups. The keeper reads them only on the leader and on one replica. */
+/**
+ * Checks whether this host can read the cluster's backups. The scheduler would not notice, because it reads them only on the leader and on one
+ * replica.
+ */
 export async function repositoryAccess(
   tool: BackupTool,
   server: Parameters<typeof mismatch>[1],

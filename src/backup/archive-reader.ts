@@ -11,24 +11,27 @@ import { type BackupTool, QUESTION_LIMIT_MS } from './tools/port.ts'
 
 export type ReadingTool = Pick<BackupTool, 'archive' | 'histories'>
 
-/** What this host has for reading a segment. */
+/** What this host needs in order to read a WAL segment. */
 export interface ReadingHost {
   readonly binDir: string
   readonly dataDir: string | null
 }
 
-/** The last segment before a gap is the likeliest to be truncated. More failures are the repository's. */
+/**
+ * The last segment before a gap is the most likely to be truncated, so one failed fetch is tolerated. A second one points to a fault of the
+ * repository.
+ */
 const FAILED_FETCHES_MAX = 2
 const REMEMBERED_MAX = 1000
 
-/** Gathers the evidence for the recovery window. It remembers what it has read of files, which do not change. */
+/** Reads the facts from which the recovery window is computed. It caches what it has read from archived files, because they never change. */
 export class ArchiveReader {
   #histories: { readonly listed: string; readonly texts: Histories } | null = null
   readonly #commits = new Map<string, number | null>()
 
   /**
-   * @param live the timeline of the cluster, where it is known
-   * @returns the archive, or why it cannot be read
+   * @param live the timeline of the cluster, if it is known
+   * @returns the archive, or the reason why it cannot be read
    */
   async read(
     tool: ReadingTool,
@@ -51,8 +54,8 @@ export class ArchiveReader {
   }
 
   /**
-   * The time at which a segment arrived says nothing about its content, because the archive may have lagged by hours.
-   * @returns the time of the span's last commit; `null`: none was found
+   * Reads the WAL itself. The time at which a segment was archived says nothing about its content, because archiving may have lagged by hours.
+   * @returns the time of the span's last commit, or `null` if none was found
    */
   async lastCommit(
     tool: ReadingTool,
@@ -79,7 +82,7 @@ export class ArchiveReader {
   }
 }
 
-/** @returns `null`: it has none; `undefined`: it cannot be read */
+/** @returns `null` if the segment has no commit, or `undefined` if it cannot be read */
 async function lastCommitIn(path: string, binDir: string, signal: AbortSignal): Promise<number | null | undefined> {
   let newestMs = 0
   const onOutputLine = (line: string): boolean => {
@@ -90,7 +93,7 @@ async function lastCommitIn(path: string, binDir: string, signal: AbortSignal): 
   const options = { limitMs: QUESTION_LIMIT_MS, signal, env: { TZ: 'UTC' }, inBackground: true, onOutputLine }
   const outcome = await runTool([join(binDir, 'pg_waldump'), '--rmgr=Transaction', path], options)
   if (signal.aborted) return undefined
-  // It fails at the end of a segment that was switched early.
+  // pg_waldump fails at the end of a segment that was switched early, so a commit that it has printed counts despite a failure.
   if (newestMs > 0) return newestMs
   return outcome.kind === 'done' || parseEndOfWal(outcome.reason) ? null : undefined
 }

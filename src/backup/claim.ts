@@ -7,7 +7,7 @@ import type { Repository } from './core/repository.ts'
 import { type ArchiveUse, type Claim, type Claimant, type ClaimFacts, judgeClaim } from './core/writers.ts'
 import type { BackupTool } from './tools/port.ts'
 
-/** @returns `null`: the archive is empty; a text: why it cannot be listed */
+/** @returns `null` if the archive is empty, or a text that says why it cannot be listed */
 export async function archiveUse(
   { archive }: Pick<BackupTool, 'archive'>,
   repository: Repository,
@@ -29,17 +29,17 @@ export async function archiveUse(
   return use.highestTimeline === 0 ? null : use
 }
 
-/** The image writes this file beside its guard. It is neither in the data nor in the DCS, so no backup or clone has it. */
+/** The image writes this file beside its archive guard. It is neither in the data directory nor in the DCS, so no backup or clone has it. */
 export const ENDED_WRITER = 'archive-ended-writer'
 
-/** A file that is missing or not understood only means the full wait. */
+/** A missing or malformed file is harmless, because the takeover then only waits for the full time. */
 async function readEndedWriter(guard: string): Promise<Pick<Claimant, 'endedWriter'>> {
   const text = await readFile(join(dirname(guard), ENDED_WRITER), 'utf8').catch(() => '')
   const [, timeline, backup] = /^(\d{1,10}) (\S+)$/.exec(text) ?? []
   return backup === undefined ? {} : { endedWriter: { timeline: Number(timeline), backup } }
 }
 
-/** @returns `null`: the data are no copy */
+/** @returns `null` if the data is not a copy of another cluster */
 export async function readClaimant(dataDir: string, parameters: JsonObject): Promise<Claimant | null> {
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
@@ -57,10 +57,10 @@ export async function readClaimant(dataDir: string, parameters: JsonObject): Pro
 type ClaimTool = Pick<BackupTool, 'name' | 'archive' | 'writers'>
 type Given = Claimant & Pick<ClaimFacts, 'takeOverMs' | 'nowMs'> & { readonly repository: Repository }
 
-/** A file among those of the writers that gives no right. */
+/** A bid is the reversed ID. It is listed among the writers, so that other clusters see it, but it gives no right to write. */
 const bidOf = (id: string): string => id.split('').toReversed().join('')
 
-/** One cluster's claim to a repository, over several attempts. */
+/** One cluster's claim to a repository. It keeps its state from one attempt to the next. */
 export class RepositoryClaim {
   readonly #now: () => number
   #others: readonly string[] = []
@@ -92,8 +92,9 @@ export class RepositoryClaim {
   }
 
   /**
-   * After `examine` has allowed it. Each cluster bids and then reads, so of two that race at least one sees the other, and yields.
-   * @returns why the ID is not listed; `null`: it is
+   * Lists this cluster as a writer, after `examine` has allowed it. Each cluster writes its bid and then reads the list, so of two clusters
+   * that race at least one sees the other and gives up.
+   * @returns the reason why the ID was not listed, or `null` on success
    */
   async enter({ writers }: ClaimTool, id: string, signal: AbortSignal): Promise<string | null> {
     const bid = await writers.add(bidOf(id), signal)

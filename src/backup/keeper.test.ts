@@ -26,22 +26,22 @@ const ARCHIVING: Archiving = {
 }
 const DATABASE = { systemIdentifier: '7', version: '15' }
 
-/** One repository, and members that see it; a backup takes as long as nobody ends it. */
+/** A fake repository and the members that use it. A backup runs until the test calls `finish`. */
 class Site {
   checkpoint: Promise<unknown> = Promise.resolve()
   nowMs = Date.parse('2026-12-17T12:00:00Z')
   repository: Repository = { backups: [], database: DATABASE, problem: null }
   reason: string | null = null
   hasRoom = true
-  /** Only the host of the repository makes backups. */
+  /** If this is set, every backup fails with it. `hasHost` means that only the host of the repository makes backups. */
   backupFailure: string | null = null
   hasHost = false
   tests = 0
   listingMs = 0
-  /** What the archive has. */
+  /** The numbers of the segments in the archive. */
   readonly segments = new Set<number>()
   #written = 0
-  /** Of the backups that fail their test. */
+  /** The labels of the backups that fail their test. */
   readonly bad = new Set(['bad'])
   readonly writers: string[] = []
   readonly begun: string[] = []
@@ -201,7 +201,7 @@ test('a backup after a promotion begins only when the first checkpoint is done',
   assert.deepEqual(site.begun, ['full'])
 })
 
-test('a backup whose leader is lost is made by the next one, and one that was done is not made again', async () => {
+test('the next leader repeats a backup that was interrupted, but not one that was finished', async () => {
   const site = new Site()
   const [first, second] = [site.member(), site.member({ leads: false })]
   await site.cycle(first)
@@ -223,7 +223,7 @@ test('a backup whose leader is lost is made by the next one, and one that was do
   first.keeper.end()
 })
 
-test('a repository that cannot be used is told, tried again later, and nothing is begun', async () => {
+test('a repository that cannot be used is reported and tried again later, and no backup starts', async () => {
   const site = new Site()
   const leader = site.member()
   site.reason = 'no answer within 60 s'
@@ -264,7 +264,7 @@ test('a missing stanza is made, and a backup that cannot be restored stays a pro
   leader.keeper.end()
 })
 
-test('a test restore without room is told, not tried all the time, and holds up no backup', async () => {
+test('a restore test without disk space is reported, is not retried constantly, and delays no backup', async () => {
   const site = new Site()
   site.hasRoom = false
   const leader = site.member({ tests: true })
@@ -282,7 +282,7 @@ test('a test restore without room is told, not tried all the time, and holds up 
   leader.keeper.end()
 })
 
-test('backups that the host of the repository makes are left to it, tested, and missed when they do not come', async () => {
+test('the agent leaves backups to the host of the repository, tests them, and reports when one is overdue', async () => {
   const site = new Site()
   site.hasHost = true
   const leader = site.member({ tests: true })
@@ -306,7 +306,7 @@ test('backups that the host of the repository makes are left to it, tested, and 
   leader.keeper.end()
 })
 
-test('after an upgrade in place the stanza follows the cluster; that of another cluster is left alone', async () => {
+test('the stanza is upgraded after an upgrade in place, unless it belongs to another cluster', async () => {
   const site = new Site()
   site.repository = { ...site.repository, database: { systemIdentifier: '6', version: '13' } }
   await site.cycle(site.member({ formerSystemIdentifier: '5' }))
@@ -315,7 +315,7 @@ test('after an upgrade in place the stanza follows the cluster; that of another 
   assert.deepEqual(site.begun, ['stanza-upgrade', 'full'])
 })
 
-test('a corrected section is tried at once, not after the pause that the wrong one has caused', async () => {
+test('a corrected backup section is tried at once, without the backoff that the wrong one has caused', async () => {
   const site = new Site()
   const leader = site.member()
   site.reason = 'no such stanza'
@@ -344,7 +344,7 @@ test('backups go on while another repository is broken, and it is reported', asy
   assert.deepEqual([site.begun, leader.problems.list[0]?.text], [['full'], 'repo2: Permission denied'])
 })
 
-test('a backup that fails beside a broken repository names that one first', async () => {
+test('a backup that fails while another repository is broken names that repository first', async () => {
   const site = new Site()
   site.repository = { ...site.repository, otherProblem: 'repo2: Permission denied' }
   site.backupFailure = 'WAL segment 000000010000000000000002 was not archived'
@@ -356,7 +356,7 @@ test('a backup that fails beside a broken repository names that one first', asyn
   )
 })
 
-test('the report tells what came of a requested backup: running, done, or cancelled by a demotion', async () => {
+test('the report shows whether a requested backup is running, done, or cancelled by a demotion', async () => {
   const site = new Site()
   const member = site.member()
   const { keeper } = member
@@ -397,7 +397,7 @@ test('no backup begins before archive_mode is in effect, and the first one right
   assert.deepEqual([site.begun, codes(leader)], [['stanza', 'full'], []])
 })
 
-test('a backup that failed its test is replaced and the new one is tested; two failures in a row end that', async () => {
+test('a backup that failed its test is replaced and the new one is tested, until two fail in a row', async () => {
   for (const [bad, problems] of [
     [['b0'], []],
     [['b0', 'b1'], ['backup_fails']],
@@ -415,7 +415,7 @@ test('a backup that failed its test is replaced and the new one is tested; two f
   }
 })
 
-test('a gap that closes by itself costs no backup; one that stays gets one at once, and is reported for a day', async () => {
+test('a gap that closes by itself causes no backup, while a lasting one causes a backup at once and is reported for a day', async () => {
   const site = new Site()
   const leader = site.member({ plan: WEEKLY })
   await site.cycle(leader)
@@ -445,7 +445,7 @@ test('a gap that closes by itself costs no backup; one that stays gets one at on
   assert.deepEqual([site.begun.length, codes(next), next.keeper.figures()?.window?.gaps.length], [2, [], 1])
 })
 
-test('a slow listing does not put off the backup that ends a gap', async () => {
+test('a slow listing does not delay the backup that ends a gap', async () => {
   const site = new Site()
   const leader = site.member({ plan: WEEKLY })
   await site.cycle(leader)
@@ -478,7 +478,7 @@ test('a restore test does not pass across a gap, and a repository that cannot be
 
 const COPY: CopyMark = { id: 'copy', forkedAbove: 1 }
 
-/** A repository with a backup of the source, which has just been made. */
+/** Sets up a repository with a fresh backup of the source. */
 async function siteOfSource(): Promise<Site> {
   const site = new Site()
   await site.cycle(site.member())

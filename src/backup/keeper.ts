@@ -32,21 +32,21 @@ import { GAP_PATIENCE_MS, WindowWatch } from './window-watch.ts'
 export interface BackupFacts {
   readonly scope: string
   readonly plan: BackupPlan | null
-  /** It is the leader, and its server can be written to: it makes the backups. */
+  /** This member is the leader and its server accepts writes, so it makes the backups. */
   readonly leads: boolean
-  /** It makes the test restores, and the backups of `from_standby`: a replica where there is one. */
+  /** This member runs the restore tests and makes the backups of `from_standby`. It is a replica if the cluster has one. */
   readonly tests: boolean
   readonly source: BackupSource
   readonly systemIdentifier: string | null
-  /** What this cluster had before an upgrade in place, or before the way back. */
+  /** The system identifier that the cluster had before an upgrade in place or its rollback. */
   readonly formerSystemIdentifier?: string | null
   /** For example `15`. */
   readonly major: string
-  /** `null`: this server archives nothing. */
+  /** It is `null` if this server does not archive. */
   readonly archiving: Archiving | null
-  /** Of the cluster; `null`: not known. */
+  /** The timeline of the cluster, or `null` if it is unknown. */
   readonly timeline: Timeline | null
-  /** How far this server has replayed; `null`: it is the primary. */
+  /** How far this server has replayed, or `null` on the primary. */
   readonly replayedLsn: Lsn | null
   readonly binDir: string
 }
@@ -57,14 +57,14 @@ export interface KeeperParts {
   readonly problems: MemberProblems
   readonly facts: () => BackupFacts
   readonly runTask: RunTask
-  /** Keeps the tool's configuration file, on every member. */
+  /** Maintains the tool's configuration file, on every member. */
   readonly storage?: StorageKeeper
   readonly tool: (plan: BackupPlan, scope: string) => BackupTool
-  /** `null`: the cluster is no copy. */
+  /** @returns `null` if the cluster is not a copy */
   readonly claimant: () => Promise<Claimant | null>
   readonly noteRefusal: (isRefused: boolean) => Promise<void>
   readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
-  /** @returns why the WAL that was written until now is not in the archive; `null`: it is */
+  /** @returns the reason why the WAL written so far is not in the archive, or `null` if it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
   /** Waits for the first checkpoint after a promotion: until then pg_control has the old timeline, and pgBackRest refuses a backup. */
   readonly awaitCheckpoint: (signal: AbortSignal) => Promise<unknown>
@@ -81,10 +81,10 @@ export interface KeeperParts {
 /** The maximum age of the cached backup list in a report, unless listing takes longer than `REPORT_WAIT_MS`. */
 const FRESH_MS = 10_000
 const REPORT_WAIT_MS = 3000
-/** The pauses after a test restore that could not read its WAL, and after one that could not be made. */
+/** The pauses after a restore test that could not read the archive, and after one that could not be run. */
 const UNREADABLE_PAUSE_MS = 60_000
 const NOT_MADE_PAUSE_MS = 3_600_000
-/** pgBackRest before 2.41 cannot keep what came of a test: it is not to be made again and again. */
+/** pgBackRest before 2.41 cannot store the result of a test. Without this pause, the test would be repeated all the time. */
 const UNNOTED_PAUSE_MS = 7 * 86_400_000
 
 const RENEW_MS = 86_400_000
@@ -103,13 +103,13 @@ interface Task {
   readonly work: BackupWork | 'look'
   readonly sinceMs: number
   readonly abort: AbortController
-  /** It began on the leader. */
+  /** The task began while this member was the leader. */
   readonly leads: boolean
 }
 
 /**
- * Makes the backups of the cluster. Each member has one, and that of the leader is at work: what is due is decided in each run by what
- * the repository has, so a new leader needs nothing from the old one.
+ * Makes the backups of the cluster. Every member has a scheduler, but only the leader's and that of the testing replica do any work. Each run
+ * decides from the repository what is due, so a new leader needs nothing from the old one.
  */
 export class BackupScheduler implements BackupApi {
   readonly #parts: KeeperParts
@@ -125,7 +125,7 @@ export class BackupScheduler implements BackupApi {
   #askedMs: number | null = null
   #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
   #hasRunFailed = false
-  /** This run has found that a takeover waits until then. */
+  /** The time until which a takeover waits, if this run has found one that does. */
   #takeOverDueMs: number | undefined
   #testTrouble: TestTrouble | null = null
   #expiryTrouble: string | null = null
@@ -156,7 +156,10 @@ export class BackupScheduler implements BackupApi {
 
   readonly job: Job = { key: () => this.#followRole(), run: () => this.#run() }
 
-  /** Cancels work that this member may no longer do. @returns its duty; `null`: it has none */
+  /**
+   * Cancels work that this member may no longer do.
+   * @returns a key that describes the member's duty, or `null` if it has none
+   */
   #followRole(): string | null {
     const { plan, leads, tests, timeline, archiving } = this.#parts.facts()
     const isAtWork = plan !== null && (leads || tests)
@@ -165,7 +168,8 @@ export class BackupScheduler implements BackupApi {
     if (!leads && this.#watch.window) this.#forgetWindow(null)
     const work = this.#task?.work
     if (!isAtWork || (leads !== this.#task?.leads && work !== 'test' && work !== 'look')) this.#task?.abort.abort()
-    // A corrected section, a promotion or the restart that turns archiving on does not wait for the backoff.
+    // A new key starts a run at once. So a corrected section, a promotion or the restart that turns archiving on does not wait for the
+    // backoff.
     return isAtWork ? JSON.stringify([plan, leads, leads && [timeline, archiving === null]]) : null
   }
 
@@ -197,7 +201,7 @@ export class BackupScheduler implements BackupApi {
     const facts = this.#parts.facts()
     const { plan, scope, archiving, leads } = facts
     if (!plan) return null
-    // Others change the repository too: a replica that has tested a backup, or a person.
+    // The cached list gets old, because a replica that has tested a backup, or a user, also changes the repository.
     const isOld = this.#askedMs === null || clock.wallMs() - this.#askedMs > FRESH_MS
     if (isOld && !this.#task && (leads || facts.tests))
       await Promise.race([this.#parts.runTask('backups'), clock.sleep(REPORT_WAIT_MS, signal)])
@@ -248,7 +252,7 @@ export class BackupScheduler implements BackupApi {
     this.#forgetWindow(null)
   }
 
-  /** @param reason why it is unknown. A gap that was found stays reported then */
+  /** @param reason why the window is unknown. If it is given, a gap that was found stays reported */
   #forgetWindow(reason: string | null): void {
     this.#watch.forget(reason)
     if (reason === null) this.#parts.problems.report('archive_gap', null)
@@ -319,7 +323,7 @@ export class BackupScheduler implements BackupApi {
     const due = dueBackup(plan, repository, clock.wallMs(), this.#watch.verdict)
     const type: BackupType | null =
       ordered === 'full' || ordered === 'incremental' ? ordered : due.kind === 'backup' ? due.type : null
-    // A leader that makes the test restores has no replica.
+    // A leader that runs the restore tests has no replica, so it also makes the backups that are left to a standby.
     const isStandbys = ordered === null && isLeftToStandby(plan, repository, clock.wallMs())
     // A replica that is stuck would back up the same state again and again, and each backup would look fresh.
     const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
@@ -346,7 +350,7 @@ export class BackupScheduler implements BackupApi {
       log.info('Only the host of the repository makes backups')
       if (ordered !== null) return this.#failed(type, 'only the host of the repository makes backups: begin it there')
     }
-    // A replica's backup ends before its WAL is archived, and until then the older ones are needed.
+    // A replica's backup ends before its WAL is archived. The older backups are needed until then, so the leader expires them only now.
     const label = repository.backups.at(-1)?.label ?? ''
     if (plan.isFromStandby && facts.leads && label !== this.#expiredFor && this.#watch.verdict?.restorable.has(label)) {
       await this.#expire(tool, plan, signal)
@@ -380,7 +384,7 @@ export class BackupScheduler implements BackupApi {
     this.#expiryTrouble = hasFailed ? `old backups cannot be deleted: ${outcome.reason}` : null
   }
 
-  /** @returns what kept it from being made or noted; what is wrong with the backup itself is noted with it */
+  /** @returns what prevented the test or the storing of its result. A fault of the backup itself is stored with the backup */
   async #test(
     tool: BackupTool,
     repository: Repository,
@@ -400,7 +404,7 @@ export class BackupScheduler implements BackupApi {
     if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, UNREADABLE_PAUSE_MS)
     const goal = replayGoal(archive, backup, { timeline, replayedLsn })
     if ('obstacle' in goal) {
-      // The leader reports a gap that lasts, and takes the backup that is tested instead.
+      // A scheduled test need not report this. The leader reports a lasting gap and makes a new backup, which is then tested.
       return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
     }
     const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)
@@ -417,8 +421,8 @@ export class BackupScheduler implements BackupApi {
   }
 
   /**
-   * @param withWal ordered work does not wait for the listing of a large archive
-   * @returns `null`: nothing can be decided; it has been told why
+   * @param withWal false for requested work, which should not wait for the listing of a large archive
+   * @returns `null` if the repository cannot be used. The reason has then been reported
    */
   async #list(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
     const { clock, log, problems } = this.#parts
@@ -434,13 +438,13 @@ export class BackupScheduler implements BackupApi {
       if (this.#watch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))
     }
     if (signal.aborted) return null
-    // Not before, or the report would show a backup beside a window that lacks it.
+    // The list is published only after the window, or the report would show a backup that the window lacks.
     this.#repository = found
     this.#askedMs = clock.wallMs()
     return found
   }
 
-  /** Once for each backup, so a failure is tried again with the next one. */
+  /** Runs once for each backup, so a failure is retried after the next backup. */
   async #completeHistories(tool: BackupTool, repository: Repository, signal: AbortSignal): Promise<void> {
     const { timeline, source } = this.#parts.facts()
     const newest = repository.backups.at(-1)?.label
@@ -469,7 +473,7 @@ export class BackupScheduler implements BackupApi {
       this.#failed('look', reason)
       return null
     }
-    // The backups of another cluster are not this one's to report.
+    // This cluster must not report the backups of another cluster.
     const refuseForeign = (repository: Repository, reason: string): null => refuse(withoutBackups(repository), reason)
     let found = await read()
     const claimant = await this.#parts.claimant()
@@ -523,7 +527,7 @@ export class BackupScheduler implements BackupApi {
       if (obstacle !== null) return refuseForeign(found, obstacle)
       log.info('This cluster is a copy, and the repository now lists it as a writer')
     } else if (mark && facts.leads && (isUpgraded || clock.wallMs() - this.#renewedMs > RENEW_MS)) {
-      // The file would otherwise expire with the WAL of an earlier major version, or by a lifecycle rule of the bucket.
+      // The writer file is written again, or it would expire with the WAL of an earlier major version or by a lifecycle rule of the bucket.
       if ((await tool.writers.add(mark.id, signal)).kind === 'done') this.#renewedMs = clock.wallMs()
     }
     return mark ? withInherited(found, mark) : found
@@ -554,7 +558,7 @@ function withoutBackups({ earlier: _earlier, ...repository }: Repository): Repos
   return { ...repository, backups: [] }
 }
 
-/** pgBackRest only says that WAL was not archived in time. */
+/** Names the broken repository, because pgBackRest only says that WAL was not archived in time. */
 function withBrokenRepository(reason: string, { otherProblem }: Repository): string {
   if (otherProblem === undefined) return reason
   return `${otherProblem}. WAL archiving stops for all repositories until you repair it or remove it from pgbackrest.conf. ${reason}`

@@ -19,23 +19,26 @@ export interface CopyRequest {
   readonly timeline: RestoreRequest['timeline']
   readonly place: CopyPlace
   readonly onProgress: ReportProgress
-  /** Called when the files are there, and no server has run on them. */
+  /** It is called after the files are restored and before a server has run on them. */
   readonly beforeStart?: () => Promise<void>
-  /** The member on this host, whose superuser checks the copy; `null`: there is none. */
+  /** The member on this host, whose superuser checks the copy, or `null` if there is none. */
   readonly member: { readonly dataDir: string; readonly superuser: string; readonly password: string | null } | null
 }
 
 export type CopyOutcome =
-  /** The server runs. `lastCommit`: of the newest transaction in it, as PostgreSQL prints it; `null`: none was replayed. */
+  /** The server runs. `lastCommit` is the time of its newest transaction as PostgreSQL prints it, or `null` if none was replayed. */
   { readonly kind: 'made'; readonly lastCommit: string | null } | { readonly kind: 'failed'; readonly reason: string }
 
 export const NOT_AS_ROOT = 'PostgreSQL does not run as root: run this as the user of the server (sudo -u postgres ...)'
 
 const LAST_COMMIT = 'SELECT pg_catalog.pg_last_xact_replay_timestamp()'
-/** The longest path that a socket may have, less the name that PostgreSQL gives it. */
+/** The longest path that a socket may have, minus the length of the name that PostgreSQL gives it. */
 const SOCKET_FOLDER_MAX = 90
 
-/** Asked before anything is written. @returns `null`: nothing stands in the way */
+/**
+ * Checks the destination before anything is written.
+ * @returns the obstacle, or `null` if there is none
+ */
 export async function copyPlaceObstacle(
   { dataDir, socketDir, binDir, listen, port }: CopyPlace,
   backup: Backup,
@@ -68,7 +71,7 @@ export function tablespacesOf(dataDir: string): string {
   return `${dataDir}.tablespaces`
 }
 
-/** Restores and recovers a copy. One that does not come up is removed: the place was empty before. */
+/** Restores and recovers a copy. A copy that does not start is removed, which is safe because its directory was empty before. */
 export async function makeCopy(request: CopyRequest, clock: Clock, signal: AbortSignal): Promise<CopyOutcome> {
   const { place, member } = request
   const failure = await recover(request, clock, signal).catch((error: Error) => error.message)
@@ -81,14 +84,14 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
   return { kind: 'failed', reason: explained(failure, request, signal) }
 }
 
-/** @returns why the copy does not run; `null`: it does */
+/** @returns the reason why the copy does not run, or `null` if it runs */
 async function recover(
   { tool, backup, until, timeline, place, member, onProgress, beforeStart }: CopyRequest,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
   await makeFolder(place.dataDir)
-  // PostgreSQL refuses a folder that others may enter, and an empty one that was there before often is such a one.
+  // PostgreSQL refuses a data directory that other users may enter, and an existing empty directory often has such a mode.
   await chmod(place.dataDir, 0o700)
   const watched = { clock, signal, onProgress }
   const restored = await restoreWatched(tool, { into: place.dataDir, backup, until, timeline }, watched)
@@ -97,14 +100,14 @@ async function recover(
   return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWatched(place, watched)
 }
 
-/** Deletes a copy whose server does not run. A folder that is a mount point, or in one that is not ours, stays empty. */
+/** Deletes a copy whose server is stopped. Its directory stays behind empty if it is a mount point or if this user may not remove it. */
 export async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void> {
   const inside = (await readdir(dataDir).catch(() => [])).map((name) => join(dataDir, name))
   for (const path of [...inside, tablespacesOf(dataDir), logFile]) await removeTree(path)
   await rmdir(dataDir).catch(() => undefined)
 }
 
-/** The timeline along which a restore recovers; `null`: PostgreSQL chooses. */
+/** Returns the timeline along which a restore recovers, or `null` if PostgreSQL chooses it. */
 export function followedTimeline({ timeline, backup }: Pick<CopyRequest, 'timeline' | 'backup'>): Timeline | null {
   return timeline === 'current' ? backup.timeline : (timeline ?? null)
 }

@@ -1,7 +1,10 @@
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { isObject, parseJson } from '../cluster/text/json.ts'
 
-/** Lies beside the data directory while `matriarchctl restore` runs. It tells the next run that the leftovers, and the pause, are a restore's. */
+/**
+ * This file lies beside the data directory while `matriarchctl restore` runs. It shows the next run that the leftovers and the pause come from
+ * a restore.
+ */
 export interface RestoreNote {
   readonly pid: number
   /** The options that say what is restored. */

@@ -34,7 +34,7 @@ export function restoreWatched(
   return whileMeasuring(clock, measure, () => tool.restore(request, signal))
 }
 
-/** As `startIsolated`. Counts the segments that PostgreSQL logs; how many it needs is known only at the end. */
+/** Runs `startIsolated` and counts the restored segments in PostgreSQL's log. There is no total, because it is known only at the end. */
 export function recoverWatched(place: CopyPlace, { clock, signal, onProgress }: Watched): Promise<string | null> {
   let [start, segments, segmentBytes, rest] = [0, 0, 0, '']
   const measure = async (ended: AbortSignal): Promise<void> => {

@@ -7,7 +7,7 @@ import { completeSwap, replacedBy, restoredBeside, swapBack, swapIn, swapObstacl
 
 const ACCEPTED = 'postgresql.parameters.accepted'
 
-test('restored data take the place of the old ones with the settings of today, and their timeline is archived', async (t) => {
+test('restored data replaces the old data but keeps the present settings, and its timeline is archived', async (t) => {
   const dataDir = place(t)
   await swapIn(dataDir, 0)
   assert.equal(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'), 'restored')
@@ -21,7 +21,7 @@ test('restored data take the place of the old ones with the settings of today, a
   assert.ok(existsSync(restoredBeside(dataDir)) && !existsSync(replacedBy(dataDir)))
 })
 
-test('a restore that was interrupted is told with the way on, and so is what an earlier one has kept', async (t) => {
+test('the leftovers of an interrupted or earlier restore are reported with the remedy', async (t) => {
   const dataDir = place(t)
   assert.match(
     (await swapObstacle(dataDir)) ?? '',

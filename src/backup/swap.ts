@@ -9,7 +9,7 @@ import { newestHistoryFile, walFolder } from '../pg-tools/history-files.ts'
 import { type Clock, pollUntil } from '../ports/clock.ts'
 import { tablespacesOf } from './make-copy.ts'
 
-/** Where the data lie that a restore has replaced: the way back. */
+/** The directory that keeps the data which a restore has replaced, so that the restore can be undone. */
 export function replacedBy(dataDir: string): string {
   return `${dataDir}.before-restore`
 }
@@ -18,7 +18,10 @@ export function restoredBeside(dataDir: string): string {
   return `${dataDir}.restored`
 }
 
-/** Asked before anything is written. @returns why the data directory cannot be exchanged; `null`: it can */
+/**
+ * Checks the data directory before anything is written.
+ * @returns the reason why it cannot be swapped, or `null` if it can
+ */
 export async function swapObstacle(dataDir: string): Promise<string | null> {
   const kept = replacedBy(dataDir)
   if (existsSync(kept)) return `${kept} is there from an earlier restore: move it away or delete it first`
@@ -33,7 +36,10 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
     : `${dataDir} is a disk of its own and cannot be renamed: restore by hand, as docs/backups.md says`
 }
 
-/** Its settings stay those of today; the data are those of then. The files of the copy turn archiving off: none of them may stay. */
+/**
+ * A restore takes the data back in time but keeps the present settings. None of the copy's own files may stay, because they turn archiving
+ * off.
+ */
 const SETTINGS = [
   'postgresql.conf',
   'postgresql.auto.conf',
@@ -46,7 +52,7 @@ const SETTINGS = [
   COPY_MARK,
 ] as const
 
-/** Puts the restored data in the place of those that are there; no server runs on either. PostgreSQL has synced its own files. */
+/** Replaces the data directory with the restored one. No server may run on either. PostgreSQL has already synced its own files. */
 export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
   for (const name of SETTINGS) {
     const [from, to] = [join(dataDir, name), join(restoredBeside(dataDir), name)]
@@ -62,10 +68,11 @@ export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
 }
 
 /**
- * The restored server began its timeline while it archived nothing, and PostgreSQL archives the history of a timeline only when it begins.
- * Without that file in the archive, a later copy would follow the timeline that was left and have none of what was written since; and the
- * next restore would begin a timeline of the same number, whose WAL the archive refuses.
- * The file also gets the time, by which a later restore knows the moments of the timeline that was left.
+ * Marks the history file of the restored timeline for archiving. PostgreSQL archives that file only when the timeline begins, and the restored
+ * server had archiving turned off then. Without the file in the archive, a later copy would follow the abandoned timeline and lack everything
+ * written since. The next restore would also begin a timeline with the same number, whose WAL the archive refuses.
+ *
+ * The file also gets the present time, from which a later restore knows which times belong to the abandoned timeline.
  */
 export async function archiveTimeline(restored: string, nowMs: number): Promise<void> {
   const newest = await newestHistoryFile(restored)
@@ -76,7 +83,10 @@ export async function archiveTimeline(restored: string, nowMs: number): Promise<
   await syncDirectory(join(walFolder(restored), 'archive_status'))
 }
 
-/** For a swap that was interrupted between its two renames. @returns whether the restored data are in place */
+/**
+ * Completes a swap that was interrupted between its two renames.
+ * @returns whether the restored data is in place
+ */
 export async function completeSwap(dataDir: string): Promise<boolean> {
   if (!existsSync(replacedBy(dataDir))) return false
   if (!existsSync(dataDir)) {
@@ -86,7 +96,10 @@ export async function completeSwap(dataDir: string): Promise<boolean> {
   return !existsSync(restoredBeside(dataDir))
 }
 
-/** Deletes the copy of a restore that was interrupted. One with tablespaces, or whose server does not end, stays for `swapObstacle`. */
+/**
+ * Deletes the copy of an interrupted restore. A copy that has tablespaces, or whose server does not stop, is left for `swapObstacle` to
+ * report.
+ */
 export async function removeInterrupted(dataDir: string, clock: Clock, signal: AbortSignal): Promise<void> {
   const copy = restoredBeside(dataDir)
   if (existsSync(tablespacesOf(copy))) return

@@ -24,16 +24,16 @@ import type { BackupSource, BackupTool, RestoreRequest } from './tools/port.ts'
 export interface TestRestore {
   readonly tool: BackupTool
   readonly backup: Backup
-  /** Missing: only the backup's own WAL is replayed. */
+  /** Without a goal, only the backup's own WAL is replayed. */
   readonly goal?: ReplayGoal
-  /** The member's own server: the copy lies beside it, and is looked at by the same user. */
+  /** The member's own server. The copy is restored beside it and is checked as the same user. */
   readonly source: Pick<BackupSource, 'dataDir' | 'user'>
   readonly binDir: string
   readonly clock: Clock
   readonly onProgress: ReportProgress
 }
 
-/** `not made`: nothing is known about the backup by that. */
+/** `not made` means that the test could not be run, which says nothing about the backup. */
 export type TestOutcome =
   | { readonly kind: 'good' }
   | { readonly kind: 'bad'; readonly reason: string }
@@ -43,8 +43,8 @@ const DAY_MS = 86_400_000
 const RESTORED_SEGMENT = /restored log file "([0-9A-F]{24})"/g
 
 /**
- * Restores a backup beside the data of this member, replays the archive, reads every table and index (`pg_amcheck`), and throws the copy
- * away. The folder has a name that nothing else has, so that what a killed agent left there can be removed.
+ * Restores a backup beside the data of this member, replays the archive, reads every table and index with `pg_amcheck`, and deletes the copy.
+ * The folder has a fixed name that nothing else uses, so that the leftovers of a killed agent can be removed.
  */
 export async function testRestore(request: TestRestore, signal: AbortSignal): Promise<TestOutcome> {
   const { tool, backup, source, binDir, clock, onProgress } = request
@@ -102,27 +102,30 @@ function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreReques
   }
 }
 
-/** PostgreSQL takes a damaged record for the end of the WAL, and before version 13 it does not even fail then. */
+/**
+ * Detects a replay that ended too early. PostgreSQL treats a damaged record as the end of the WAL, and before version 13 it does not even fail
+ * then.
+ */
 async function earlyEnd({ logFile }: CopyPlace, goal: ReplayGoal, failure: string | null): Promise<TestOutcome | null> {
   if (failure !== null && !failure.includes('before configured recovery target')) return null
   let last = ''
   for (const [, name = ''] of (await readFile(logFile, 'latin1')).matchAll(RESTORED_SEGMENT))
     if (name > last) last = name
-  // The log tells nothing with a high log_min_messages.
+  // With a high log_min_messages, the log names no segment.
   if (last === '') return null
   if (last < goal.segment) return { kind: 'bad', reason: `WAL replay ended in ${last}, before the end of the archive` }
   // One long record can fill the newest segment.
   return failure === null ? null : { kind: 'not made', reason: `${last} has no complete WAL record` }
 }
 
-/** @returns what is wrong with the data; `null`: nothing that was found */
+/** @returns what is wrong with the data, or `null` if no fault was found */
 async function examine(place: CopyPlace, user: string, { signal, onProgress }: Watched): Promise<string | null> {
   onProgress('pg_amcheck')
   const { binDir, socketDir, port } = place
   const seen = await askCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
   if ('problem' in seen) return seen.problem
   const amcheck = join(binDir, 'pg_amcheck')
-  // It came with PostgreSQL 14.
+  // pg_amcheck exists since PostgreSQL 14.
   if (!existsSync(amcheck)) return null
   const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
   const env = await sessionEnvironmentOf(place.dataDir)

@@ -7,14 +7,14 @@ import type { Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
 import { type Present, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
 
-/** After a change of primary the members archive the former one's backlog. A gap is real once it has not shrunk for so long. */
+/** After a change of primary, the members archive the backlog of the former one. So a gap counts only once it has not shrunk for this long. */
 export const GAP_PATIENCE_MS = 30_000
-/** A backup may end a gap within a minute, and the DBA must still learn of it. */
+/** A gap stays reported for this long, because a backup may end it within a minute and the DBA must still learn of it. */
 const GAP_REPORT_MS = 24 * 3_600_000
-/** However often clients ask, listing a large archive takes at most one part in so many of the time. */
+/** After a slow listing, the next one waits this many times as long. So frequent requests cannot keep the agent listing a large archive. */
 const LISTING_SHARE = 20
 const QUICK_MS = 1000
-/** The first refresh after a start fetches a segment for each. */
+/** Only this many spans get an end time, because the first refresh after a start fetches a segment for each. */
 const ENDS_READ_MAX = 50
 
 /** The leader's knowledge of the recovery window. */
@@ -31,7 +31,7 @@ export class WindowWatch {
     this.#reader = reader
   }
 
-  /** `null`: the archive has not been read. */
+  /** It is `null` until the archive has been read. */
   get window(): RecoveryWindow | null {
     return this.#window
   }
@@ -55,7 +55,7 @@ export class WindowWatch {
     return recent ? `${gapText(recent)}. A backup protects all that is newer` : null
   }
 
-  /** @param reason why nothing is known; `null`: this member does not watch */
+  /** @param reason why the window is unknown, or `null` if this member does not watch it */
   forget(reason: string | null): void {
     this.#window = reason === null ? null : unknownWindow(reason)
     this.#verdict = null
@@ -78,7 +78,8 @@ export class WindowWatch {
     const began = this.#clock.now()
     const tests = backups.map(({ label, test }) => [label, test?.atMs])
     const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
-    // Nothing that is written now can be restored, and the backup that ends this waits for a second listing.
+    // A suspected gap skips the pause between listings. Nothing that is written now can be restored, and the backup that repairs this waits
+    // for a second listing.
     const suspected = this.#verdict?.brokenSinceMs === null ? this.#broken : null
     const isUrgent = suspected !== null && elapsedMs(suspected.since, began) >= GAP_PATIENCE_MS
     if (question === this.#last.question && began < this.#last.goodUntil && !isUrgent) return

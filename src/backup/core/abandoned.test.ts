@@ -8,7 +8,7 @@ type ByTimeline<T> = Readonly<Record<number, T>>
 /** The partner was promoted within segment 5, and the sites were swapped back within segment 9. */
 const LIVING = '1\t0/5000100\tno recovery target specified\n\n2\t0/9000100\tno recovery target specified\n'
 
-/** @param lastSegments of each timeline */
+/** @param lastSegments the last archived segment of each timeline */
 function verdict(lastSegments: ByTimeline<number>, histories: ByTimeline<string> = {}, history = LIVING) {
   const mapOf = <T>(all: ByTimeline<T>) => Object.entries(all).map(([id, one]) => [timeline(Number(id)), one] as const)
   const runs = new Map(mapOf(lastSegments).map(([id, last]) => [id, [{ first: 1, last, archivedMs: 0 }]]))

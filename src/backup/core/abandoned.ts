@@ -1,8 +1,8 @@
 /*
- * Whether a repository that a cluster is about to use holds WAL that its members could replay in place of their own. Pure.
+ * Decides whether a repository that a cluster is about to use holds WAL that its members could replay in place of their own.
  *
- * Invariant: a repository is refused only on proof. One that has followed the cluster through its failovers and PITRs also has
- * abandoned WAL, but that is harmless: its timelines have unique, lower numbers, and PostgreSQL prefers the segments that replace it.
+ * Invariant: a repository is refused only on proof. A repository that has followed the cluster through its failovers and PITRs also has
+ * abandoned WAL. That WAL is harmless, because its timelines have unique, lower numbers, and PostgreSQL prefers the segments that replace it.
  */
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
 import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
@@ -14,13 +14,16 @@ export interface Living {
   readonly history: string
 }
 
-/** How each timeline of a history began. Lines are read singly, because only the positions as written identify a timeline. */
+/**
+ * Maps each timeline of a history to the switch with which it began. The lines are parsed one by one, because only the positions as they were
+ * written identify a timeline.
+ */
 function beginnings(last: Timeline, history: string): ReadonlyMap<Timeline, TimelineSwitch> {
   const lines = history.split('\n').flatMap((line) => parseTimelineHistory(line))
   return new Map(lines.map((line, i) => [lines[i + 1]?.timeline ?? last, line]))
 }
 
-/** @returns what the archive has that the cluster has abandoned; `null`: nothing that is proved to be harmful */
+/** @returns a description of the abandoned WAL in the archive, or `null` if nothing is proved to be harmful */
 export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, living: Living): string | null {
   const archived = [...runs.keys(), ...histories.keys()]
   const later = archived.find((one) => one > living.timeline)
@@ -33,7 +36,7 @@ export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, livin
         return `its timeline ${begun} is not the cluster's timeline ${begun}`
     }
   for (const [begun, { timeline, switchpoint, reason }] of own) {
-    // After a recovery from this repository the cluster may not have archived yet.
+    // After a recovery from this repository, the cluster may not have archived its new timeline yet.
     if (archived.includes(begun) || readPitr(reason)) continue
     if (runs.get(timeline)?.some(({ last }) => last * segmentBytes >= switchpoint))
       return `its timeline ${timeline} goes on after the cluster left it for timeline ${begun}`

@@ -11,23 +11,26 @@ import { pgBackRestNeeded } from './tool-versions.ts'
 
 /** What the WAL archive says about the backups. */
 export interface WalVerdict {
-  /** The labels of those that count toward the recovery window. */
+  /** The labels of the backups that count toward the recovery window. */
   readonly restorable: ReadonlySet<string>
-  /** Since when no backup leads to the end of the archive; `null`: one does, or the gap may still close. */
+  /** The time since which no backup leads to the end of the archive. It is `null` if a backup does, or if the gap may still close. */
   readonly brokenSinceMs: number | null
 }
 
-/** Damage in the database fails every backup, and retention by count would delete the last good ones for them. */
+/**
+ * Corruption in the database makes every new backup fail its test. With more replacements, retention by count would delete the last good
+ * backups.
+ */
 const USELESS_IN_A_ROW_MAX = 2
 
-/** What is to be done now, or next. `sinceMs`: the moment for which it was planned. */
+/** The backup that is due now, or else the next one. `sinceMs` is the time for which the backup was scheduled. */
 export type Due =
   | { readonly kind: 'backup'; readonly type: BackupType; readonly sinceMs: number }
   | { readonly kind: 'nothing'; readonly next: { readonly type: BackupType; readonly atMs: number } }
 
 /**
- * The repository is asked, not a memory of what was done: a leader that died in the middle of a backup has left none, so it is still
- * due; one that died right after it has left it, so it is not made again.
+ * Decides from the repository alone, so that a change of leader needs no handover. A backup that was interrupted is not in the repository and
+ * is still due. A backup that was finished is there and is not repeated.
  */
 export function dueBackup(
   { full, incremental }: BackupPlan,
@@ -52,12 +55,12 @@ export function dueBackup(
   }
 }
 
-/** So long another host may take for a backup that is due. */
+/** How long another host may take to make a backup that is due. */
 export const ELSEWHERE_MS = 12 * 3_600_000
 
 /**
- * Whether the backup that is due is a replica's to make. The leader and the replica decide by the same repository, so only one of them
- * begins it. The first backup, a repair and one that is overdue stay the leader's.
+ * Whether a replica should make the backup that is due. The leader and the replica decide from the same repository, so only one of them starts
+ * it. The leader still makes the first backup, a repair and an overdue backup.
  */
 export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs: number): boolean {
   const { backups } = repository
@@ -82,24 +85,27 @@ function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due,
   return { kind: 'backup', type: 'full', sinceMs: newest.test?.atMs ?? newest.stopMs }
 }
 
-/** The backup to restore and look at now: the newest, where no test was made since the last planned moment, or the last one failed. */
+/**
+ * Chooses the backup for a restore test. The newest backup is tested if no test was made since the last scheduled time, or if the last test
+ * failed.
+ */
 export function dueTest({ testRestore }: BackupPlan, { backups }: Repository, nowMs: number): Backup | null {
   const newest = backups.at(-1)
   if (!testRestore || !newest) return null
   const since = lastDueMs(testRestore, nowMs)
   if (!backups.some(({ test }) => test !== null && test.atMs >= since)) return newest
-  // Each failed test would otherwise cost one more for every incremental backup that shares its fault.
+  // Only a sound backup is tested after a failure. Otherwise each incremental backup that shares the fault would cost one more test.
   const hasFailed = backups.findLast(({ test }) => test !== null)?.test?.problem != null
   return hasFailed && newest.test === null && soundBackups(backups).includes(newest) ? newest : null
 }
 
-/** The rest of `backup.command` may hold secrets. */
+/** Keeps only the options that name configuration files, because the rest of `backup.command` may hold secrets. */
 function configured(command: readonly string[]): string {
   const files = command.filter((word, i) => /^--config(?:$|=|-[a-z-]*path)/.test(word) || command[i - 1] === '--config')
   return ['pgbackrest', ...files].join(' ')
 }
 
-/** Why the repository takes no backups of this server; `null`: nothing speaks against it. */
+/** @returns the reason why the repository cannot take backups of this server, or `null` if it can */
 export function mismatch(
   { database }: Repository,
   server: { readonly systemIdentifier: string | null; readonly major: string },

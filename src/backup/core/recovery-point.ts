@@ -4,7 +4,7 @@ import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { Backup } from './repository.ts'
 import { switchesOf, type TimelineFacts } from './timelines.ts'
 
-/** A recovery target that is no time: an LSN, or what `pg_create_restore_point` has named. */
+/** A recovery target other than a time: an LSN, or a restore point of `pg_create_restore_point`. */
 export type RecoveryPoint =
   | { readonly kind: 'position'; readonly lsn: Lsn }
   | { readonly kind: 'name'; readonly name: string }
@@ -19,9 +19,9 @@ export function pointText(point: RecoveryPoint): string {
 }
 
 /**
- * No tool knows where in the WAL a name is, so its search begins with the oldest backup.
- * @param backups those that lead to the wanted timeline, oldest first
- * @returns the one to begin with, or why there is none
+ * No tool knows where in the WAL a restore point is, so a recovery to one starts from the oldest backup.
+ * @param backups the backups that lead to the wanted timeline, oldest first
+ * @returns the backup to start from, or the reason why there is none
  */
 export function backupForPoint(backups: readonly Backup[], point: RecoveryPoint): Backup | string {
   const usable = backups.filter(
@@ -31,7 +31,10 @@ export function backupForPoint(backups: readonly Backup[], point: RecoveryPoint)
   return preferred.find(({ test }) => !test?.problem) ?? preferred[0] ?? `no backup ends before ${pointText(point)}`
 }
 
-/** After a PITR the same LSN is in two histories. @returns the timeline that such a recovery has left before the point; `null`: none */
+/**
+ * After a PITR, the same LSN exists in two histories.
+ * @returns the timeline that a PITR has left before the point, or `null` if there is none
+ */
 export function timelineLeftBefore(
   facts: Pick<TimelineFacts, 'histories'>,
   followed: Timeline,

@@ -7,7 +7,7 @@ import type { BackupWork } from '../../ports/backups.ts'
 import { dueBackup, type WalVerdict } from './due.ts'
 import type { Backup, Repository } from './repository.ts'
 
-/** The last work that a user asked this agent for, and what came of it. */
+/** The last work that a user requested from this agent, and its result. */
 export interface RequestedWork {
   readonly work: BackupWork
   readonly state: 'running' | 'done' | 'failed'
@@ -20,7 +20,7 @@ export interface ReportFacts {
   /** This member makes the backups. */
   readonly leads: boolean
   readonly nowMs: number
-  /** `null`: not read yet. */
+  /** It is `null` until the repository has been read. */
   readonly repository: Repository | null
   readonly askedMs: number | null
   readonly running: { readonly work: BackupWork; readonly sinceMs: number } | null
@@ -28,15 +28,15 @@ export interface ReportFacts {
   readonly requested: RequestedWork | null
   readonly failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null
   readonly archiving: Archiving | null
-  /** `null`: this member does not check the archive, or has not yet. */
+  /** It is `null` if this member does not check the archive, or has not checked it yet. */
   readonly window: RecoveryWindow | null
   readonly wal: WalVerdict | null
 }
 
-/** The newest ones are what people look for. */
+/** The report lists only this many backups. It keeps the newest, because users look for those. */
 const SHOWN_MAX = 200
 
-/** The document of `GET /backups`. Moments are ISO 8601 in UTC. */
+/** Builds the document of `GET /backups`. Times are ISO 8601 in UTC. */
 export function backupReport(facts: ReportFacts): JsonObject {
   const { plan, repository, running, failure, archiving, askedMs, nowMs, window, wal } = facts
   const backups = repository?.backups ?? []
@@ -54,7 +54,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
     due: due ? nextOf(due) : null,
     archiving: archiving ? { state: archiving.state, last_archived_at: moment(archiving.lastArchivedMs) } : null,
     series: repository && seriesOf(repository),
-    // The operator takes each backup before it for expired, so it stays the oldest one whatever can be restored.
+    // The operator treats every backup before this time as expired. So the time is that of the oldest backup, even if it cannot be restored.
     restorable_from: moment(first?.stopMs ?? null),
     recovery_window: window && windowDocument(window),
     backups: backups.slice(-SHOWN_MAX).map((one) => backupDocument(one, wal)),

@@ -5,7 +5,7 @@ import { dueBackup, dueTest, mismatch } from './due.ts'
 import { backupBefore, parseRepository, type Repository } from './repository.ts'
 import { backupFor, databaseFor } from './restorable.ts'
 
-/** As pgBackRest 2.45 prints it. */
+/** The fixtures have the form that pgBackRest 2.45 prints. */
 const database = { id: 2, 'repo-key': 1, 'system-id': 'ID', version: '15' }
 const entry = (label: string, type: string, start: string, more: object = {}) => ({
   archive: { start: '000000010000000000000002', stop: '00000003000000000000000A' },
@@ -27,7 +27,7 @@ function read(...backup: readonly object[]): Repository {
 const FULL = entry('20261213-020000F', 'full', '2026-12-13T02:00:01Z')
 const INCREMENTAL = entry('20261213-020000F_20261217-020000I', 'incr', '2026-12-17T02:00:00Z')
 
-test('a repository is read with all digits, without the backups of an earlier database', () => {
+test('the system identifier keeps all its digits, and the backups of an earlier database are left out', () => {
   const old = entry('old', 'full', '2026-01-01T00:00:00Z', { database: { id: 1 } })
   const tested = { ...INCREMENTAL, annotation: { 'matriarch-test': '1797545667 ok' } }
   const { database, backups, problem } = read(old, FULL, tested)
@@ -88,7 +88,7 @@ test('the backups from before an upgrade and its rollback can be chosen, and do 
   )
 })
 
-test('what is due is what the repository lacks, for every leader alike', () => {
+test('a backup or test is due when the repository lacks it, whichever member is the leader', () => {
   const plan = parseBackupPlan({ full: 'sunday 02:00', incremental: 'daily 02:00', test_restore: 'daily 06:00' })
   assert.ok(plan)
   const due = (repository: Repository, now: string) => {
@@ -106,7 +106,7 @@ test('what is due is what the repository lacks, for every leader alike', () => {
   assert.equal(label(read({ ...FULL, ...test }, INCREMENTAL), '2026-12-17T07:00:00Z'), undefined)
 })
 
-test('a moment needs a backup that was complete by then, and without errors', () => {
+test('a restore to a time needs a backup that was complete by then and has no errors', () => {
   const { backups } = read(FULL, INCREMENTAL, entry('bad', 'incr', '2026-12-17T03:00:00Z', { error: true }))
   const label = (at: string) => backupBefore(backups, Date.parse(at))?.label
   assert.equal(label('2026-12-13T02:00:05Z'), undefined)
@@ -117,7 +117,7 @@ test('a moment needs a backup that was complete by then, and without errors', ()
   assert.equal(backupBefore(read(FULL, damaged).backups, Number.POSITIVE_INFINITY)?.label, FULL.label)
 })
 
-test('a stanza of another version or another cluster is told, with what to do', () => {
+test('a stanza of another version or another cluster is reported with the remedy', () => {
   const server = { systemIdentifier: '7720399824455700627', major: '15' }
   const tool = { name: 'pgbackrest', stanza: 'orders' } as const
   assert.match(mismatch(read(), { ...server, major: '17' }, { ...tool, name: 'wal-g' }) ?? '', /a prefix of its own/)

@@ -6,67 +6,67 @@ import { SEGMENT_NAME } from '../../cluster/wal/wal-segment.ts'
 
 export type BackupType = 'full' | 'incremental'
 
-/** One backup that can be restored. Moments are milliseconds since 1970 by the clock of the host that made it. */
+/** One backup that can be restored. Times are milliseconds since 1970, by the clock of the host that made the backup. */
 export interface Backup {
   readonly label: string
   readonly type: BackupType
-  /** It can be restored, but lies in another repository than the one that scheduled backups go to. */
+  /** The backup can be restored, but it is not in the repository that receives the scheduled backups. */
   readonly isInOtherRepository?: true
-  /** It is from the cluster whose repository this one has taken over. */
+  /** The backup was made by the cluster whose repository this cluster has taken over. */
   readonly isInherited?: true
-  /** The number of its repository, while another one is broken: pgBackRest would wait for that one at every step. */
+  /** The number of the backup's repository. It is set while another repository is broken, for which pgBackRest would wait at every step. */
   readonly onlyRepository?: number
-  /** The first segment of the gap after it, where a check of the archive has found one. Recovery must not ask for it. */
+  /** The first segment of the gap after the backup, if a check of the archive has found one. Recovery must not ask for that segment. */
   readonly gapAt?: string
   readonly startMs: number
-  /** What was committed until then is in it for certain. */
+  /** The backup is certain to contain everything that was committed by this time. */
   readonly stopMs: number
-  /** Of the database. */
+  /** The size of the database. */
   readonly bytes: number
-  /** What this backup alone takes in the repository. */
+  /** The space that this backup alone takes in the repository. */
   readonly storedBytes: number
   readonly timeline: Timeline | null
-  /** Where its WAL begins; missing where the repository does not say. */
+  /** The start of the backup's WAL. It is missing if the repository does not record it. */
   readonly start?: { readonly segment: string; readonly lsn: Lsn }
-  /** It can be used from there on; `null`: the repository does not say. */
+  /** The LSN at which the backup becomes consistent, or `null` if the repository does not record it. */
   readonly stopLsn: Lsn | null
-  /** Its checksums did not fit when it was made. */
+  /** The tool found checksum errors while it made the backup. */
   readonly hasErrors: boolean
-  /** When it was last restored and looked at, and what came of it; `null`: never. */
+  /** The time and result of the last restore test, or `null` if the backup was never tested. */
   readonly test: { readonly atMs: number; readonly problem: string | null } | null
 }
 
 /** What the repository says of one stanza. */
 export interface Repository {
-  /** Oldest first. Only those of the present database: the schedule, restore tests and the recovery window see no others. */
+  /** The backups of the present database, oldest first. The schedule, the restore tests and the recovery window use no others. */
   readonly backups: readonly Backup[]
   /** The databases from before a major upgrade or its rollback that still have backups. Each has an archive of its own. */
   readonly earlier?: readonly Repository[]
-  /** Of the database that it takes backups of now; `null`: there is no stanza yet. */
+  /** The database whose backups the repository takes now, or `null` if there is no stanza yet. */
   readonly database: { readonly systemIdentifier: string; readonly version: string } | null
-  /** pgBackRest's number for that database: one that comes back from an upgrade gets a new number. */
+  /** pgBackRest's number for that database. A database gets a new number when its upgrade is rolled back. */
   readonly databaseId?: string
   /** Where each usable repository of pgBackRest has the WAL of that database. */
   readonly walFolders?: readonly { readonly repository: number; readonly id: string }[]
-  /** The repository's own words where it cannot be used. */
+  /** The tool's own error message, if the repository cannot be used. */
   readonly problem: string | null
-  /** The same for the other repositories of pgBackRest. */
+  /** The error messages for the other repositories of pgBackRest. */
   readonly otherProblem?: string
-  /** One of several repositories is new. */
+  /** One of several repositories is new and has no stanza yet. */
   readonly lacksStanza?: true
 }
 
-/** Key of pgBackRest's annotations under which a test restore is kept: it goes where the backup goes. */
+/** The key of the pgBackRest annotation that holds the result of a restore test. An annotation stays with its backup. */
 export const TEST_ANNOTATION = 'matriarch-test'
 export const BACKUPS_MAX = 10_000
 const NO_STANZA = 1
 const NO_BACKUP = 2
 
 /**
- * Reads `pgbackrest info --output=json` for one stanza.
- * @param major the last database of this version, if the stanza has had one; else that of today
- * @param wanted number of the repository that scheduled backups go to; like pgBackRest, the lowest by default
- * @returns `null`: it is something else
+ * Parses `pgbackrest info --output=json` for one stanza.
+ * @param major selects the last database of this version, if the stanza has had one. Otherwise the present database is used
+ * @param wanted the number of the repository that receives scheduled backups. The default is the lowest, as in pgBackRest
+ * @returns `null` if the text is not such a document
  */
 export function parseRepository(text: string, major?: string, wanted?: number): Repository | null {
   // The identifier has more digits than a number can hold.
@@ -106,7 +106,7 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
   }
 }
 
-/** One repository of a stanza. Each has a status of its own, and numbers its databases by itself. */
+/** One repository of a stanza. Each has its own status and its own numbering of the databases. */
 interface Part {
   readonly key: number
   readonly current: JsonObject | undefined
@@ -121,7 +121,7 @@ function readPart(stanza: JsonObject, repository: JsonObject, major: string | un
   const status = isObject(repository['status']) ? repository['status'] : {}
   const databases = objects(stanza['db']).filter((one) => isIn(key, one))
   const current = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
-  // A database that came back from an upgrade is in the list twice.
+  // A database whose upgrade was rolled back is in the list twice.
   const same = databases.filter((one) =>
     major === undefined ? one === current : one['system-id'] === current?.['system-id'],
   )
@@ -148,7 +148,7 @@ function backupsOf(stanza: JsonObject, key: number, databases: readonly JsonObje
     .flatMap((one) => parseBackup(one) ?? [])
 }
 
-/** @param isOneOfSeveral the other repositories may give the same number to another database */
+/** @param isOneOfSeveral ties the backups to this repository, because the others may give the same number to another database */
 function earlierIn(stanza: JsonObject, { key, others }: Part, isOneOfSeveral: boolean): readonly Repository[] {
   return others.flatMap((database) => {
     const backups = backupsOf(stanza, key, [database]).map((one) =>
@@ -201,7 +201,7 @@ export function backupStart(segment: Json | undefined, position: Json | undefine
   return typeof segment === 'string' && SEGMENT_NAME.test(segment) && lsn !== null ? { start: { segment, lsn } } : {}
 }
 
-/** `1797545667 ok`: seconds since 1970, then `ok` or what was wrong. */
+/** Parses a text such as `1797545667 ok`, which has the seconds since 1970 and then `ok` or the problem. */
 export function parseTest(value: Json | undefined): Backup['test'] {
   const found = typeof value === 'string' ? /^(\d{1,15}) (.+)$/.exec(value) : null
   if (!found) return null
@@ -212,9 +212,9 @@ export function printTest({ atMs, problem }: NonNullable<Backup['test']>): strin
   return `${Math.round(atMs / 1000)} ${problem === null ? 'ok' : inOneLine(problem, 200)}`
 }
 
-/** The one to restore for the state at `atMs`: the newest that was complete by then. One that failed its test is the last choice. */
+/** Chooses the newest backup that was complete by `atMs`. A backup that failed its test is the last choice. */
 export function backupBefore(backups: readonly Backup[], atMs: number): Backup | null {
   const complete = backups.filter(({ stopMs, hasErrors }) => stopMs <= atMs && !hasErrors)
-  // pgBackRest tells whole seconds: a backup can have ended up to a second later than it says.
+  // pgBackRest reports whole seconds, so a backup can have ended up to a second later than it says.
   return complete.findLast(({ stopMs, test }) => stopMs + 1000 <= atMs && !test?.problem) ?? complete.at(-1) ?? null
 }

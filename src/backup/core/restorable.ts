@@ -2,9 +2,9 @@ import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp 
 import { type Backup, backupBefore, type Repository } from './repository.ts'
 
 /**
- * Reads the moment that a person wants back. Clients, servers and people have zones of their own, and an hour too much or too little
- * is found out too late: a time without one is refused.
- * @returns milliseconds since 1970, or what is wrong with it
+ * Parses the time to which a user wants to restore. A time without a zone is refused, because the client, the server and the user may each
+ * assume another zone, and an error of an hour is noticed too late.
+ * @returns milliseconds since 1970, or what is wrong with the text
  */
 export function parseMoment(text: string, nowMs: number): number | string {
   const at = /\d:\d\d/.test(text) ? parseTimestamp(text) : null
@@ -20,8 +20,8 @@ function example(nowMs: number): string {
 }
 
 /**
- * The database that a restore is about: the present one, unless only an earlier one has a backup by that moment, or has the named backup.
- * @param atMs `null`: as new as possible, or up to an LSN or a restore point
+ * Chooses the database to restore. It is the present one, unless only an earlier one has a backup by that time, or has the named backup.
+ * @param atMs `null` for the newest state, an LSN or a restore point
  */
 export function databaseFor(present: Repository, atMs: number | null, label: string | null): Repository {
   const all = [present, ...(present.earlier ?? [])]
@@ -33,8 +33,8 @@ export function databaseFor(present: Repository, atMs: number | null, label: str
 }
 
 /**
- * @param atMs `null`: as new as possible
- * @returns the backup to begin with, or why there is none
+ * @param atMs `null` for the newest state
+ * @returns the backup to start from, or the reason why there is none
  */
 export function backupFor(repository: Repository, atMs: number | null, stanza: string): Backup | string {
   const { backups, earlier, problem } = repository

@@ -2,10 +2,10 @@ import { segmentStart } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import { segmentBytesOf } from './wal-archive.ts'
 
-/** PostgreSQL's words for a segment that the archive cannot deliver, and those of the restore test for one that ends too early. */
+/** Matches PostgreSQL's messages for a segment that the archive cannot deliver, and the restore test's message for one that ends too early. */
 const BLAMED_SEGMENT = /(?:restore file|archive file|replay ended in) "?([0-9A-F]{24})/
 
-/** The segment beyond the backup's own WAL at which its restore test failed. The backup is not at fault then. */
+/** Returns the segment at which the backup's restore test failed, if it comes after the backup's own WAL. The backup is then not at fault. */
 function damagedSegment(backup: Backup): string | null {
   const name = BLAMED_SEGMENT.exec(backup.test?.problem ?? '')?.[1]
   if (name === undefined || backup.stopLsn === null) return null
@@ -13,12 +13,15 @@ function damagedSegment(backup: Backup): string | null {
   return segmentBytes !== null && segmentStart(name, segmentBytes) >= backup.stopLsn ? name : null
 }
 
-/** The repository lists them, but a restore test could not replay them. */
+/** Returns the segments that the repository lists but that a restore test could not replay. */
 export function damagedSegments(backups: readonly Backup[]): readonly string[] {
   return backups.flatMap((backup) => damagedSegment(backup) ?? [])
 }
 
-/** Those that have failed no test. An incremental backup shares the files of the one before it, and so its failure, until it passes a test. */
+/**
+ * Returns the backups that have failed no test. An incremental backup shares the files of the one before it, so it also shares that one's
+ * failure until it passes a test itself.
+ */
 export function soundBackups(backups: readonly Backup[]): readonly Backup[] {
   const isLastSound = new Map<boolean, boolean>()
   return backups.filter((backup) => {

@@ -20,7 +20,7 @@ test('a large CA bundle is kept whole, in lines that pgBackRest can read', () =>
   }
 })
 
-test('a storage that fits stays in one line, which is all that release 5.1 reads', () => {
+test('a storage that fits on one line stays on one line, because release 5.1 reads no more', () => {
   const storage = withBundle('A'.repeat(65_000))
   assert.equal(configText(storage, HOST).split('\n')[1], `# ${JSON.stringify(storage)}`)
 })

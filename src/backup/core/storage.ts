@@ -3,30 +3,30 @@ import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/t
 
 /** Where `backups --setup` keeps the backups, and the secrets that open it. It is never written into the DCS. */
 export type Storage = {
-  /** A directory, or the prefix in the bucket. */
+  /** The directory, or the prefix in the bucket. */
   readonly path: string
   readonly s3: S3Access | null
-  /** `null`: the repository is not encrypted. */
+  /** It is `null` if the repository is not encrypted. */
   readonly passphrase: string | null
-  /** Random, so that the ID in the DCS allows no guess at the secrets. */
+  /** The salt is random, so that the secrets cannot be guessed from the ID in the DCS. */
   readonly salt: string
 }
 
 export type S3Access = {
   readonly bucket: string
   readonly region: string
-  /** `host:port`; `null`: Amazon's. */
+  /** The endpoint as `host:port`, or `null` for Amazon S3. */
   readonly endpoint: string | null
-  /** PEM; `null`: the CAs of the system. */
+  /** The CA certificates in PEM format, or `null` for the CAs of the system. */
   readonly authorities: string | null
   readonly key: string
   readonly secret: string
 }
 
-/** Made by the systemd unit, for the agent's user alone. */
+/** The systemd unit creates this directory, and only the agent's user has access to it. */
 export const CONFIG_DIR = '/var/lib/matriarch'
 
-/** These words stand in `archive_command` and `backup.command` without quotes. */
+/** Such a path needs no quotes in `archive_command` and `backup.command`. */
 const PLAIN_PATH = /^\/[\w./+@=-]{0,500}$/
 /** pgBackRest trims its values, and a second line would be another option. */
 const ONE_LINE = /^(?! )[^\p{Cc}]{1,1000}(?<! )$/u
@@ -40,7 +40,7 @@ export function isPlainPath(path: string): boolean {
   return PLAIN_PATH.test(path) && !/\/\/|\/\.\.?(?:\/|$)|.\/$/.test(path)
 }
 
-/** @returns a text: what is wrong. It quotes no secret. */
+/** @returns the storage, or a text that says what is wrong and quotes no secret */
 export function parseStorage(value: Json | undefined): Storage | string {
   const { path, s3 = null, passphrase = null, salt } = isObject(value) ? value : {}
   if (typeof path !== 'string' || !isPlainPath(path))
@@ -91,18 +91,18 @@ export function commandWith(configFile: string): readonly string[] {
   return ['pgbackrest', `--config=${configFile}`]
 }
 
-/** @returns the file that the agents keep; `null`: the tool is configured by hand */
+/** @returns the configuration file that the agents maintain, or `null` if the tool is configured by hand */
 export function managedFile(plan: BackupPlan | null): string | null {
   const file = plan?.command.find((word) => word.startsWith('--config='))?.slice('--config='.length)
   return plan?.storageId !== undefined && file !== undefined && isPlainPath(file) ? file : null
 }
 
-/** What differs between the hosts, or comes from the dynamic configuration. */
+/** The settings that differ between the hosts or come from the dynamic configuration. */
 export interface HostSettings {
   readonly stanza: string
   readonly dataDir: string
   readonly caFile: string
-  /** `null`: pgBackRest's own. */
+  /** It is `null` for pgBackRest's default. */
   readonly lockDir: string | null
   readonly retention: Retention | null
 }
@@ -118,7 +118,7 @@ export function configText(storage: Storage, host: HostSettings): string {
     'repo1-bundle': 'y',
     'compress-type': 'zst',
     'process-max': 2,
-    // Errors go to the program that called it.
+    // No log file is needed, because the program that calls pgBackRest gets its errors.
     'log-level-file': 'off',
     ...(host.lockDir !== null && { 'lock-path': host.lockDir }),
   }
@@ -139,7 +139,7 @@ function s3Options({ bucket, region, endpoint, authorities, key, secret }: S3Acc
     'repo1-s3-bucket': bucket,
     'repo1-s3-region': region,
     'repo1-s3-endpoint': host ?? `s3.${region}.amazonaws.com`,
-    // Amazon's certificate does not cover a host name made of a bucket with a dot.
+    // Amazon's certificate does not cover the host name of a bucket whose name has a dot.
     'repo1-s3-uri-style': host === undefined && !bucket.includes('.') ? 'host' : 'path',
     'repo1-s3-key': key,
     'repo1-s3-key-secret': secret,
@@ -156,7 +156,7 @@ function retentionOptions(retention: Retention | null): JsonObject {
   return {}
 }
 
-/** @returns `null`: Matriarch has not written this file */
+/** @returns `null` if Matriarch has not written this file */
 export function readConfigText(text: string): { readonly storage: Storage; readonly dataDir: string } | null {
   if (!text.startsWith(HEADER)) return null
   const [line = ''] = text.slice(HEADER.length).replaceAll(CONTINUATION, '').split('\n', 1)

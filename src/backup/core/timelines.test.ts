@@ -30,8 +30,9 @@ test('failovers continue one history, also past a number that the archive lacks'
   assert.deepEqual(chosen(archive({ 2: failover(1), 4: failover(1) + failover(2) }), [10, NEWEST]), [4, 4])
 })
 
-test('each moment belongs to the history that the cluster had then', () => {
-  // A failover; at 14:00 back to 11:00; a failover; at 18:00 back to 13:00, which the first restore had left behind.
+test('each time belongs to the history that the cluster had then', () => {
+  // The cluster fails over, is restored at 14:00 to 11:00, and fails over again. At 18:00 it is restored to 13:00, which the first restore had
+  // left behind.
   const first = withInService(pitr(1, 11), at(14))
   const second = withInService(failover(1) + pitr(2, 13), at(18))
   const facts = archive({ 2: failover(1), 3: first, 4: first + failover(3), 5: second })
@@ -43,13 +44,13 @@ test('a recovery to the end of an abandoned timeline is no failover', () => {
   assert.deepEqual(chosen(facts, [12, 15, 19]), [1, 2, 3])
 })
 
-test('backups date a restore by hand or by an older release; between them the user chooses', () => {
+test('backups date a restore that was made by hand or by an older release, and the user chooses for a time between them', () => {
   const facts = archive({ 2: pitr(1, 11) }, [backup(1, 9), backup(1, 13), backup(2, 16)])
   assert.deepEqual(chosen(facts, [10, 12, 17, NEWEST]), [1, 1, 2, 2])
   assert.match(String(timelineAt(facts, at(15))), /--timeline 2 for the data after that recovery, or --timeline 1 for/)
 })
 
-test('a restored timeline that the cluster is not on is not followed unasked', () => {
+test('a restored timeline that the cluster is not on is followed only if the user chooses it', () => {
   const facts = archive({ 2: withInService(pitr(1, 11), at(14)) }, [backup(1, 9)], 1)
   assert.equal(timelineAt(facts, at(12)), 1)
   for (const found of chosen(facts, [15, NEWEST])) assert.match(String(found), /^timeline 2 began with a recovery/)

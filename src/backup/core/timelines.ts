@@ -3,10 +3,11 @@ import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../
 import type { Backup } from './repository.ts'
 
 /*
- * After a PITR the archive has two histories, and the same clock time can be in both. PostgreSQL follows the newest, whatever the target.
+ * Chooses the timeline for a recovery to a given time. After a PITR the archive has two histories, and the same time can be in both. By
+ * default PostgreSQL follows the newest, whatever the target is.
  *
- * Invariant: the timeline for a moment is the newest one that has no PITR in its ancestry which came after that moment. A failover
- * only continues a history, so its timeline serves earlier moments too. Where the time of a PITR is unknown, nothing is chosen.
+ * Invariant: the timeline for a time is the newest one whose ancestry has no PITR that was made after that time. A failover only continues a
+ * history, so its timeline serves earlier times too. If the time of a PITR is unknown, no timeline is chosen.
  */
 
 /** The texts of the archive's history files. */
@@ -15,11 +16,14 @@ export type Histories = ReadonlyMap<Timeline, string>
 export interface TimelineFacts {
   readonly histories: Histories
   readonly backups: readonly Backup[]
-  /** That of the cluster's leader; `null`: unknown. */
+  /** The timeline of the cluster's leader, or `null` if it is unknown. */
   readonly live: Timeline | null
 }
 
-/** Newest first. The archive has no history of timeline 1, nor of one that began before archiving did. */
+/**
+ * Returns the newest first. The backups count too, because the archive has no history file for timeline 1 or for a timeline that began before
+ * archiving did.
+ */
 export function knownTimelines({ histories, backups }: TimelineFacts): readonly Timeline[] {
   const all = new Set([...histories.keys(), ...backups.flatMap(({ timeline }) => timeline ?? [])])
   return [...all].sort((one, other) => other - one)
@@ -42,8 +46,8 @@ export function backupsLeadingTo(facts: TimelineFacts, wanted: Timeline): readon
 }
 
 /**
- * @param atMs `Infinity`: as new as possible
- * @returns the timeline to recover along, or why the user has to choose; `null`: the repository names no timeline
+ * @param atMs `Infinity` for the newest state
+ * @returns the timeline to recover along, a text that says why the user has to choose, or `null` if the repository names no timeline
  */
 export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | string | null {
   const known = knownTimelines(facts)
@@ -68,14 +72,14 @@ function hadBegun(facts: TimelineFacts, begun: Timeline, reason: string, atMs: n
   if (!pitr) return 'yes'
   const { forkMs, sinceMs } = pitr
   if ((sinceMs ?? forkMs ?? 0) > atMs) return 'no'
-  // A restore that was rolled back, or a copy that has archived.
+  // The cluster is on an earlier timeline, so either the restore was rolled back or a copy has archived this timeline.
   if (facts.live !== null && facts.live < begun) return 'unknown'
   if (sinceMs !== null || atMs === Number.POSITIVE_INFINITY || hasBackupBy(facts, begun, atMs)) return 'yes'
   const isOlderStillUsed = facts.backups.some(({ timeline, stopMs }) => (timeline ?? begun) < begun && stopMs >= atMs)
   return isOlderStillUsed ? 'no' : 'unknown'
 }
 
-/** On that timeline, or on one that descends from it. */
+/** Whether a backup had ended by `atMs` on that timeline or on one that descends from it. */
 function hasBackupBy(facts: TimelineFacts, wanted: Timeline, atMs: number): boolean {
   return facts.backups.some(
     ({ timeline, stopMs }) =>

@@ -5,7 +5,7 @@ import type { Histories } from './timelines.ts'
 
 /** A file of the WAL archive, as a tool lists it. */
 export interface ArchivedFile {
-  /** Without its folder, and with what the tool appends: a checksum, or the extension of its compression. */
+  /** The name has no folder, and includes what the tool appends, such as a checksum or the extension of its compression. */
   readonly name: string
   readonly bytes: number
   readonly archivedMs: number
@@ -15,14 +15,14 @@ export interface ArchivedFile {
 export interface Run {
   readonly first: number
   readonly last: number
-  /** When the last of them arrived. Nothing in them is newer; all of it may be much older. */
+  /** When the last of the segments was archived. Nothing in them is newer, but all of it may be much older. */
   readonly archivedMs: number
 }
 
 /** What a repository has of a cluster's WAL. */
 export interface WalArchive {
   readonly segmentBytes: number
-  /** For each timeline, in ascending order. */
+  /** The runs of each timeline, in ascending order. */
   readonly runs: ReadonlyMap<Timeline, readonly Run[]>
   readonly histories: Histories
 }
@@ -34,7 +34,7 @@ const SEGMENT_SIZES = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024].map((megabyt
 
 /** Takes a listing file by file and keeps only runs, so that a large archive costs neither memory nor one long pause. */
 export class ArchiveListing {
-  /** Name and time of each. */
+  /** The name and time of each history file. */
   readonly historyFiles: string[] = []
   readonly #segmentBytes: number
   readonly #runs = new Map<Timeline, Run[]>()
@@ -61,7 +61,7 @@ export class ArchiveListing {
   }
 }
 
-/** Sorts runs, and makes one of those that touch or overlap. */
+/** Sorts the runs, and merges those that touch or overlap. */
 export function joined(runs: readonly Run[]): readonly Run[] {
   const all: Run[] = []
   for (const run of runs.toSorted((a, b) => a.first - b.first)) append(all, run)
@@ -80,8 +80,8 @@ function append(runs: Run[], run: Run): void {
 }
 
 /**
- * No tool tells `wal_segment_size`, but a backup names its first position and the segment of it.
- * @returns `null`: no backup does, or they contradict each other
+ * No tool reports `wal_segment_size`, but it follows from a backup's first LSN and the name of that segment.
+ * @returns `null` if no backup records them, or if the backups contradict each other
  */
 export function segmentBytesOf(backups: readonly Backup[]): number | null {
   const starts = backups.flatMap(({ start }) => start ?? [])

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hasTablespaces, oldestToKeep, parseWalGRepository } from './wal-g-repository.ts'
 
-/** Recorded from WAL-G 3.0.7. */
+/** This output was recorded from WAL-G 3.0.7. */
 const LIST = `[{"backup_name":"base_000000010000000000000002","time":"2026-12-24T23:26:24.125087749Z","wal_file_name":"000000010000000000000002","storage_name":"default","start_time":"2026-12-24T23:26:23.327293Z","finish_time":"2026-12-24T23:26:24.116104Z","date_fmt":"%Y-%m-%dT%H:%M:%S.%fZ","hostname":"db1","data_dir":"/data","pg_version":150018,"start_lsn":33554472,"finish_lsn":33554688,"is_permanent":false,"system_identifier":7723015976832724163,"uncompressed_size":23182511,"compressed_size":4332547},
 {"backup_name":"base_000000010000000000000004_D_000000010000000000000002","time":"2026-12-24T23:26:24.829087756Z","wal_file_name":"000000010000000000000004","storage_name":"default","start_time":"2026-12-24T23:26:24.56904Z","finish_time":"2026-12-24T23:26:24.82936Z","date_fmt":"%Y-%m-%dT%H:%M:%S.%fZ","hostname":"db1","data_dir":"/data","pg_version":150018,"start_lsn":67108904,"finish_lsn":67109120,"is_permanent":false,"system_identifier":7723015976832724163,"uncompressed_size":411863,"compressed_size":78427},
 {"backup_name":"base_000000010000000000000006","time":"2026-12-24T23:26:26.745087777Z","wal_file_name":"000000010000000000000006","storage_name":"default","start_time":"2026-12-24T23:26:25.692257Z","finish_time":"2026-12-24T23:26:26.729917Z","date_fmt":"%Y-%m-%dT%H:%M:%S.%fZ","hostname":"db1","data_dir":"/data","pg_version":150018,"start_lsn":100663336,"finish_lsn":100663552,"is_permanent":false,"system_identifier":7723015976832724163,"uncompressed_size":23353386,"compressed_size":4361044}]`
 const DAY_MS = 86_400_000
 
-test('the list of WAL-G is read with all digits, and a delta has the size of all that it needs', () => {
+test("WAL-G's system identifier keeps all its digits, and the size of a delta backup includes its bases", () => {
   const read = parseWalGRepository(LIST, { base_000000010000000000000006: '1797545667 ok' })
   assert.deepEqual(read?.database, { systemIdentifier: '7723015976832724163', version: '15' })
   assert.deepEqual(
@@ -33,7 +33,7 @@ test('backups of an earlier database in the same place are not offered, and not 
 
 test('backups are deleted only when enough good ones and enough days remain', () => {
   const name = (segment: number): string => `base_00000001${String(segment).padStart(16, '0')}`
-  /** One full backup a day, the last one now. */
+  /** The repository has one full backup for each day, and the last one was made just now. */
   const kept = (segments: readonly number[], fullBackups: number, days: number, tests = {}): string | undefined => {
     const entries = segments.map((segment, day) => {
       const at = new Date(day * DAY_MS).toISOString()

@@ -6,19 +6,19 @@ import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { parseTimeline } from '../../cluster/wal/timeline.ts'
 import { BACKUPS_MAX, type Backup, backupStart, parseTest, type Repository } from './repository.ts'
 
-/** `base_` and the first WAL file; a delta backup adds `_D_` and the first WAL file of its base. */
+/** A name is `base_` and the first WAL file. A delta backup adds `_D_` and the first WAL file of its base. */
 const NAME = /^base_([0-9A-F]{8})[0-9A-F]{16}\w{0,60}$/
 const DAY_MS = 86_400_000
 
 export interface WalGRepository extends Repository {
-  /** The place also has backups of an earlier database, which `backups` leaves out. */
+  /** The prefix also has backups of an earlier database, which `backups` leaves out. */
   readonly isShared: boolean
 }
 
 /**
- * Reads `wal-g backup-list --json --detail`. The newest backup says which database the place belongs to.
- * @param tests results of test restores by the name of the backup, as `printTest` writes them
- * @returns `null`: it is something else
+ * Parses `wal-g backup-list --json --detail`. The newest backup decides which database the prefix belongs to.
+ * @param tests the results of restore tests by the name of the backup, as `printTest` writes them
+ * @returns `null` if the text is not such a list
  */
 export function parseWalGRepository(text: string, tests: JsonObject): WalGRepository | null {
   // The identifier has more digits than a number can hold. Some versions print nothing for an empty list.
@@ -76,7 +76,7 @@ function momentMs(value: Json | undefined): number | null {
   return at && epochMs(at)
 }
 
-/** WAL-G names only the size of the changes in a delta backup. With its bases that is the most that a restore can take. */
+/** For a delta backup, WAL-G reports only the size of the changes. The sum with its bases is the most space that a restore can need. */
 function withWholeSizes(backups: readonly Backup[]): readonly Backup[] {
   let bytes = 0
   return backups.map((backup) => {
@@ -85,7 +85,7 @@ function withWholeSizes(backups: readonly Backup[]): readonly Backup[] {
   })
 }
 
-/** @returns the full backup before which backups and WAL may be deleted; `null`: nothing may */
+/** @returns the full backup before which backups and WAL may be deleted, or `null` if nothing may be deleted */
 export function oldestToKeep(
   { backups, isShared }: WalGRepository,
   retention: Retention,
@@ -97,18 +97,21 @@ export function oldestToKeep(
     (one, i) =>
       usable.length - i >= retention.fullBackups &&
       one.stopMs <= nowMs - retention.days * DAY_MS &&
-      // WAL-G deletes by position. After a restore a newer backup can have a lower position than an older one.
+      // WAL-G deletes by LSN, and after a restore a newer backup can have a lower LSN than an older one.
       backups.every((other) => other.stopMs <= one.stopMs || firstSegment(other) > firstSegment(one)),
   )
   return found && found !== backups[0] ? found : null
 }
 
-/** The number of its first WAL file, in a form that sorts. */
+/** Returns the number of the backup's first WAL file, in a form that can be compared as text. */
 function firstSegment({ label }: Backup): string {
   return label.slice('base_'.length + 8, 'base_'.length + 24)
 }
 
-/** Reads the file that WAL-G writes at the end of a backup. @returns `null`: it is something else */
+/**
+ * Parses the sentinel file that WAL-G writes at the end of a backup.
+ * @returns `null` if the text is not such a file
+ */
 export function hasTablespaces(sentinel: string): boolean | null {
   const document = parseJson(sentinel)
   if (!isObject(document)) return null

@@ -37,7 +37,7 @@ function archive(
 }
 
 const ARCHIVING: Present = { timeline: null, isArchiving: true }
-/** The labels of its backups, its last segment, and why it ends. */
+/** Prints each span as the labels of its backups, its last segment, and the reason why it ends. */
 const spans = (wal: WalArchive, backups: readonly Backup[], present = ARCHIVING): readonly string[] =>
   spansOf(wal, backups, present).map(
     (one) =>
@@ -45,7 +45,7 @@ const spans = (wal: WalArchive, backups: readonly Backup[], present = ARCHIVING)
   )
 const failed = (problem: string): Partial<Backup> => ({ test: { atMs: 0, problem } })
 
-test('the window crosses failovers, and a number that was passed over', () => {
+test('the window continues across failovers and across a skipped timeline number', () => {
   const files = { 2: left(1, 10.5), 3: '# passed over\n', 4: left(1, 10.5) + left(2, 20) }
   const wal = archive(
     [
@@ -111,7 +111,7 @@ test('a missing history file is a gap', () => {
   )
 })
 
-test('a backup without its WAL, with errors or with a failed test does not count, nor does one that builds on it', () => {
+test('a backup does not count if it lacks its WAL, has errors, has failed its test, or builds on one that has failed', () => {
   const wal = archive([[1, 3, 20]])
   const incremental = { type: 'incremental' } as const
   const backups = [
@@ -149,7 +149,7 @@ test('WAL that retention has deleted between two backups is no gap', () => {
   assert.deepEqual([intervals, gaps], [[{ fromMs: minute(12) + 1000, untilMs: null, isOpen: true }], []])
 })
 
-test('after a PITR the abandoned timeline serves the moments until then, with its own gaps', () => {
+test('after a PITR the abandoned timeline serves the times before it, with its own gaps', () => {
   const pitr = left(1, 5.5, 'before 2026-12-17 00:05:30+00')
   const ranges = [
     [1, 1, 8],

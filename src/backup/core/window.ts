@@ -1,8 +1,8 @@
 /**
- * The recovery window, from what the repository has.
+ * Computes the recovery window from the contents of the repository.
  *
- * Invariant: a moment is in the window only if a sound backup ended before it, the archive has every segment from the start of that
- * backup to a later commit, and each of those segments is of the timeline that PostgreSQL reads it from.
+ * Invariant: a time is in the window only if a sound backup ended before it, the archive has every segment from the start of that backup to a
+ * later commit, and each of those segments is of the timeline that PostgreSQL reads it from.
  */
 
 import { type Lsn, lsn } from '../../cluster/wal/lsn.ts'
@@ -28,11 +28,11 @@ export interface Span {
    * - `expired`: retention has deleted the WAL between two backups.
    */
   readonly end: 'open' | 'stalled' | 'gap' | 'restore' | 'expired'
-  /** Of a gap. */
+  /** The WAL that is missing after the span. */
   readonly missing: string | null
-  /** Newest first: where to look for its last commit. */
+  /** The segments in which to search for the span's last commit, newest first. */
   readonly lastSegments: readonly string[]
-  /** It has no later commit. */
+  /** The span has no commit after this time. */
   readonly archivedMs: number
 }
 
@@ -40,12 +40,12 @@ type Ending = Pick<Span, 'end' | 'missing'>
 
 /** What is known of the primary. */
 export interface Present {
-  /** `null`: the newest in the archive. */
+  /** If it is `null`, the newest timeline in the archive is used. */
   readonly timeline: Timeline | null
   readonly isArchiving: boolean
 }
 
-/** A bulk load can fill many segments without a commit. */
+/** Several segments are searched, because a bulk load can fill many of them without a commit. */
 const SEARCHED_FOR_COMMIT = 8
 
 /** The WAL that a recovery to one timeline reads. The segment in which a timeline begins is read from that timeline. */
@@ -84,7 +84,7 @@ class Lineage {
     return this.#legs.find((leg) => leg.timeline === timeline)?.first ?? 0
   }
 
-  /** Its first and last segment; `null`: the cluster has left the backup behind, or the tool does not tell. */
+  /** Returns the backup's first and last segment, or `null` if the backup is on an abandoned branch or the tool does not report them. */
   segmentsOf({ timeline, start, stopLsn }: Backup): readonly [number, number] | null {
     const leg = this.#legs.find((one) => one.timeline === timeline)
     if (!leg || !start || stopLsn === null || stopLsn > leg.endLsn) return null
@@ -97,7 +97,7 @@ class Lineage {
     return own ? this.runs.find(({ first, last }) => first <= own[0] && own[1] <= last) : undefined
   }
 
-  /** The first and last of the segments that are missing after a run; `null`: it reaches the end. */
+  /** Returns the first and last of the segments that are missing after a run, or `null` if the run reaches the end. */
   holeAfter(run: Run): readonly [number, number] | null {
     const next = this.runs.find(({ first }) => first > run.last)
     return run.last >= this.#last ? null : [run.last + 1, next ? next.first - 1 : this.#last]
@@ -113,14 +113,17 @@ function within(run: Run, first: number, last: number): readonly Run[] {
   return cut.first <= cut.last ? [cut] : []
 }
 
-/** The newest timeline up to `most` of which the archive has anything. A file that marks a number as passed over is no history. */
+/**
+ * Returns the newest timeline up to `most` of which the archive has anything. A file that only marks a skipped number does not count as a
+ * history.
+ */
 function newestTimeline(archive: WalArchive, most: number | null): Timeline | null {
   const { runs, histories } = archive
   const known = [...runs.keys(), ...histories.keys()].filter((timeline) => most === null || timeline <= most)
   return known.sort((a, b) => b - a).find((one) => runs.has(one) || switchesOf(archive, one).length > 0) ?? null
 }
 
-/** All that can be restored, each moment along the timeline that `timelineAt` chooses for it. Oldest first. */
+/** Returns everything that can be restored, oldest first. Each time is reached along the timeline that `timelineAt` chooses for it. */
 export function spansOf(archive: WalArchive, all: readonly Backup[], present: Present): readonly Span[] {
   const spans: Span[] = []
   let tip = newestTimeline(archive, present.timeline)
@@ -133,7 +136,7 @@ export function spansOf(archive: WalArchive, all: readonly Backup[], present: Pr
     const began: Timeline = switches[back + 1]?.timeline ?? tip
     const lineage = new Lineage(archive, tip, damagedSegments(all))
     const pitr = readPitr(switches[back]?.reason ?? '')
-    // Only a backup dates a restore that was made by hand.
+    // A restore by hand does not record its time, so the first backup after it has to date it.
     const sinceMs = pitr ? (pitr.sinceMs ?? all.find(({ timeline }) => (timeline ?? 0) >= began)?.stopMs) : 0
     if (sinceMs !== undefined)
       spans.unshift(...spansAlong(lineage, all, { first: lineage.firstOf(began), sinceMs, ending }))
@@ -143,7 +146,10 @@ export function spansOf(archive: WalArchive, all: readonly Backup[], present: Pr
   return spans
 }
 
-/** What a recovery along one timeline can reach. Oldest first. @param present the timeline that it is meant to arrive at */
+/**
+ * Returns the spans that a recovery along one timeline can reach, oldest first.
+ * @param present the timeline that the recovery is meant to arrive at
+ */
 export function spansTo(
   archive: WalArchive,
   all: readonly Backup[],
@@ -180,7 +186,7 @@ function spansAlong(
     const searched = Math.min(SEARCHED_FOR_COMMIT, run.last - run.first + 1)
     return [
       {
-        // pgBackRest and the listings tell whole seconds.
+        // The time is rounded up, because pgBackRest and the listings report whole seconds.
         fromMs: Math.floor(Math.max(oldest.stopMs, era.sinceMs) / 1000) * 1000 + 1000,
         backups: own,
         ...(hole ? { end: isExpired ? 'expired' : 'gap', missing: lineage.rangeText(hole) } : era.ending),
@@ -191,18 +197,18 @@ function spansAlong(
   })
 }
 
-/** Whether a backup leads to the end of the archive. Where none does, only a new one protects what is written now. */
+/** Whether a backup leads to the end of the archive. If none does, only a new backup protects what is written now. */
 export function reachesEnd(spans: readonly Span[]): boolean {
   const end = spans.at(-1)?.end
   return end === 'open' || end === 'stalled'
 }
 
-/** The last whole second that can be restored: recovery finds its target only by a later commit. */
+/** Returns the last whole second that can be restored. It is before the commit, because recovery recognises its target only by a later commit. */
 export function lastMoment(commitMs: number): number {
   return Math.floor((commitMs - 1) / 1000) * 1000
 }
 
-/** @param lastCommits of the spans that have an end */
+/** @param lastCommits the time of the last commit of each span that has ended */
 export function recoveryWindow(spans: readonly Span[], lastCommits: ReadonlyMap<Span, number>): RecoveryWindow {
   const intervals: WindowInterval[] = []
   const gaps: WindowGap[] = []
@@ -221,13 +227,14 @@ export function recoveryWindow(spans: readonly Span[], lastCommits: ReadonlyMap<
 export interface ReplayGoal {
   readonly timeline: Timeline
   readonly lsn: Lsn
-  /** The one that has this position. */
+  /** The segment that contains this LSN. */
   readonly segment: string
 }
 
 /**
- * The start of the newest segment. The findings of earlier tests do not count, so that a test can clear them.
- * @param member the one that tests. A copy that overtook it could create a tablespace in a folder that this member is about to use
+ * The goal is the start of the newest segment. The findings of earlier tests are ignored, so that a new test can clear them.
+ * @param member the member that runs the test. The copy must not replay further than this member, or it could create a tablespace in a folder
+ * that the member is about to use
  */
 export function replayGoal(
   archive: WalArchive,

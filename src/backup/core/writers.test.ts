@@ -26,7 +26,7 @@ function verdict(more: Partial<ClaimFacts>, isListed = true): string {
   return claim.kind === 'refused' ? claim.reason : claim.kind
 }
 
-test('a copy gets a repository without backups, writers or WAL of others, and keeps one that lists it', () => {
+test('a copy gets a repository that has no backups, writers or WAL of other clusters, and keeps one that lists it', () => {
   const repository = { backups: [] }
   assert.equal(verdict({ repository }, false), 'needs listing')
   assert.equal(verdict({ repository, use: null }), 'unused')
@@ -55,21 +55,21 @@ test('a takeover needs a writer that has been quiet since the given time, and a 
   assert.match(verdict({ takeOverMs, use: { ...USE, highestTimeline: 4 } }), /its timeline 4 could collide/)
 })
 
-test("a takeover trusts neither the storage's clock nor a timeline that the copy has only meant to pass", () => {
+test("a takeover trusts neither the storage's clock nor a timeline that the copy only intended to skip", () => {
   const takeOverMs = 3 * HOUR
   assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1000 }), /waits until .*04:00:01 UTC/)
   assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1 }), /The takeover waits until/)
   assert.equal(verdict({ takeOverMs, timelines: [1, 5], use: { ...USE, highestTimeline: 4 } }), 'taken over')
 })
 
-test("WAL without a backup is the copy's own only where no guard has held it back", () => {
+test("WAL without a backup counts as the copy's own only if no guard has held its archiving back", () => {
   const repository = { backups: [] }
   const use = { ...USE, lowestTimeline: 4, highestTimeline: 4 }
   assert.match(verdict({ repository, use, isGuarded: true }), /a repository of its own/)
   assert.equal(verdict({ repository, mark: { id: 'ours', forkedAbove: 0 } }), 'unused')
 })
 
-test("an upgrade does not give a refused copy the place that its source's next version needs", () => {
+test('an upgrade does not give a refused copy the prefix that its source needs for the next version', () => {
   const mark = { id: 'ours', forkedAbove: 0, upgradedRefusedMs: 2 * HOUR }
   const upgraded = { mark, repository: { backups: [] }, use: null, isPlaceByVersion: true }
   assert.match(verdict({ ...upgraded, takeOverMs: HOUR }), /refused this cluster before the upgrade/)
@@ -82,7 +82,7 @@ test('a promoted standby cluster takes over by itself, unless its source has arc
   assert.equal(verdict({ mark, promotedMs: 2 * HOUR - 1000 }), 'taken over')
 })
 
-test('a takeover only watches the repository where its last writer was seen to end', () => {
+test('a takeover skips the quiet period, and only watches the repository, if the last writer was seen to end', () => {
   const repository = { backups: [{ label: 'F', stopMs: HOUR } as Backup] }
   const ended = { repository, takeOverMs: 2 * HOUR, nowMs: 2.1 * HOUR, endedWriter: { timeline: 3, backup: 'F' } }
   assert.equal(verdict(ended), 'taken over')

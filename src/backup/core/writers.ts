@@ -1,18 +1,18 @@
 /*
  * A repository has one writer. A copy has the system identifier of its source, so no backup tool can tell the two apart.
  *
- * Invariant: data that began as a copy carry a random ID, and write only to a repository that lists this ID. The leader adds the ID to a
- * repository that is unused, or that it takes over. No ID is ever removed, and data without one are never refused. So a cluster that has
+ * Invariant: a cluster that began as a copy carries a random ID, and writes only to a repository that lists this ID. The leader adds the ID to
+ * a repository that is unused, or that it takes over. No ID is ever removed, and a cluster without one is never refused. So a cluster that has
  * once archived keeps that right through restarts, new members, restores, upgrades and the loss of its DCS.
  */
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { CopyMark } from '../../cluster/wal/timeline.ts'
 import type { Backup, Repository } from './repository.ts'
 
-/** Longer than the `archive_timeout` that `backups --setup` sets. */
+/** This is longer than the `archive_timeout` that `backups --setup` sets. */
 export const QUIET_MS = 90_000
 
-/** What a listing of the WAL archive shows of those who have written to it. */
+/** What a listing of the WAL archive shows about the clusters that have written to it. */
 export interface ArchiveUse {
   readonly lastWriteMs: number
   readonly lowestTimeline: number
@@ -22,36 +22,36 @@ export interface ArchiveUse {
 /** The cluster that wants to write. */
 export interface Claimant {
   readonly mark: CopyMark
-  /** Those that it has been on, oldest first. */
+  /** The timelines that the cluster has been on, oldest first. */
   readonly timelines: readonly number[]
-  /** When the last of them began. */
+  /** When the last of those timelines began. */
   readonly promotedMs: number | null
-  /** Its `archive_command` waits for the claim, so nothing in the archive is its own. */
+  /** The cluster's `archive_command` waits for the claim, so nothing in the archive is its own. */
   readonly isGuarded: boolean
-  /** Its `archive_timeout`, which stands for that of the former writer; 0: none. */
+  /** The cluster's `archive_timeout`, or 0 if it has none. The former writer is assumed to have had the same. */
   readonly archiveTimeoutMs: number
-  /** A cluster whose processes the operator has seen end: the timeline of its last primary, and the label of a backup that it made. */
+  /** Describes a cluster whose processes the operator has seen end, by the timeline of its last primary and the label of one of its backups. */
   readonly endedWriter?: { readonly timeline: number; readonly backup: string }
 }
 
 export interface ClaimFacts extends Claimant {
   readonly repository: Pick<Repository, 'backups'>
-  /** WAL-G has another place after a major upgrade. */
+  /** WAL-G uses another prefix after a major upgrade. */
   readonly isPlaceByVersion: boolean
   /** The IDs that the repository lists, and the bids of other clusters. */
   readonly writers: readonly string[]
-  /** `backup.take_over`: the user says that the former writer has been gone since then. */
+  /** The time in `backup.take_over`, by which the user declares that the former writer is gone. */
   readonly takeOverMs: number | null
   readonly nowMs: number
-  /** `null`: the archive is empty. Missing: it has not been listed, which can take minutes. */
+  /** It is `null` if the archive is empty. It is missing if the archive has not been listed, which can take minutes. */
   readonly use?: ArchiveUse | null
-  /** How long this agent has seen the repository unchanged, by its own clock: that of the storage may be wrong. */
+  /** How long this agent has seen the repository unchanged. It measures with its own clock, because the storage's clock may be wrong. */
   readonly unchangedMs: number
 }
 
 export type Claim =
   | { readonly kind: 'listed' | 'unused' | 'taken over' | 'needs listing' }
-  /** `untilMs`: when the refusal ends, if the repository stays as it is */
+  /** `untilMs` is the time at which the refusal ends, if the repository stays as it is. */
   | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number }
 
 const OWN_PLACE = 'give this cluster a repository of its own'
@@ -65,7 +65,7 @@ export function judgeClaim(facts: ClaimFacts): Claim {
   if (writers.includes(mark.id)) return { kind: 'listed' }
   const hasOwner = writers.length > 0 || repository.backups.length > 0
   if (!hasOwner && use === undefined) return { kind: 'needs listing' }
-  // Where nothing holds archive_command back, the copy's own WAL can be there first.
+  // Without a guard in archive_command, the copy's own WAL can reach the archive before its claim.
   const isOnlyOwnWal = !use || (!isGuarded && use.lowestTimeline > mark.forkedAbove)
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   const isNextPlaceOfSource = facts.isPlaceByVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
@@ -106,7 +106,10 @@ function judgeTakeOver(facts: ClaimFacts): Claim {
   return refused(`${lastWrite}. The takeover waits until ${printUtcSeconds(untilMs)}, when ${awaited}`, untilMs)
 }
 
-/** The backup shows that it wrote here, and the timeline that no other cluster has taken over since: a takeover needs a higher one. */
+/**
+ * The backup proves that the ended cluster wrote to this repository. The timeline proves that no other cluster has taken it over since,
+ * because a takeover needs a higher timeline.
+ */
 function hasLastWriterEnded({ endedWriter, repository, use }: ClaimFacts): boolean {
   if (!endedWriter || endedWriter.timeline !== use?.highestTimeline) return false
   return repository.backups.some(({ label }) => label === endedWriter.backup)

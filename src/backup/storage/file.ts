@@ -7,7 +7,7 @@ import { configText, type HostSettings, readConfigText, type Storage } from '../
 
 export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'>
 
-/** It stands in the DCS, and proves that what another member hands over is what the user has set up. */
+/** The ID is stored in the DCS. It proves that a storage from another member is the one that the user has set up. */
 export function storageId(storage: Storage): string {
   return createHash('sha256').update(JSON.stringify(storage)).digest('hex').slice(0, 32)
 }
@@ -19,12 +19,12 @@ function textOrNull(path: string): Promise<string | null> {
   })
 }
 
-/** @returns `null`: there is no such file of ours, or this user cannot read it */
+/** @returns `null` if the file does not exist, was not written by Matriarch, or cannot be read by this user */
 export async function installedStorage(file: string): Promise<Storage | null> {
   return readConfigText(await readFile(file, 'utf8').catch(() => ''))?.storage ?? null
 }
 
-/** @returns why this member must not write that file; `null`: it may */
+/** @returns the reason why this member must not write the file, or `null` if it may */
 export async function fileObstacle(file: string, dataDir: string): Promise<string | null> {
   const text = await textOrNull(file)
   if (text === null) return null
@@ -34,7 +34,10 @@ export async function fileObstacle(file: string, dataDir: string): Promise<strin
   return isOfAnother ? `${file} belongs to another member on this host, in ${found.dataDir}` : null
 }
 
-/** Only the agent's user can read it. @returns whether it has changed */
+/**
+ * Writes the file so that only the agent's user can read it.
+ * @returns whether the file has changed
+ */
 export async function writeStorage(file: string, storage: Storage, member: MemberSettings): Promise<boolean> {
   const caFile = `${file}.crt`
   const text = configText(storage, { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') })

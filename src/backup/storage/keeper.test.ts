@@ -103,7 +103,7 @@ test("the tool's error is passed on without the secrets, and no file stays", asy
   assert.deepEqual(readdirSync(folder), ['pgbackrest'])
 })
 
-test('what was offered is written only once the DCS names it, with the retention of the DCS', async (t) => {
+test('an offered storage is written only once the DCS names it, and with the retention from the DCS', async (t) => {
   const { keeper, facts, step, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), {})
   assert.deepEqual(await step('offer'), {})
   await keeper.run()
@@ -138,12 +138,12 @@ test('a repository with a later timeline is refused, unless the cluster uses it 
   Object.assign(facts, { timeline: 3 })
   assert.equal(await configured(), undefined)
   assert.deepEqual(await step('check'), { salt: 'salt' })
-  // As after demote-cluster --rejoin.
+  // The cluster has no backup section, as after demote-cluster --rejoin.
   Object.assign(facts, { plan: null })
   assert.match(JSON.stringify(await step('check')), /has abandoned WAL.*it has timeline 4/)
 })
 
-test('secrets are neither taken nor given without authentication and TLS', async (t) => {
+test('secrets are neither accepted nor handed over without authentication and TLS', async (t) => {
   const { keeper, facts, step, configured } = member(t, standIn(`echo '${WITH_STANZA}'`))
   await configured()
   const id = storageId(STORAGE)

@@ -23,9 +23,9 @@ import { fileObstacle, installedStorage, storageId, writeStorage } from './file.
 import { findMarks, leaveMark, removeMark, type Trial, tryRepository } from './trial.ts'
 
 /*
- * Invariant: pgBackRest's file gets only the storage whose hash is `backup.storage_id` in the DCS. So writing that setting is the one
- * moment at which a set-up takes effect, and a refused or killed one has changed no file. The storage itself comes from the file, from
- * the check that `backups --setup` has just made here, or from another member.
+ * Invariant: pgBackRest's file gets only the storage whose hash is `backup.storage_id` in the DCS. So a setup takes effect only when that
+ * setting is written, and a refused or killed setup has changed no file. The storage itself comes from the file, from the check that `backups
+ * --setup` has just made on this member, or from another member.
  */
 
 export interface StorageFacts {
@@ -34,11 +34,11 @@ export interface StorageFacts {
   readonly plan: BackupPlan | null
   readonly source: BackupSource
   readonly systemIdentifier: string | null
-  /** Missing unless this member is the leader. */
+  /** It is set only if this member is the leader. */
   readonly timeline?: Timeline | undefined
   /** The other members, the leader first. */
   readonly peers: readonly { readonly name: string; readonly apiUrl: string }[]
-  /** The REST API has TLS, or is reached only on this host. */
+  /** The REST API has TLS, or can be reached only from this host. */
   readonly isPrivate: boolean
 }
 
@@ -47,16 +47,16 @@ export interface StorageParts {
   readonly log: Log
   readonly facts: () => StorageFacts
   readonly ask: Insight['ask']
-  /** @returns `archive_mode` of the running server; `null`: it does not answer */
+  /** @returns `archive_mode` of the running server, or `null` if the server does not answer */
   readonly archiveMode: (signal: AbortSignal) => Promise<string | null>
-  /** @returns the setting of this member that is in the way of archiving by `file` */
+  /** @returns the setting of this member that prevents archiving with `file` */
   readonly conflict: (file: string, signal: AbortSignal) => Promise<string | null>
 }
 
 const ASK_LIMIT_MS = 10_000
 const EXPOSED = 'secrets are handed over only where restapi has authentication and TLS'
 
-/** Keeps pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
+/** Maintains pgBackRest's configuration file on this member, for a cluster that `matriarchctl backups --setup` has configured. */
 export class StorageKeeper implements BackupStorageApi {
   readonly #parts: StorageParts
   readonly #end = new AbortController()
@@ -64,7 +64,7 @@ export class StorageKeeper implements BackupStorageApi {
   #installedId: string | null = null
   #offered: Storage | null = null
   #failure: string | null = null
-  /** Trials share one file. */
+  /** Trials run one at a time, because they share one file. */
   #trials: Promise<unknown> = Promise.resolve()
 
   constructor(parts: StorageParts) {
@@ -80,7 +80,7 @@ export class StorageKeeper implements BackupStorageApi {
     this.#end.abort()
   }
 
-  /** One attempt to put the file in place. */
+  /** Makes one attempt to put the file in place. */
   async run(): Promise<TaskOutcome> {
     const facts = this.#parts.facts()
     this.#failure = await this.#install(facts).catch(errorText)
@@ -97,7 +97,8 @@ export class StorageKeeper implements BackupStorageApi {
     const own = known.find((one) => one && storageId(one) === plan.storageId)
     const storage = own ?? (await this.#fetch(plan.storageId, facts))
     if (typeof storage === 'string') return storage
-    // The command has not checked this host, and a directory that is not mounted would become a second repository.
+    // A storage from another member is tried first. `backups --setup` has not checked this host, and a directory that is not mounted here
+    // would become a second repository.
     const trial = { storage, file, stanza, source, systemIdentifier }
     const obstacle = own
       ? await fileObstacle(file, source.dataDir)
@@ -119,7 +120,7 @@ export class StorageKeeper implements BackupStorageApi {
       const reply = await withBudget(clock, ASK_LIMIT_MS, signal, (budget) => ask(apiUrl, request, budget))
       const storage = reply.kind === 'answered' ? parseStorage(parseJson(reply.body)) : ''
       if (typeof storage !== 'string' && storageId(storage) === id) return storage
-      // Any other body may hold secrets.
+      // Only the body of a 409 is quoted, because any other body may hold secrets.
       const said = reply.kind === 'silent' ? reply.reason : reply.status === 409 ? reply.body : `status ${reply.status}`
       refusals.push(`${name}: ${inOneLine(said.trim(), 100)}`)
     }
@@ -160,12 +161,13 @@ export class StorageKeeper implements BackupStorageApi {
     if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
     if (!isStanza(stanza))
       return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
-    // A refusal of the repository in use would protect nothing, and would prevent a change of its keys.
+    // The repository in use is not checked for abandoned WAL. A refusal would protect nothing, and would prevent a change of its keys.
     const isInUse = managedFile(plan) !== null && this.#installed && locationOf(this.#installed) === locationOf(storage)
     const file = configFileIn(folder, stanza)
     const trial = { storage, file, stanza, source, systemIdentifier, timeline: isInUse ? undefined : timeline }
     const refusal = await this.#inTurn(() => this.#step(request, trial, signal)).catch(errorText)
-    // The caller has shown that it knows every secret. With the same salt a repeated run keeps the ID, and cancels no backup.
+    // The salt may be returned, because the caller has shown that it knows every secret. With the same salt, a repeated run keeps the ID and
+    // cancels no backup.
     const salt = this.#installed?.salt ?? ''
     return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})
   }

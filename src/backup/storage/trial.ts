@@ -17,22 +17,22 @@ import { pgBackRest } from '../tools/pgbackrest.ts'
 import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS } from '../tools/port.ts'
 import { fileObstacle, storageId, withTrialFile } from './file.ts'
 
-/** A storage as one member would use it. Each function here returns why it cannot; `null`: it can. */
+/** A storage as one member would use it. Each check in this file returns the reason why the member cannot use it, or `null` if it can. */
 export interface Trial {
   readonly storage: Storage
   readonly file: string
   readonly stanza: string
   readonly source: BackupSource
-  /** Of the cluster; `null`: unknown. */
+  /** The system identifier of the cluster, or `null` if it is unknown. */
   readonly systemIdentifier: string | null
-  /** Of this member, if it is the primary and the storage is new to the cluster. The archive is compared with its history. */
+  /** The timeline of this member, if it is the primary and the storage is new to the cluster. The archive is compared with its history. */
   readonly timeline?: Timeline | undefined
 }
 
-/** Results of restore tests are kept in annotations. */
+/** Version 2.41 added annotations, in which the results of restore tests are stored. */
 const OLDEST_MINOR = 41
 
-/** @param stanzaIs `created`: by this call, unless it exists */
+/** @param stanzaIs `created` makes this call create the stanza, unless it exists */
 export async function tryRepository(
   trial: Trial,
   stanzaIs: 'optional' | 'created' | 'required',
@@ -93,7 +93,7 @@ async function whyAbandoned(
 ): Promise<string | null> {
   if (timeline === undefined || !repository.database) return null
   const folder = walFolder(source.dataDir)
-  // With too small a size, segments seem to begin earlier, so that no repository is refused wrongly.
+  // The smallest size is a safe guess. It makes segments seem to begin earlier, so no repository is refused wrongly.
   const segmentBytes = segmentBytesOf(repository.backups) ?? LEAST_SEGMENT_BYTES
   const listing = new ArchiveListing(segmentBytes)
   const listed = await tool.archive.list(repository, (file) => listing.add(file), signal)
@@ -120,13 +120,13 @@ function unreadable(storage: Storage, reason: string): string {
 
 const NOT_SHARED = 'is not the same storage on every member'
 
-/** Named after the member, so that a later run replaces what a killed one has left. */
+/** The marker file is named after the member, so that a later run replaces what a killed run has left. */
 function markOf({ storage, stanza }: Trial, member: string): string {
   const name = createHash('sha256').update(`${stanza}/${member}`).digest('hex').slice(0, 16)
   return join(storage.path, `.matriarch-setup-${name}`)
 }
 
-/** The directory is not created: an empty mount point would become a local repository. */
+/** The directory is not created, because an empty mount point would then become a local repository. */
 export async function leaveMark(trial: Trial, member: string): Promise<string | null> {
   const { storage, source } = trial
   if (storage.s3) return null

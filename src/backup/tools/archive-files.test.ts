@@ -5,7 +5,7 @@ import { parseWalGLine, repoLsReader } from './archive-files.ts'
 
 const SEGMENT = `000000010000000000000002-${'0a'.repeat(20)}.gz`
 
-test("pgBackRest's listing is read wherever its pieces end", () => {
+test("pgBackRest's listing is parsed correctly wherever its chunks end", () => {
   const text = JSON.stringify({
     '.': { type: 'path' },
     '0000000100000000': { type: 'path' },

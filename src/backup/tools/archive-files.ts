@@ -8,7 +8,7 @@ type Places = Pick<Repository, 'walFolders'>
 /** Reads the WAL archive of a repository. Nothing here writes to it. */
 export interface ArchiveFiles {
   list(places: Places, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
-  /** @param dataDir of a member on this host; pgBackRest delivers no segment without one */
+  /** @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment */
   segment(
     places: Places,
     request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
@@ -20,12 +20,12 @@ const FILE_LIMIT_MS = 60_000
 const LIST_LIMIT_MS = 300_000
 const DONE: ToolOutcome = { kind: 'done', output: '' }
 const JSON_ENTRY = /([^"/]{1,100})":\{"type":"file","size":(\d+),"time":(\d+)[,}]/g
-/** Longer than an entry. */
+/** This is longer than any entry, so an entry that spans two chunks is not lost. */
 const CARRIED_MAX = 1000
-/** `obj 4332547 2026-12-24 23:26:24.125087749 +0000 UTC 000000010000000000000002.lz4` */
+/** Matches a line such as `obj 4332547 2026-12-24 23:26:24.125087749 +0000 UTC 000000010000000000000002.lz4`. */
 const WAL_G_LINE = /^obj +(\d+) +(\S+) ([\d:]{8})\S* ([+-]\d\d)(\d\d) \S+ +(\S+)/
 
-/** Reads `pgbackrest repo-ls --output=json`, which is one long line, in pieces that may end anywhere. */
+/** Parses `pgbackrest repo-ls --output=json`, which is one long line, from chunks that may end anywhere. */
 export function repoLsReader(onFile: (file: ArchivedFile) => void): (piece: string) => void {
   let rest = ''
   return (piece) => {
@@ -90,7 +90,7 @@ export function pgBackRestFiles(command: readonly string[], stanza: string): Arc
 }
 
 export function walGFiles(command: readonly string[]): ArchiveFiles {
-  // With more, WAL-G leaves processes behind that fetch the following segments.
+  // With a higher concurrency, WAL-G leaves processes behind that fetch the following segments.
   const env = { WALG_DOWNLOAD_CONCURRENCY: '1' }
   return {
     list: (_places, onFile, signal) =>

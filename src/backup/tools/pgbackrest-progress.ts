@@ -1,9 +1,9 @@
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 
-/** `P01 DETAIL: backup file /data/base/5/1255 (bundle 1/0, 760KB, 3.41%) checksum …` */
+/** Matches a line such as `P01 DETAIL: backup file /data/base/5/1255 (bundle 1/0, 760KB, 3.41%) checksum …`. */
 const FILE_LINE = /DETAIL: .*[ (](\d+(?:\.\d+)?)(B|KB|MB|GB|TB), (\d+(?:\.\d+)?)%\)/
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB']
-/** The share is printed with two decimals: below this it is too coarse to give a total. */
+/** The percentage is printed with two decimals, so below this value it is too coarse to compute a total. */
 const PERCENT_MIN = 0.2
 
 /** Sums up the files in the log of a backup at level `detail`. */

@@ -17,7 +17,7 @@ const skip = withoutPgBackRest(await postgresBinDir())
 const DONE = { kind: 'done', output: '' }
 const LOOPBACK = { extensions: 'subjectAltName=DNS:localhost,IP:127.0.0.1' }
 
-/** A server that archives by the file which `configure` writes. */
+/** Sets up a server that archives with the configuration file that `configure` writes. */
 async function scene(t: TestContext) {
   await leaveRoot()
   const cluster = await newCluster()
@@ -60,7 +60,7 @@ async function scene(t: TestContext) {
   return { cluster, authority, command, configure, source, tool, read, restoresNewest }
 }
 
-test('pgBackRest with S3 and a directory', { skip: skip || withoutS3 }, async (t) => {
+test('pgBackRest works with one repository in S3 and one in a directory', { skip: skip || withoutS3 }, async (t) => {
   const { cluster, authority, command, configure, source, tool, read, restoresNewest } = await scene(t)
   const s3 = await S3Server.start(join(cluster.root, 's3'), authority.signed('s3', LOOPBACK))
   try {
@@ -100,26 +100,29 @@ test('pgBackRest with S3 and a directory', { skip: skip || withoutS3 }, async (t
       assert.equal((await read()).problem === null, pgBackRestVersion() >= 2.58)
     })
 
-    await t.test('a wrong key is named with the answer of S3, and not shown', async () => {
+    await t.test('a wrong key is reported with the answer of S3, and the key is not shown', async () => {
       await configure('db', { ...options, 'repo1-s3-key-secret': 'a-wrong-secret' })
       const { problem } = await read()
       assert.match(problem ?? '', /^repo1: .*403/)
       assert.doesNotMatch(problem ?? '', /a-wrong-secret/)
     })
 
-    await t.test('while S3 is down it is named, and the backup in the directory passes its restore test', async () => {
-      await configure('db', options)
-      await s3.end()
-      const repository = await read(second)
-      assert.match(repository.otherProblem ?? '', /^repo1: .*unable to connect/)
-      await restoresNewest(repository, second)
-    })
+    await t.test(
+      'an S3 repository that is down is reported, and the backup in the directory passes its restore test',
+      async () => {
+        await configure('db', options)
+        await s3.end()
+        const repository = await read(second)
+        assert.match(repository.otherProblem ?? '', /^repo1: .*unable to connect/)
+        await restoresNewest(repository, second)
+      },
+    )
   } finally {
     await s3.end()
   }
 })
 
-test('pgBackRest with a repository host', { skip }, async (t) => {
+test('pgBackRest works with a repository host', { skip }, async (t) => {
   const { cluster, authority, command, configure, source, tool, read, restoresNewest } = await scene(t)
   const [dbPort = 0, repositoryPort = 0] = await freePorts(2)
   const { certfile, keyfile } = authority.signed('localhost', LOOPBACK)
@@ -165,8 +168,11 @@ test('pgBackRest with a repository host', { skip }, async (t) => {
     assert.deepEqual((await read()).backups.at(-1)?.test, { atMs: 1000, problem: null })
   })
 
-  await t.test('the database host makes one itself from 2.55 on, and before that leaves it to the other', async () => {
-    const outcome = await tool.backup('incremental', source, t.signal)
-    assert.deepEqual(outcome, pgBackRestVersion() >= 2.55 ? DONE : { kind: 'elsewhere' })
-  })
+  await t.test(
+    'the database host makes a backup itself from 2.55 on, and before that leaves it to the repository host',
+    async () => {
+      const outcome = await tool.backup('incremental', source, t.signal)
+      assert.deepEqual(outcome, pgBackRestVersion() >= 2.55 ? DONE : { kind: 'elsewhere' })
+    },
+  )
 })

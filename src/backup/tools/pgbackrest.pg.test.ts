@@ -15,7 +15,7 @@ import { pgBackRest } from './pgbackrest.ts'
 
 const skip = withoutPgBackRest(await postgresBinDir())
 
-test('pgBackRest with two repositories', { skip }, async (t) => {
+test('pgBackRest works with two repositories', { skip }, async (t) => {
   await leaveRoot()
   const cluster = await newCluster()
   t.after(() => cluster.remove())
@@ -42,7 +42,7 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
   const plan = parseBackupPlan({ full: 'every 9999 weeks' })
   assert.ok(plan)
 
-  await t.test('a repository that is not configured is named; one that is added gets the stanza', async () => {
+  await t.test('a repository that is not configured is reported, and one that is added gets the stanza', async () => {
     assert.deepEqual(await first.createStanza?.(source, signal), DONE)
     assert.match((await read(second)).problem ?? '', /backup.repository is 2, but pgBackRest has only repo1/)
     await appendFile(file, `repo2-path=${root}/two\nrepo2-bundle=y\n`)
@@ -58,7 +58,7 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
     assert.deepEqual(await first.writers.list(signal), [id])
   })
 
-  await t.test('a backup in only one of them is no problem, and counts for that one alone', async () => {
+  await t.test('a backup in only one repository is no problem, and counts for that repository alone', async () => {
     const amounts: Amount[] = []
     assert.deepEqual(await second.backup('full', source, signal, (amount) => amounts.push(amount)), DONE)
     const { bytes = 0 } = (await read(second)).backups[0] ?? {}
@@ -109,7 +109,7 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
     assert.match(String(await trial()), /^in a test write: ERROR.*Permission denied/s)
   })
 
-  await t.test('a broken repository is named, and the backup in the other one is restored', async (step) => {
+  await t.test('a broken repository is reported, and the backup in the other one is restored', async (step) => {
     await chmod(join(root, 'one'), 0)
     step.after(() => chmod(join(root, 'one'), 0o700))
     assert.match((await read(first)).problem ?? '', /^repo1: .*Permission denied/)
@@ -121,7 +121,7 @@ test('pgBackRest with two repositories', { skip }, async (t) => {
   })
 })
 
-test('a restore that finds the lock taken says nothing about the backup', async (t) => {
+test('a restore that finds the lock taken is refused, and does not count as a fault of the backup', async (t) => {
   const tool = pgBackRest(['sh', '-c', 'echo "ERROR: [050]: unable to acquire lock on file" >&2; exit 50'], 's')
   const outcome = await tool.restore({ into: 'unused', backup: { label: 'b' }, until: { kind: 'newest' } }, t.signal)
   assert.equal(outcome.kind, 'refused')

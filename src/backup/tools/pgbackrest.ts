@@ -23,13 +23,13 @@ import {
 import { pgBackRestWriters } from './writer-files.ts'
 
 /**
- * By default it retries a repository that is down for a minute, as long as we wait for the answer about all of them. With S3,
- * version 2.55 retries for nine times this timeout.
+ * By default, pgBackRest retries a repository that is down for a minute, which is as long as the agent waits for the answer about all
+ * repositories. With S3, version 2.55 retries for nine times this timeout.
  */
 const INFO_TIMEOUT = '--io-timeout=5'
 const DONE: ToolOutcome = { kind: 'done', output: '' }
 
-/** pgBackRest 2.41 or later. Where and how it stores is in its own file, `/etc/pgbackrest.conf`. */
+/** The adapter for pgBackRest 2.41 or later. pgBackRest's own file, such as `/etc/pgbackrest.conf`, says where and how it stores backups. */
 export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
@@ -145,7 +145,7 @@ function setOptions({ label, onlyRepository }: WhichBackup): readonly string[] {
   return [...repoOption(onlyRepository), `--set=${label}`]
 }
 
-/** Newer versions allow one restore at a time on a host. */
+/** Newer versions allow only one restore at a time on a host, and a taken lock is no fault of the backup. */
 function lockAsRefusal(outcome: ToolOutcome): RestoreOutcome {
   return outcome.kind === 'failed' && outcome.reason.includes('[050]') ? { ...outcome, kind: 'refused' } : outcome
 }
@@ -155,7 +155,7 @@ function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readon
   return [`--pg1-path=${dataDir}`, `--pg1-port=${port}`, `--pg1-user=${user}`, ...socket]
 }
 
-/** In the environment, which other users cannot read; never among the arguments. */
+/** The password goes into the environment, because other users can read the arguments of a process. */
 function password({ password }: BackupSource): Readonly<Record<string, string>> {
   return password === null ? {} : { PGPASSWORD: password }
 }

@@ -8,11 +8,11 @@ import type { Histories } from '../core/timelines.ts'
 import type { ArchiveFiles } from './archive-files.ts'
 import type { WriterFiles } from './writer-files.ts'
 
-/** The server that a backup is made of, as the tool reaches it: by its socket, as the user of the agent. */
+/** The server that is backed up. The tool connects through its socket, as the agent's user. */
 export interface BackupSource {
   readonly dataDir: string
   readonly port: string
-  /** `null`: where the tool looks by itself. */
+  /** If it is `null`, the tool uses its default. */
   readonly socketDir: string | null
   readonly user: string
   readonly password: string | null
@@ -22,7 +22,7 @@ export type RepositoryOutcome<Read extends Repository = Repository> =
   | { readonly kind: 'read'; readonly repository: Read }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** How far the WAL of the archive is replayed: a moment, a point, as far as it goes, or only until the backup is whole. */
+/** How far the archive is replayed: to a time, to an LSN or restore point, to its end, or only until the backup is consistent. */
 export type RecoveryEnd =
   | { readonly kind: 'moment'; readonly atMs: number }
   | RecoveryPoint
@@ -34,14 +34,14 @@ export interface RestoreRequest {
   readonly into: string
   readonly backup: WhichBackup
   readonly until: RecoveryEnd
-  /** PostgreSQL's `recovery_target_timeline`. Missing: the latest. */
+  /** PostgreSQL's `recovery_target_timeline`. The default is the latest timeline. */
   readonly timeline?: Timeline | 'current' | undefined
 }
 
-/** `elsewhere`: the repository is on a host of its own, and only that one makes backups. */
+/** `elsewhere` means that the repository has its own host, and that only that host makes backups. */
 export type BackupOutcome = ToolOutcome | { readonly kind: 'elsewhere' }
 
-/** `refused`: the tool cannot restore it safely here. Nothing was written, and the backup may be good. */
+/** `refused` means that the tool cannot safely restore the backup here. Nothing was written, and the backup may be good. */
 export type RestoreOutcome = ToolOutcome | { readonly kind: 'refused'; readonly reason: string }
 
 export interface LeaderFiles {
@@ -49,20 +49,20 @@ export interface LeaderFiles {
   readonly timeline: Timeline
 }
 
-/** What the keeper and the commands ask of a backup tool. */
+/** What the scheduler and the commands need from a backup tool. */
 export interface BackupTool {
   readonly name: BackupToolName
-  /** The name of the cluster in the repository. WAL-G has one cluster in each place, and only messages use the name. */
+  /** The name of the cluster in the repository. WAL-G has one cluster for each prefix, so there the name appears only in messages. */
   readonly stanza: string
-  /** How a person starts it, where advice needs that. */
+  /** The command by which a user runs the tool. Messages that give advice quote it. */
   readonly command?: readonly string[]
   readonly archive: ArchiveFiles
   readonly writers: WriterFiles
-  /** @param major for the backups from before an upgrade, where one repository has several versions */
+  /** @param major selects the backups from before an upgrade, if one repository has several versions */
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
   /**
-   * The history files of the archive, or why they cannot be read.
-   * @param live the timeline of the cluster, where it is known
+   * Returns the history files of the archive, or the reason why they cannot be read.
+   * @param live the timeline of the cluster, if it is known
    */
   histories(repository: Repository, live: Timeline | null, signal: AbortSignal): Promise<Histories | string>
   /**
@@ -70,7 +70,7 @@ export interface BackupTool {
    * only at the promotion, which may have come before the repository. A restore without it begins a timeline that has no ancestors.
    */
   completeHistories?(repository: Repository, leader: LeaderFiles, signal: AbortSignal): Promise<ToolOutcome>
-  /** Missing where the repository needs no preparation. */
+  /** A tool whose repository needs no preparation does not have this method. */
   createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
   backup(
     type: BackupType,
@@ -78,17 +78,20 @@ export interface BackupTool {
     signal: AbortSignal,
     onAmount?: (amount: Amount) => void,
   ): Promise<BackupOutcome>
-  /** Deletes old backups and their WAL. Missing where the tool does that by its own settings. */
+  /** Deletes old backups and their WAL. A tool that does this by its own settings does not have this method. */
   expire?(retention: Retention, nowMs: number, signal: AbortSignal): Promise<ToolOutcome>
-  /** Only the files of the backup, with its tablespaces in their old places: for a host that has no other data of the cluster. */
+  /**
+   * Restores only the files of the backup, with its tablespaces in their old places. It is meant for a host that has no other data of the
+   * cluster.
+   */
   fetch(backup: WhichBackup, into: string, signal: AbortSignal): Promise<ToolOutcome>
-  /** Into an empty or missing directory; the server that is started on it ends recovery by itself and archives nothing. */
+  /** Restores into an empty or missing directory. A server that is started on it ends recovery by itself and archives nothing. */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome>
-  /** Keeps with the backup what came of restoring it. */
+  /** Stores the result of a restore test with the backup. */
   noteTest(backup: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
 }
 
-/** For a question to the repository. */
+/** The time limit for a query of the repository. */
 export const QUESTION_LIMIT_MS = 60_000
-/** For making or restoring a backup. */
+/** The time limit for making or restoring a backup. */
 export const TRANSFER_LIMIT_MS = 7 * 86_400_000

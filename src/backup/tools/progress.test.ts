@@ -12,7 +12,7 @@ import { WalG } from './wal-g.ts'
 
 const SOURCE = { dataDir: '/data', port: '5432', socketDir: null, user: 'postgres', password: null }
 
-test('the log of pgBackRest gives the bytes done, and a total once the share is exact enough', () => {
+test('the log of pgBackRest gives the bytes done, and a total once the percentage is exact enough', () => {
   const seen: Amount[] = []
   const lines = [
     'P00   INFO: execute non-exclusive backup start',

@@ -12,13 +12,13 @@ const REPOSITORY = { backups: [{ timeline: timeline(1) } as Backup], database: n
 /** A stand-in for `wal-g wal-fetch NAME PATH`, which exits with 74 for a file that the archive lacks. */
 const walG = (cases: string): WalG => new WalG(['sh', '-c', `case $1 in ${cases} *) exit 74;; esac`], 'orders')
 
-test('the history files are found also behind a number that was passed over', async (t) => {
+test('history files are also found after a skipped timeline number', async (t) => {
   const found = await walG('*2.history|*4.history) echo $1 > $2;;').histories(REPOSITORY, null, t.signal)
   const expected = [2, 4].map((id) => [id, `0000000${id}.history\n`] as const)
   assert.deepEqual(found, new Map(expected))
 })
 
-test('an archive that fails is not taken for one with a single timeline', async (t) => {
+test('an archive that fails is not mistaken for one with a single timeline', async (t) => {
   const found = await walG('*2.history) echo ERROR: access denied >&2; exit 1;;').histories(REPOSITORY, null, t.signal)
   assert.equal(found, 'ERROR: access denied')
 })

@@ -4,20 +4,23 @@ import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { withSocketFolder } from '../../pg-tools/copy.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 
-/** The copies that may write to a repository (core/writers.ts). Each is a file that the tool takes neither for WAL nor for a backup. */
+/**
+ * The list of the copies that may write to a repository (core/writers.ts). Each entry is a file that the tool mistakes neither for WAL nor for
+ * a backup.
+ */
 export interface WriterFiles {
-  /** Prints their IDs among other text. */
+  /** This command prints the IDs of the writers among other text. */
   readonly listCommand: readonly string[]
-  /** @returns their IDs, or why they cannot be read */
+  /** @returns the IDs of the writers, or the reason why they cannot be read */
   list(signal: AbortSignal): Promise<readonly string[] | string>
-  /** pgBackRest needs its stanza first. */
+  /** With pgBackRest, the stanza must exist first. */
   add(id: string, signal: AbortSignal): Promise<ToolOutcome>
 }
 
 const LIMIT_MS = 60_000
 const NAME = 'matriarch-writer-'
 const IDS = new RegExp(`(?<=${NAME})[-0-9a-f]{36}`, 'g')
-/** The archive has a folder for each major version. A recursive listing would have every WAL segment. */
+/** The archive has a folder for each major version. Each is listed by itself, because a recursive listing would include every WAL segment. */
 const LIST_VERSIONS = `set -e; all=$("$@" repo-ls "$0"); for one in $all; do case $one in [0-9]*-*) "$@" --filter=^${NAME} repo-ls "$0/$one";; esac; done`
 
 function writerFiles(listCommand: readonly string[], add: WriterFiles['add']): WriterFiles {
