@@ -4,12 +4,12 @@ import type { Cluster } from './cluster.ts'
 import type { ConfigDocument } from './member.ts'
 import { giveTo, serverUser } from './server-user.ts'
 
-/** Where the file of a member lies that on a host of its own would be /etc/pgbackrest.conf. */
+/** The path of a member's pgBackRest configuration. On a host of its own it would be /etc/pgbackrest.conf. */
 export function backupFile(folder: string): string {
   return `${folder}.pgbackrest.conf`
 }
 
-/** One repository for all members, which archive into it. To be called before they start. */
+/** Makes all members archive into one repository. Call this before they start. */
 export function shareRepository(cluster: Cluster): void {
   const repository = join(cluster.folder, 'repository')
   mkdirSync(repository)

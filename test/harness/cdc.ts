@@ -51,7 +51,7 @@ export async function slotsReady(cluster: Cluster, slots: readonly string[]): Pr
       const key = JSON.parse((await cluster.store.get(cluster.key(`members/${member.name}`))) ?? '{}')
       const isCurrent = key.role === (member === leader ? 'primary' : 'replica') && key.xlog_location !== undefined
       if (isCurrent && slots.every((slot) => key.logical_slots?.[slot] === 'ready')) return true
-      // A new copy of a failover slot waits for such records, which come every 15 s by themselves.
+      // A new copy of a failover slot waits for a running-transactions record, which PostgreSQL logs only every 15 s.
       if (isNew) await leader.sql('SELECT txid_current(), pg_log_standby_snapshot()')
       await sleep(200)
       throw new Error(JSON.stringify(key.logical_slots))
@@ -59,7 +59,7 @@ export async function slotsReady(cluster: Cluster, slots: readonly string[]): Pr
   return leader
 }
 
-/** @returns the screen of `status`, in one line, once it matches, or with `isSaid` false once it does not */
+/** Waits until the output of `status` matches, or no longer matches if `isSaid` is false. Returns the output as one line. */
 export function statusMatches(cluster: Cluster, pattern: RegExp, isSaid = true): Promise<string> {
   return until(`status ${isSaid ? 'says' : 'no longer says'} ${pattern}`, CDC_LIMIT_MS, async () => {
     const text = (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' ')
@@ -77,8 +77,8 @@ export interface CaptureResult {
 const SLOTS = ['changes', 'copy']
 
 /**
- * Writes to a cluster, and two consumers: pg_recvlogical on a permanent slot, and a subscription of another server. That one
- * has a failover slot where PostgreSQL has them.
+ * Writes to a cluster and runs two consumers: pg_recvlogical on a permanent slot, and a subscription of another server.
+ * The subscription uses a failover slot if PostgreSQL supports them.
  */
 export class Capture {
   readonly #cluster: Cluster
@@ -106,7 +106,7 @@ export class Capture {
     const synchronized = { postgresql: { parameters: { sync_replication_slots: 'on' } } }
     await configure(cluster, { slots, manage_synchronized_standby_slots: true, ...(isNew ? synchronized : {}) })
     await slotsReady(cluster, Object.keys(slots))
-    // Without a key, so that a row that arrives twice is counted.
+    // The table has no key, so that a row that arrives twice is counted.
     await this.#sink('CREATE TABLE ledger (seq bigint, node text)')
     const options = `copy_data = false, ${isNew ? 'failover = true' : 'create_slot = false'}`
     const connection = `${this.#conninfo()} password=${SUPERUSER.password}`
@@ -126,7 +126,7 @@ export class Capture {
     this.#startReceiver()
   }
 
-  /** To the next member in turn, with no wait for slots: the leader has to see to that. */
+  /** Switches over to the next member in turn. It does not wait for the slots, because the leader must do that itself. */
   async switchover(): Promise<void> {
     const { members } = this.#cluster
     const leader = await this.#synchronous()
@@ -136,7 +136,7 @@ export class Capture {
     await this.#written(next)
   }
 
-  /** Kills the primary's agent and server; its lock is deleted instead of waited for. Then starts it again. */
+  /** Kills the primary's agent and server, deletes the leader lock instead of waiting for it, and restarts the member. */
   async failover(): Promise<void> {
     const cluster = this.#cluster
     await slotsReady(cluster, SLOTS)
@@ -148,7 +148,7 @@ export class Capture {
     await this.#written(next)
   }
 
-  /** After a failover with a rewind. The consumers must be on. */
+  /** Waits until the slots are ready after a failover with a rewind. The consumers must be running. */
   async recovered(): Promise<void> {
     await slotsReady(this.#cluster, SLOTS)
   }
@@ -219,7 +219,7 @@ export class Capture {
     return `${where} user=${SUPERUSER.user} dbname=postgres target_session_attrs=read-write`
   }
 
-  /** It reconnects by itself, from the position that it has reached. */
+  /** Starts pg_recvlogical, which reconnects by itself and resumes at the position that it has reached. */
   #startReceiver(): void {
     const program = join(this.#cluster.programs.postgresBin, 'pg_recvlogical')
     const options = ['--start', '--slot=changes', '--file=-', '--status-interval=1', '--fsync-interval=1']

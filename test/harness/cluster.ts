@@ -34,29 +34,29 @@ export interface ClusterOptions {
   readonly layout?: Layout
   /** Default: etcd. */
   readonly store?: StoreKind
-  /** The store will be stopped or frozen. */
+  /** Set this if the test will stop or freeze the DCS. */
   readonly storeOutages?: boolean
   /**
-   * Voters without PostgreSQL beside the members, where these are the store: as many as make three, or more where so many
-   * members will be lost that the others are no majority.
+   * The number of witnesses with the embedded Raft. The default makes three voters in all. A test needs more if it loses
+   * so many members that the rest would be no majority.
    */
   readonly witnesses?: number
-  /** Where the members are the store: they prove by certificates who they are. */
+  /** With the embedded Raft, the certificates by which the members authenticate each other. */
   readonly raftTls?: TlsPaths
   /** Part of the name of the folder below the temporary directory. */
   readonly purpose: string
-  /** Another agent than ours; `{cfg}` stands for its configuration file. */
+  /** The command of an agent other than ours. `{cfg}` stands for its configuration file. */
   readonly agentCommand?: readonly string[]
   readonly agentEnv?: Readonly<Record<string, string>>
   readonly dcs?: ConfigDocument
   readonly parameters?: ConfigDocument
-  /** One etcd server runs on each; default: one, on this machine. */
+  /** One etcd server runs on each of these hosts. By default one runs on this machine. */
   readonly storeHosts?: readonly Host[]
-  /** Where the members are the store: the addresses of their hosts. */
+  /** With the embedded Raft, the addresses of the members' hosts. */
   readonly raftAddresses?: readonly string[]
   /** Where the API server of Kubernetes listens; default: 127.0.0.1. */
   readonly apiAddress?: string
-  /** What is special about the place of a member. */
+  /** Overrides the host, data directory or environment of a member. */
   readonly placeOf?: (name: string, folder: string) => Partial<Pick<MemberPlace, 'host' | 'dataDir' | 'env'>>
   /** Makes members that bring a configuration of their own. */
   readonly memberAt?: (place: MemberPlace) => Member
@@ -73,14 +73,14 @@ export interface MemberRow {
   readonly lag?: number | string
 }
 
-/** A store and some members, all real processes of this machine, below one temporary folder. */
+/** A DCS and some members, all real processes on this machine, below one temporary folder. */
 export class Cluster {
   readonly folder: string
   readonly scope: string
   #store: Store
   readonly programs: Programs
   readonly members: Member[] = []
-  /** Aborts when the cluster is killed: whoever uses it has to end. */
+  /** Aborts when the cluster is killed, so that its clients stop. */
   readonly ended: AbortSignal
   readonly #end = new AbortController()
   readonly #options: ClusterOptions
@@ -102,12 +102,12 @@ export class Cluster {
     this.ended = this.#end.signal
   }
 
-  /** Makes the folder, starts the store and prepares the members; starts none of them. */
+  /** Creates the folder, starts the DCS and prepares the members, but does not start them. */
   static async create(options: ClusterOptions): Promise<Cluster> {
     const user = serverUser()
     const folder = mkdtempSync(join(tmpdir(), `matriarch-${options.purpose}-`))
     const programs = stagePrograms(options.checkout, join(folder, 'program'), user)
-    // The servers' user may make files in it, but not exchange the programs, which root runs too.
+    // The servers' user may create files in the folder, but must not replace the programs, which root runs too.
     if (user) chownSync(folder, 0, user.gid)
     chmodSync(folder, user ? 0o1775 : 0o755)
     const store = await createStore(options, { folder: join(folder, 'store'), user, programs })
@@ -122,7 +122,7 @@ export class Cluster {
     return cluster
   }
 
-  /** Prepares one more member; does not start it. `name` may be that of another one if the folder differs. */
+  /** Prepares one more member without starting it. Two members may share a name if their folders differ. */
   async addMember(name: string, folderName = name): Promise<Member> {
     const [pgPort = 0, apiPort = 0] = await freePorts(2)
     const { scope, timing, dcs, parameters, agentEnv, placeOf } = this.#options
@@ -146,7 +146,7 @@ export class Cluster {
       store: await this.store.sectionFor(folder),
       postgresBin: this.programs.postgresBin,
       ...(dcs ? { dcs } : {}),
-      // Its dynamic shared memory lies in the data directory, not in /dev/shm, where a killed server would leave it.
+      // This keeps dynamic shared memory in the data directory. A killed server would leave it behind in /dev/shm.
       parameters: { dynamic_shared_memory_type: 'mmap', ...parameters },
     })
     const member = this.#options.memberAt?.(place) ?? new Member(place, config)
@@ -158,7 +158,7 @@ export class Cluster {
     return this.#store
   }
 
-  /** The servers of the store, where it is etcd. */
+  /** The servers of the DCS, which must be etcd. */
   get stores(): readonly Etcd[] {
     if (!(this.store instanceof EtcdStore)) throw new Error('the members are the store')
     return this.store.servers
@@ -170,12 +170,12 @@ export class Cluster {
     return found
   }
 
-  /** A key of this cluster in the store. */
+  /** Returns the full path of one of this cluster's keys in the DCS. */
   key(name: string): string {
     return `/service/${this.scope}/${name}`
   }
 
-  /** The member whose REST server says that it is the primary; `null` when none or more than one does. */
+  /** Returns the member whose REST API says that it is the primary, or `null` unless exactly one does. */
   async leader(): Promise<Member | null> {
     const answers = await Promise.all(
       this.members.map(async (member) => (member.isRunning ? await member.rest('GET', '/primary') : null)),
@@ -184,7 +184,7 @@ export class Cluster {
     return leaders.length === 1 ? (leaders[0] ?? null) : null
   }
 
-  /** Who can be written to: a member counts as the primary for its REST server already while it is being promoted. */
+  /** Waits for a primary that takes writes. The REST API alone is not enough: it says "primary" during the promotion. */
   async writable(limitMs: number, options: { readonly otherThan?: Member } = {}): Promise<Member> {
     return until('a primary can be written to', limitMs, async () => {
       const leader = await this.leader()
@@ -205,7 +205,7 @@ export class Cluster {
     return []
   }
 
-  /** One writable primary, and every other running member streams from it. @returns the primary */
+  /** Waits until there is one writable primary and every other running member streams from it. @returns the primary */
   async healthy(limitMs: number): Promise<Member> {
     const running = this.members.filter((member) => member.isRunning)
     return until(`one primary and ${running.length - 1} streaming replicas`, limitMs, async () => {
@@ -220,7 +220,7 @@ export class Cluster {
     })
   }
 
-  /** Ends the store and puts an empty one of that kind in its place, in the configurations of the members too; none runs. */
+  /** Replaces the DCS with an empty one of this kind, also in the members' configuration files. No member may be running. */
   async changeStore(kind: StoreKind): Promise<void> {
     const former = this.#store
     await former.close()
@@ -234,7 +234,7 @@ export class Cluster {
     }
   }
 
-  /** After whatever went wrong: the store and every member run. */
+  /** Thaws or restarts the DCS and every member after a fault. */
   async revive(): Promise<void> {
     this.store.thaw()
     if (!this.store.isRunning) await this.store.start()
@@ -245,7 +245,7 @@ export class Cluster {
   }
 
   /**
-   * Starts the first member, or as many as the store needs, waits until one can be written to, then the others.
+   * Starts as many members as the DCS needs, waits for a writable primary, and then starts the others.
    * @returns how long both took
    */
   async bootstrap(limitMs: number): Promise<{ readonly writableMs: number; readonly streamingMs: number }> {
@@ -269,12 +269,12 @@ export class Cluster {
     return this.members.map((member) => `--- ${member.name}\n${logTail(member.logSince(), lines)}`).join('\n')
   }
 
-  /** Orderly end of everything, replicas first; what does not end in time is killed. The folder stays. */
+  /** Stops everything cleanly, replicas first, and kills what does not stop in time. The folder stays. */
   async stop(limitMs: number): Promise<void> {
     const leader = await this.leader()
     await Promise.all(this.members.filter((member) => member !== leader).map((member) => member.stop(limitMs)))
     if (leader) {
-      // Nobody is left who could take the lock: once its server has ended, nothing is worth waiting for.
+      // No member is left to take the lock, so there is nothing to wait for once the leader's server has stopped.
       const ended = until('the last server ends', limitMs, () => leader.postmasterPid() === null)
       await Promise.race([leader.stop(limitMs), ended.catch(() => undefined)])
     }
@@ -327,7 +327,7 @@ async function createStore(
   if (options.store === 'zookeeper') {
     const jars = zooKeeperJars()
     if (jars === null) throw new Error('ZooKeeper is not there: ./check --only zookeeper says why')
-    // As those of people have it, whose tick is longer.
+    // Real installations have a longer tick, and with it this upper limit for sessions.
     const settings = ['maxSessionTimeout=40000']
     return new ZooKeeperStore(await ZooKeeperServer.create({ jars, folder, settings }, 3))
   }
@@ -350,5 +350,5 @@ async function createStore(
   })
 }
 
-/** Fewer could not lose one. */
+/** A smaller group could not survive the loss of one voter. */
 const VOTERS = 3

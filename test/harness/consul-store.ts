@@ -45,7 +45,7 @@ export class ConsulStore implements Store {
     return this.#first.delete(key)
   }
 
-  /** Ends the session that this key lives on, long before its time. */
+  /** Destroys the session that holds this key, long before it would expire. */
   async endSession(key: string): Promise<void> {
     const [entry] = (await this.#first.call('GET', `/v1/kv/${key.replace(/^\//, '')}`)) as readonly {
       Session: string
@@ -53,7 +53,7 @@ export class ConsulStore implements Store {
     await this.#first.call('PUT', `/v1/session/destroy/${entry?.Session}`)
   }
 
-  /** The client agent beside a member; it is started unless it runs. */
+  /** Returns the Consul client agent beside a member, and starts it unless it runs. */
   async clientOf(member: string): Promise<Consul> {
     const client = this.#clients.get(member) ?? (await this.#first.client(`beside-${member}`))
     this.#clients.set(member, client)
@@ -65,13 +65,13 @@ export class ConsulStore implements Store {
     return { consul: { host: this.servers.map(({ port }) => `127.0.0.1:${port}`).join(',') } }
   }
 
-  /** Its keys end with its session. */
+  /** There is nothing to do, because a member's keys expire with its session. */
   async forget(): Promise<void> {}
 
-  /** No member does. */
+  /** There is nothing to do, because no member leads this DCS. */
   async leadFrom(): Promise<void> {}
 
-  /** Consul counts them by other names. */
+  /** Consul counts requests under other names than the callers expect. */
   async requestsServed(): Promise<null> {
     return null
   }

@@ -11,13 +11,13 @@ export interface ConsulOptions {
   readonly binary: string
   /** An existing folder. */
   readonly folder: string
-  /** By which tests look into a server with access control. */
+  /** The token with which tests read from a server that has ACLs. */
   readonly token?: string
   /** More of its configuration, such as `acl`. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
-/** What `scripts/consul.mjs` has found; `null`: it is not there, and tests that need it say so. */
+/** Returns the binary that `scripts/consul.mjs` has found, or `null` if there is none. Tests that need it report that. */
 export function consulBinary(): string | null {
   const places = [process.env['CONSUL'], '/usr/bin/consul', join(CACHE, 'consul/usr/bin/consul')]
   const found = places.find((place) => place !== undefined && existsSync(place))
@@ -26,7 +26,7 @@ export function consulBinary(): string | null {
 
 interface Ports {
   readonly http: number
-  /** -1: none, since there is no certificate. */
+  /** This is -1, which disables HTTPS, if there is no certificate. */
   readonly https: number
   readonly serf_lan: number
   readonly serf_wan: number
@@ -87,7 +87,7 @@ export class Consul {
     return token === undefined ? {} : { 'x-consul-token': token }
   }
 
-  /** Starts it, or starts it again on the same data; returns when there is a leader, for which most servers have to run. */
+  /** Starts the server, or restarts it on the same data. Returns when there is a leader, which needs a majority of servers. */
   async start(): Promise<void> {
     const { binary, folder, settings } = this.#options
     const data = join(folder, this.name)
@@ -135,12 +135,12 @@ export class Consul {
     this.#program = null
   }
 
-  /** It holds its connections and answers nothing. */
+  /** The server keeps its connections open and answers nothing. */
   freeze(): void {
     this.#program?.signal('SIGSTOP')
   }
 
-  /** Waits until no thread of it works any more: the signal takes effect only when one gets the processor. */
+  /** Waits until every thread has stopped, because SIGSTOP takes effect only when a thread is scheduled. */
   async standsStill(): Promise<void> {
     const pid = this.#program?.pid
     if (pid !== undefined) await until('consul stands still', 5000, () => isStopped(pid))
@@ -150,7 +150,7 @@ export class Consul {
     this.#program?.signal('SIGCONT')
   }
 
-  /** Any request of its API. @throws when it does not answer with 200 */
+  /** Sends any request of the API. @throws unless the server answers with 200 */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
     const answer = await ask(method, `${this.url}${path}`, {
       headers: this.#headers,
@@ -160,7 +160,7 @@ export class Consul {
     return answer.json
   }
 
-  /** @returns the value of a key; `null` when there is none */
+  /** Returns the value of a key, or `null` if there is none. */
   async get(key: string): Promise<string | null> {
     const answer = await ask('GET', `${this.url}/v1/kv/${key.replace(/^\//, '')}?raw&consistent`, {
       headers: this.#headers,

@@ -12,15 +12,15 @@ interface Attempt {
 }
 
 export interface CountingOptions {
-  /** Transactions of all clients together; fewer while they wait. */
+  /** The rate of transactions of all clients together. It drops while clients wait. */
   readonly perSecond?: number
-  /** Each group of clients needs its own. */
+  /** Each group of clients needs a table of its own. */
   readonly table?: string
   /** A transaction that waits for so long counts as an error. */
   readonly limitMs?: number
 }
 
-/** Clients of an application: each commits one row after the other, and counts what it sees of the servers behind its address. */
+/** The clients of an application. Each commits one row after the other, and records errors and latencies. */
 export class CountingClients {
   readonly errors: string[] = []
   readonly acknowledged: Ledger['acknowledged']
@@ -28,9 +28,9 @@ export class CountingClients {
   readonly #ledger: Ledger
   /** When each client began its last committed transaction. */
   readonly #clients = new Map<WritingClient, number>()
-  /** That a client took to commit a row, failed attempts included; since the last call of `newRound`. */
+  /** The longest time that each kind of client took to commit a row since `newRound`, including failed attempts. */
   readonly #longest = new Map<ClientKind, number>()
-  /** Since the last call of `newRound`. */
+  /** The attempts since the last call of `newRound`. */
   #attempts: Attempt[] = []
 
   private constructor(address: ServerAddress, ledger: Ledger) {
@@ -66,7 +66,7 @@ export class CountingClients {
     return kind ? (this.#longest.get(kind) ?? 0) : Math.max(0, ...this.#longest.values())
   }
 
-  /** How long after this moment a client had committed, and until all transactions that were open then had ended. */
+  /** Returns the time from `at` to the first commit, and to the end of the last transaction that was open at `at`. */
   afterwards(at: number): { readonly committed: number; readonly hung: number } {
     const later = this.#attempts.filter(({ endedAt }) => endedAt > at)
     const ends = (some: readonly Attempt[]): readonly number[] => some.map(({ endedAt }) => endedAt - at)
@@ -76,7 +76,7 @@ export class CountingClients {
     }
   }
 
-  /** Until every client has committed something that it began after this call. */
+  /** Waits until every client has committed a transaction that it began after this call. */
   async goOn(limitMs: number): Promise<void> {
     const now = performance.now()
     await until('all clients go on', limitMs, () => Math.min(...this.#clients.values()) > now)

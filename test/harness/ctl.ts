@@ -27,7 +27,7 @@ export function agentCommand(cluster: Cluster, args: readonly string[], options:
   return run(cluster, cluster.programs.agent, args, options)
 }
 
-/** Any program, as the user of the servers. */
+/** Runs any program as the servers' user. */
 export function run(
   cluster: Cluster,
   program: string,

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { command } from './shell.ts'
 
-/** Images are in memory, so that a busy disk of the machine is not an unplanned fault. The owner's pid follows. */
+/** Images are in memory, so that a busy disk of the machine is not an unplanned fault. The owner's PID follows the prefix. */
 const IMAGE_PREFIX = '/dev/shm/matriarch-disk-'
 
 const newImageName = (): string => `${IMAGE_PREFIX}${process.pid}-${process.hrtime.bigint()}`
@@ -25,7 +25,7 @@ export class Disk {
     this.#image = image
   }
 
-  /** @param path an existing directory @throws where this machine has no loop devices or no ext4 */
+  /** @param path an existing directory @throws if this machine has no loop devices or no ext4 */
   static async mount(path: string, sizeMb: number, mountOptions: readonly string[] = []): Promise<Disk> {
     const file = newImageName()
     const image = openSync(file, 'wx', 0o600)
@@ -42,7 +42,7 @@ export class Disk {
     return disk
   }
 
-  /** Writes block in the kernel (process state D); reads go on. Freezes may overlap. @returns what thaws it */
+  /** Blocks writes in the kernel (process state D), while reads go on. Freezes may overlap. @returns a function that thaws it */
   async freeze(): Promise<() => Promise<void>> {
     await this.#whileMounted(async () => {
       if (this.#freezes === 0) await command(['fsfreeze', '--freeze', this.#path])
@@ -55,7 +55,7 @@ export class Disk {
       })
   }
 
-  /** As ext4 does when it finds corruption. `remount` ends it. */
+  /** Makes the file system read-only until `remount`, as ext4 does when it finds corruption. */
   turnReadOnly(): Promise<void> {
     return this.#whileMounted(() => writeFile(`/sys/fs/ext4/${basename(this.#device)}/trigger_fs_error`, 'injected'))
   }
@@ -81,7 +81,7 @@ export class Disk {
         .finally(() => unlinkSync(file))
       await command(['losetup', '--detach', former])
       closeSync(formerImage)
-      // As a boot does after an error. Exit code 1 says that it has replayed the journal or repaired something.
+      // A boot runs the same check after an error. Exit code 1 means that it replayed the journal or repaired something.
       await command(['sh', '-c', 'e2fsck -p "$0" >&2 || [ $? = 1 ]', this.#device])
       await this.#mount()
     })
@@ -102,7 +102,7 @@ export class Disk {
     this.#isMounted = true
   }
 
-  /** One step at a time, and none after the unmount: fsfreeze would then hit the machine's own file system. */
+  /** Runs one step at a time, and none after the unmount, because fsfreeze would then hit the machine's own file system. */
   #whileMounted(step: () => Promise<void>): Promise<void> {
     const done = this.#queue.then(() => (this.#isMounted ? step() : undefined))
     this.#queue = done.catch(() => {})

@@ -25,7 +25,7 @@ export interface DivergenceReport {
   readonly save_error: string | null
 }
 
-/** The newest report of diverged WAL that a member has made since a time of the wall clock. */
+/** Returns the member's newest report of diverged WAL since a wall-clock time. */
 export async function divergenceReport(member: Member, since: number): Promise<DivergenceReport | null> {
   const answer = await member.rest('GET', '/dashboard/member')
   const { dashboard } = (answer?.json ?? {}) as { dashboard?: { diverged_wal?: readonly DivergenceReport[] } }

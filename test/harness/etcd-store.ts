@@ -49,10 +49,10 @@ export class EtcdStore implements Store {
     return { etcd3: places.length === 1 ? { host: places[0] } : { hosts: places } }
   }
 
-  /** Its keys end with its lease. */
+  /** There is nothing to do, because a member's keys expire with its lease. */
   async forget(): Promise<void> {}
 
-  /** No member does. */
+  /** There is nothing to do, because no member leads this DCS. */
   async leadFrom(): Promise<void> {}
 
   requestsServed(): Promise<ReadonlyMap<string, number> | null> {

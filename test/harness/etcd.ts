@@ -11,7 +11,7 @@ export interface EtcdOptions {
   /** An existing folder that belongs to `user`. */
   readonly folder: string
   readonly user: ServerUser | null
-  /** It also offers version 2 of its API. */
+  /** The server also offers version 2 of the API. */
   readonly version2?: boolean
 }
 
@@ -20,7 +20,7 @@ export function etcdWithV2(usual: string): string {
   return process.env['ETCD_WITH_V2'] ?? usual
 }
 
-/** Where one server of a store is, and by which name the others know it. */
+/** The address of one etcd server, and the name by which its peers know it. */
 interface EtcdPlace {
   readonly name: string
   readonly host: Host
@@ -45,7 +45,7 @@ export class Etcd {
     this.logFile = join(options.folder, `${place.name}.log`)
   }
 
-  /** The servers of one store, one on each host. */
+  /** Prepares the servers of one etcd cluster, one on each host. */
   static async create(options: EtcdOptions, hosts: readonly Host[] = [THIS_HOST]): Promise<readonly Etcd[]> {
     const places = await Promise.all(
       hosts.map(async (host, i): Promise<EtcdPlace> => {
@@ -69,7 +69,7 @@ export class Etcd {
     return `http://${this.#place.host.address}:${this.port}`
   }
 
-  /** Starts it, or starts it again on the same data; returns when it answers, for which most servers have to run. */
+  /** Starts the server, or restarts it on the same data. Returns when it is healthy, which needs a majority of servers. */
   async start(): Promise<void> {
     const program = await this.launch()
     await until('etcd answers', 20_000, async () => {
@@ -78,7 +78,7 @@ export class Etcd {
     })
   }
 
-  /** Starts it and waits for nothing. */
+  /** Starts the server without waiting for it. */
   async launch(): Promise<Program> {
     const { binary, folder, user, version2 = false } = this.#options
     const { name, host, peerUrl: peer } = this.#place
@@ -114,7 +114,7 @@ export class Etcd {
     this.#program = null
   }
 
-  /** It holds its connections and answers nothing. */
+  /** The server keeps its connections open and answers nothing. */
   freeze(): void {
     this.#program?.signal('SIGSTOP')
   }
@@ -123,7 +123,7 @@ export class Etcd {
     this.#program?.signal('SIGCONT')
   }
 
-  /** @returns the value of a key; `null` when there is none */
+  /** Returns the value of a key, or `null` if there is none. */
   async get(key: string): Promise<string | null> {
     return (await this.#range(key, null)).get(key) ?? null
   }

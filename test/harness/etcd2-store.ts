@@ -3,7 +3,7 @@ import { EtcdStore } from './etcd-store.ts'
 import { ask } from './http.ts'
 import type { ConfigDocument } from './member.ts'
 
-/** The servers of one etcd, spoken to by version 2 of their API, which has keys of its own. */
+/** An etcd cluster that is accessed through version 2 of the API, which has a separate key space. */
 export class Etcd2Store extends EtcdStore {
   override readonly kind = 'etcd'
 
@@ -21,7 +21,7 @@ export class Etcd2Store extends EtcdStore {
     return { etcd: (await super.sectionFor())['etcd3'] }
   }
 
-  /** etcd counts only those of version 3. */
+  /** etcd counts only the requests of version 3. */
   override async requestsServed(): Promise<null> {
     return null
   }

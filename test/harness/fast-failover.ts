@@ -36,7 +36,10 @@ export function isArmed({ agentPid }: Member): boolean {
   return descriptors.some((fd) => unlessGone(() => readlinkSync(`${open}/${fd}`))?.includes('.lease.peer'))
 }
 
-/** What packaging/after-upgrade and systemd do. Like the script, it leaves an agent running that does not disarm in 15 s. */
+/**
+ * Replaces the agent as packaging/after-upgrade and systemd do.
+ * Like the script, it leaves an agent running that does not disarm within 15 s.
+ */
 export async function replaceAgent(member: Member, restartMs = 1000): Promise<void> {
   member.signalAgent('SIGURG')
   for (let tries = 1; await sleep(1000).then(() => isArmed(member)); tries++) if (tries === 15) return

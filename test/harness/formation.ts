@@ -5,7 +5,7 @@ import type { Member } from './member.ts'
 import { query, type ServerAddress } from './sql.ts'
 import { until } from './wait.ts'
 
-/** The database in which Citus is. */
+/** The database that has the Citus extension. */
 export const DATABASE = 'shop'
 
 /** Whether the PostgreSQL of these tests has Citus beside it. */
@@ -22,7 +22,7 @@ export class Formation {
     this.cluster = cluster
   }
 
-  /** @param groups the names of the members of each. None is started. */
+  /** Prepares the members without starting them. @param groups the member names of each group */
   static async create(
     options: Omit<ClusterOptions, 'members'>,
     groups: readonly (readonly string[])[],
@@ -66,7 +66,7 @@ export class Formation {
     })
   }
 
-  /** It has a primary, and all others stream from it. */
+  /** Waits until the group has a primary and all its other running members stream from it. */
   async healthy(group: number, limitMs: number): Promise<Member> {
     const replicas = (this.groups[group] ?? []).filter(({ isRunning }) => isRunning).length - 1
     return until(`${replicas} replicas of group ${group} stream`, limitMs, async () => {
@@ -83,7 +83,7 @@ export class Formation {
     return { ...(await this.leader(0, limitMs)).server, database: DATABASE }
   }
 
-  /** Waits until the coordinator has the servers of these groups as they are. */
+  /** Waits until `pg_dist_node` on the coordinator lists the current servers and roles of these groups. */
   async knows(groups: readonly number[], limitMs: number): Promise<void> {
     const expected: string[] = []
     for (const group of groups) {

@@ -1,7 +1,7 @@
 import { readdirSync, readlinkSync, statSync } from 'node:fs'
 import { signalAll } from './processes.ts'
 
-/** Everything that runs on a host: what is in its network namespace, whoever started it. */
+/** Lists all processes of a host, which are those in its network namespace, regardless of their parent. */
 export function processesOn(namespace: string): readonly number[] {
   const { ino } = statSync(`/run/netns/${namespace}`)
   return readdirSync('/proc')
@@ -13,12 +13,12 @@ function isIn(pid: string, inode: number): boolean {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`) === `net:[${inode}]`
   } catch {
-    // It has ended.
+    // The process has ended.
     return false
   }
 }
 
-/** More than once: a process may start another one while we look. */
+/** Makes several passes, because a process may start another one during a pass. */
 export function signalHost(namespace: string, signal: NodeJS.Signals): void {
   const reached = new Set<number>()
   for (let pass = 0; pass < 5; pass += 1) {

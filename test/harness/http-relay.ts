@@ -18,13 +18,13 @@ export interface Lie {
   readonly isCutOff?: boolean
 }
 
-/** Between clients and a server that speaks HTTP: passes everything on, unless it is told to answer something else. */
+/** An HTTP proxy that forwards everything, unless the test makes it give a different answer. */
 export class HttpRelay {
   readonly #upstream: Upstream
   readonly #server: Server
-  /** Asked about each request. */
+  /** Is called for each request, and returns the false answer or `null`. */
   lieAbout: (method: string, url: string) => Lie | null = () => null
-  /** Told of each whole request. */
+  /** Is called with each complete request. */
   overhear: ((url: string, body: string) => void) | null = null
 
   private constructor(upstream: Upstream) {

@@ -2,11 +2,11 @@
 export interface Answer {
   readonly status: number
   readonly text: string
-  /** The body as JSON; `null` when it is none. */
+  /** The parsed body, or `null` if it is not JSON. */
   readonly json: unknown
 }
 
-/** @returns `null` when nothing answered in time: refused, reset, too slow */
+/** Returns `null` if the connection is refused or reset, or the answer does not come in time. */
 export async function ask(
   method: string,
   url: string,

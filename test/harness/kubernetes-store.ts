@@ -23,7 +23,7 @@ export class KubernetesStore implements Store {
 
   async start(): Promise<void> {
     await this.api.start()
-    // All programs that are started from here find it so, as those of a person with `kubectl` do.
+    // Every program that is started from here finds the API through this variable, as `kubectl` does.
     process.env['KUBECONFIG'] = await this.api.kubeconfig()
   }
 
@@ -45,7 +45,7 @@ export class KubernetesStore implements Store {
     const part = ['config', 'initialize', 'history'].includes(name) ? 'config' : name
     const isOnLeader = ['status', 'failsafe'].includes(name)
     const annotations = await this.#annotations(`configmaps/${this.#scope}-${isOnLeader ? 'leader' : part}`)
-    // Members look for how long the record has not changed. On one machine the clock says the same.
+    // Members measure how long the record has not changed. On one machine, comparing with the clock gives the same result.
     const lockedUntil = Date.parse(annotations['renewTime'] ?? '') + Number(annotations['ttl']) * 1000
     if (name === 'leader' && !(lockedUntil > Date.now())) return null
     if (part === 'config' || name === 'leader' || name === 'failsafe') return annotations[name] ?? null
@@ -77,12 +77,12 @@ export class KubernetesStore implements Store {
     return { kubernetes: { labels: LABELS, context: 'test' } }
   }
 
-  /** Its pod is deleted: nothing else ends a member's key. */
+  /** Deletes the member's pod, because nothing else removes its key. */
   async forget(config: ConfigDocument): Promise<void> {
     await this.api.deletePod(String(config['name']))
   }
 
-  /** No member does. */
+  /** There is nothing to do, because no member leads this DCS. */
   async leadFrom(): Promise<void> {}
 
   async requestsServed(): Promise<null> {

@@ -10,7 +10,7 @@ import { freePorts } from './ports.ts'
 import { type Program, startProgram } from './processes.ts'
 import { until } from './wait.ts'
 
-/** The path of what `scripts/kubernetes.mjs` has installed; `null`: it is not there, and tests that need it say so. */
+/** Returns the path of a program that `scripts/kubernetes.mjs` has installed, or `null`. Tests that need it report that. */
 export function kubernetesProgram(
   name: 'kube-apiserver' | 'kube-controller-manager' | 'kube-scheduler' | 'kubectl' | 'helm',
 ): string | null {
@@ -20,7 +20,7 @@ export function kubernetesProgram(
 
 export const apiServerBinary = (): string | null => kubernetesProgram('kube-apiserver')
 
-/** What makes the pods of a StatefulSet, the Endpoints of a Service, accounts and their tokens. */
+/** The controller manager creates the pods of a StatefulSet, the Endpoints of a Service, and accounts with their tokens. */
 export const controllersBinary = (): string | null => kubernetesProgram('kube-controller-manager')
 
 export interface KubernetesOptions {
@@ -28,24 +28,24 @@ export interface KubernetesOptions {
   readonly etcd: string
   /** An existing folder. */
   readonly folder: string
-  /** The program with the controllers; default: none run, and pods are what tests make them. */
+  /** The path of the controller manager. By default none runs, and tests create the pod objects themselves. */
   readonly controllers?: string
-  /** Where it listens; default: 127.0.0.1, which nobody finds who asks the API for its servers. */
+  /** The listen address. The default is 127.0.0.1, which the API does not advertise among its servers. */
   readonly address?: string
   /** Addresses for Services; the first is that of the API itself. */
   readonly services?: string
 }
 
 export const NAMESPACE = '/api/v1/namespaces/default'
-/** Whoever knows it may have pods made, and with controllers and nodes these are processes of this machine. */
+/** The token is random, because its holder can create pods, which with controllers and nodes are processes of this machine. */
 const ADMIN = randomBytes(16).toString('hex')
 
-/** As far as a node does not do their work, and nothing needs a cloud. */
+/** The controllers that need no cloud, and whose work the lab's nodes do not do. */
 const CONTROLLERS =
   'deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
   'pvc-protection,replicaset,resourcequota,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset,taint-eviction-controller'
 
-/** A real API server on an etcd of its own; the rest of a control plane where it is asked for. */
+/** A real API server on an etcd of its own, optionally with the controller manager. */
 export class Kubernetes {
   readonly port: number
   readonly #options: KubernetesOptions
@@ -89,7 +89,7 @@ export class Kubernetes {
       'service-account-issuer': 'https://kubernetes.default.svc',
       'service-account-key-file': key,
       'service-account-signing-key-file': key,
-      // The accounts are made by a controller.
+      // Only a controller creates service accounts.
       ...(controllers === undefined ? { 'disable-admission-plugins': 'ServiceAccount' } : {}),
       'authorization-mode': 'RBAC',
       'token-auth-file': tokens,
@@ -100,7 +100,7 @@ export class Kubernetes {
     await until('the API server is ready', 90_000, async () => {
       if (program.exit() !== null) throw new Error('the API server ended at once')
       if (!existsSync(join(certificates, 'apiserver.crt'))) return false
-      // Read anew each time: the server may be writing it.
+      // The certificate is read on each try, because the server may still be writing it.
       this.#agent?.destroy()
       this.#agent = new Agent({ keepAlive: true, ca: await readFile(join(certificates, 'apiserver.crt')) })
       return (await this.ask('GET', '/readyz'))?.status === 200 && (await this.ask('GET', NAMESPACE))?.status === 200
@@ -137,7 +137,7 @@ export class Kubernetes {
     return this.#program !== null && this.#program.exit() === null
   }
 
-  /** The API is gone; what it knows stays. */
+  /** Stops the API server. Its data stay in etcd. */
   async stop(): Promise<void> {
     this.#program?.signal('SIGCONT')
     this.#program?.signal('SIGKILL')
@@ -153,7 +153,7 @@ export class Kubernetes {
     await this.#etcd.stop()
   }
 
-  /** It holds its connections and answers nothing. */
+  /** The server keeps its connections open and answers nothing. */
   freeze(): void {
     this.#program?.signal('SIGSTOP')
   }
@@ -163,8 +163,8 @@ export class Kubernetes {
   }
 
   /**
-   * A file by which clients find it.
-   * @param user `agent`: who may do what a test has given him; or how such a file describes somebody
+   * Writes a kubeconfig file for clients.
+   * @param user `admin`, `agent` (who has the rights that the test grants), or the `user` entry of a kubeconfig
    */
   async kubeconfig(user: string | Readonly<Record<string, unknown>> = 'admin'): Promise<string> {
     const path = join(this.#options.folder, `kubeconfig-${typeof user === 'string' ? user : 'other'}`)
@@ -183,7 +183,7 @@ export class Kubernetes {
       users: [{ name: 'test', user: described }],
       contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
     }
-    // Agents that run as another user read it, where it is good for nothing but their objects.
+    // Agents that run as another user must read the file. That is allowed only without controllers, when no object starts a process.
     await writeFile(path, JSON.stringify(document), { mode: this.#options.controllers === undefined ? 0o644 : 0o600 })
     return path
   }
@@ -200,12 +200,12 @@ export class Kubernetes {
     await this.call('PATCH', `${pods}/${name}/status`, { status: { phase: 'Running', podIP: ip } })
   }
 
-  /** As by `kubectl delete --force`: its processes know nothing of it. */
+  /** Deletes a pod as `kubectl delete --force` does. Its processes do not notice. */
   async deletePod(name: string, namespace = 'default'): Promise<void> {
     await this.call('DELETE', `/api/v1/namespaces/${namespace}/pods/${name}`, { gracePeriodSeconds: 0 })
   }
 
-  /** Any request of its API. @throws when it is not carried out */
+  /** Sends any request of the API. @throws unless it succeeds */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
     const answer = await this.ask(method, path, body)
     if (answer === null || answer.status >= 300) throw new Error(`${method} ${path}: ${answer?.text ?? 'no answer'}`)
@@ -251,7 +251,7 @@ function newKey(): string {
   return privateKey.export({ type: 'pkcs1', format: 'pem' }).toString()
 }
 
-/** Lists of kinds that users have defined are replaced as a whole: nobody knows how to merge them. */
+/** Custom resources do not support a strategic merge patch, so their lists are replaced as a whole. */
 function patchOf(path: string): string {
   return path.startsWith('/apis/acid.zalan.do/') ? 'merge-patch' : 'strategic-merge-patch'
 }

@@ -11,7 +11,7 @@ function rows(text: string, times: Readonly<Record<number, number>> = {}): Ackno
   })
 }
 
-test('the longest gap is the one between two acknowledged rows, on whatever member', () => {
+test('the longest gap lies between two acknowledged rows, whichever members acknowledged them', () => {
   const ledger = rows('a1 a2 b3 b4', { 3: 500, 4: 520 })
   assert.deepEqual(longestGap(ledger, 0), { ms: 480, from: 20, to: 500 })
 })
@@ -25,7 +25,7 @@ test('a gap that ended before the event does not count', () => {
   assert.equal(longestGap(rows('a1 a2 a3', { 2: 400, 3: 410 }), 405).ms, 10)
 })
 
-test('reigns tell who took the writes, and show two primaries at the same time', () => {
+test('reigns lists the members that took the writes, and reveals two primaries at the same time', () => {
   assert.deepEqual(reigns(rows('a1 a2 b3 b4'), 0), ['a', 'b'])
   assert.deepEqual(reigns(rows('a1 b2 a3 b4'), 0), ['a', 'b', 'a', 'b'])
 })
@@ -35,7 +35,7 @@ test('dual writes last from the first row of the new primary to the last of the 
   assert.equal(dualWriteMs(rows('a1 a2 b3'), 'a', 'b', 0), 0)
 })
 
-test('the account tells lost rows from found ones, and counts rows nobody was told of', () => {
+test('the account separates lost rows from found ones, and counts committed rows that were never acknowledged', () => {
   const ledger = rows('a1 a2 a4')
   const account = accountFor(ledger, new Set([1, 4, 5]))
   assert.deepEqual([account.acknowledged, account.found, account.unheard], [3, 2, 1])
@@ -59,7 +59,7 @@ test('asynchronous replication may lose the last rows before the death of the pr
   assert.ok(!lost(1, 2, 3, 4), 'row 1 was older than the window')
 })
 
-test('what the dying primary acknowledged after the event, until its last process was gone, counts as its tail', () => {
+test('rows that a dying primary acknowledged after the event count as its tail', () => {
   const ledger = rows('a1 a2 a3 a4 a5 a6 b7')
   const death = { node: 'a', at: 45, windowMs: 20 }
   const without = (...seqs: readonly number[]): boolean => {

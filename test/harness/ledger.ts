@@ -27,8 +27,8 @@ export function longestGap(rows: readonly Acknowledged[], since: number): Gap {
 }
 
 /**
- * Which member took the writes that were sent after `since`, one after the other. A name that comes twice: it took
- * writes, another did, and it did again; without a switch back in between, two were primary at the same time.
+ * Lists the members that took the writes sent after `since`, in order. If a name appears twice and there was no switch
+ * back in between, two members were primary at the same time.
  */
 export function reigns(rows: readonly Acknowledged[], since: number): readonly string[] {
   const nodes = rows
@@ -56,11 +56,11 @@ export interface Account {
   readonly acknowledged: number
   readonly found: number
   readonly lost: readonly Acknowledged[]
-  /** Committed, although the client never heard of it. */
+  /** The number of rows that were committed but never acknowledged. */
   readonly unheard: number
 }
 
-/** @param present numbers of the rows that the server has, `rows` those it acknowledged */
+/** @param rows the acknowledged rows @param present the numbers of the rows that the server has */
 export function accountFor(rows: readonly Acknowledged[], present: ReadonlySet<number>): Account {
   const lost = rows.filter((row) => !present.has(row.seq))
   const found = rows.length - lost.length
@@ -77,7 +77,7 @@ export function isLostTail(
   death: { readonly node: string; readonly at: number; readonly windowMs: number },
 ): boolean {
   const lost = new Set(account.lost.map((row) => row.seq))
-  // Its processes do not all end at the moment of the event.
+  // Later rows count too, because the primary's processes do not all end at the moment of the event.
   const own = rows.filter((row) => row.node === death.node)
   const tail = own.slice(own.length - lost.size)
   return tail.every((row) => lost.has(row.seq) && row.at >= death.at - death.windowMs)

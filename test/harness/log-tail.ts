@@ -1,6 +1,6 @@
 const TIMESTAMP = /^[\d-]{10} [\d:,.]+ /
 
-/** The end of a log. Of a repeated message only the first and the last line stay: an idle agent repeats one in every cycle. */
+/** Returns the end of a log. Only the first and last line of a repeated message stay, because an idle agent logs it every cycle. */
 export function logTail(log: string, lines: number): string {
   const all = log.trimEnd().split('\n')
   const messages = all.map((line) => line.replace(TIMESTAMP, ''))

@@ -19,7 +19,7 @@ import { type Exit, type Program, processTree, signalAll, startProgram, worksIn 
 import { asUser, type ServerUser } from './server-user.ts'
 import { query, type Row, type ServerAddress } from './sql.ts'
 
-/** Every user of this machine reaches the servers, and a superuser runs programs: each run has passwords of its own. */
+/** Each run has its own passwords, because every user of this machine can reach the servers, and a superuser can run programs. */
 const newPassword = (): string => randomBytes(12).toString('hex')
 export const SUPERUSER = { user: 'postgres', password: newPassword() } as const
 export const REPLICATION = { username: 'replicator', password: newPassword() } as const
@@ -34,7 +34,7 @@ export interface Timing {
 export interface MemberPlace {
   readonly name: string
   readonly scope: string
-  /** The member's own folder; made when it is missing. */
+  /** The member's own folder, which is created if it is missing. */
   readonly folder: string
   /** Default: `data` in the member's folder. */
   readonly dataDir?: string
@@ -55,14 +55,14 @@ interface PostgresqlSection {
   readonly authentication: { readonly superuser: { readonly username: string; readonly password: string } }
 }
 
-/** What `GET /patroni` of a member says, as far as it is looked at here. */
+/** The fields of `GET /patroni` that tests use. */
 export interface MemberReport {
   readonly state?: string
   readonly role?: string
   readonly timeline?: number
   readonly replication_state?: string
   readonly postmaster_start_time?: string
-  /** Of the agent. */
+  /** The version of the agent. */
   readonly patroni?: { readonly version?: string }
 }
 
@@ -77,7 +77,7 @@ export class Member {
   readonly logFile: string
   readonly pgPort: number
   readonly apiPort: number
-  /** What the configuration file says; change it before `start` or before `writeConfig` and a reload. */
+  /** The content of the configuration file. Change it before `start`, or before `writeConfig` and a reload. */
   readonly config: ConfigDocument
   #place: MemberPlace
   #agentCommand: readonly string[]
@@ -102,7 +102,7 @@ export class Member {
     return `http://${this.#place.host.address}:${this.apiPort}`
   }
 
-  /** As the superuser that the configuration names. */
+  /** The address of the server, with the superuser that the configuration names. */
   get server(): ServerAddress {
     const { superuser } = (this.config['postgresql'] as PostgresqlSection).authentication
     return { host: this.#place.host.address, port: this.pgPort, user: superuser.username, password: superuser.password }
@@ -122,7 +122,7 @@ export class Member {
     this.#agentCommand = command
   }
 
-  /** For its agent and its server, from the next start on. */
+  /** Adds variables for the agent and its server, from the next start on. */
   addEnvironment(env: Readonly<Record<string, string>>): void {
     this.#place = { ...this.#place, env: { ...this.#place.env, ...env } }
   }
@@ -153,13 +153,13 @@ export class Member {
     return this.isRunning ? (this.#program?.pid ?? null) : null
   }
 
-  /** How the agent last started ended. */
+  /** Waits for the exit of the agent that was started last. */
   async agentEnd(): Promise<Exit> {
     if (!this.#program) throw new Error(`${this.name}: no agent was started`)
     return this.#program.ended
   }
 
-  /** @returns the pid of the running postmaster; `null` when there is none, or when the file is left over */
+  /** Returns the PID of the running postmaster, or `null` if postmaster.pid is missing or stale. */
   postmasterPid(): number | null {
     try {
       const pid = Number(readFileSync(join(this.dataDir, 'postmaster.pid'), 'utf8').split('\n')[0])
@@ -169,14 +169,14 @@ export class Member {
     }
   }
 
-  /** As when a machine loses power: the agent, the postmaster and all their processes at once. */
+  /** Kills the agent, the postmaster and all their processes at once, like a power loss. */
   async killHost(): Promise<void> {
     this.#signalHost('SIGKILL')
     await this.#program?.ended
     this.#program = null
   }
 
-  /** Nothing on it runs any more: connections are neither refused nor answered. Only `killHost` ends that. */
+  /** Stops all processes of the member, so that connections are neither refused nor answered. Only `killHost` ends that. */
   freezeHost(): void {
     this.#signalHost('SIGSTOP')
   }
@@ -186,7 +186,7 @@ export class Member {
     signalAll([...new Set(roots.flatMap(processTree))], signal)
   }
 
-  /** Only the postmaster; its backends notice and end. */
+  /** Kills only the postmaster. Its backends notice that and exit. */
   killPostmaster(): void {
     const pid = this.postmasterPid()
     if (pid === null) throw new Error(`${this.name}: no postmaster to kill`)
@@ -197,7 +197,7 @@ export class Member {
     this.#program?.signal(signal)
   }
 
-  /** SIGTERM, then whatever is left after the limit is killed. @returns how the agent ended; `null`: it had to be killed */
+  /** Sends SIGTERM, and kills the member after `limitMs`. @returns how the agent ended, or `null` if it had to be killed */
   async stop(limitMs: number): Promise<Exit | null> {
     const program = this.#program
     if (!program) return null
@@ -214,7 +214,7 @@ export class Member {
     return exit
   }
 
-  /** Everything of this member, at once and without ceremony. */
+  /** Kills all processes of this member at once. */
   async destroy(): Promise<void> {
     this.#program?.signal('SIGCONT')
     await this.killHost()
@@ -255,10 +255,10 @@ export class Member {
 
 export interface ConfigOptions {
   readonly timing: Timing
-  /** What it says about the store. */
+  /** The DCS section of the configuration. */
   readonly store: ConfigDocument
   readonly postgresBin: string
-  /** Replaces what `bootstrap.dcs` says. */
+  /** Overrides keys of `bootstrap.dcs`. */
   readonly dcs?: ConfigDocument
   readonly parameters?: ConfigDocument
 }
@@ -267,7 +267,7 @@ function dataDirOf(place: MemberPlace): string {
   return place.dataDir ?? join(place.folder, 'data')
 }
 
-/** A patroni.yml as people have it, small and quick: no fsync, since no machine really loses power here. */
+/** A typical patroni.yml, tuned to be small and quick. fsync is off, because no machine really loses power here. */
 export function memberConfig(place: MemberPlace, options: ConfigOptions): ConfigDocument {
   const { timing, store } = options
   const { address } = place.host
@@ -307,7 +307,7 @@ export function memberConfig(place: MemberPlace, options: ConfigOptions): Config
       },
       parameters: {
         unix_socket_directories: place.folder,
-        // No password is asked there, and everybody may enter the folder.
+        // The socket asks for no password, and every user may enter the folder.
         unix_socket_permissions: '0700',
         fsync: 'off',
         ...options.parameters,

@@ -25,14 +25,14 @@ export async function recycleWal(primary: Member): Promise<void> {
   })
 }
 
-/** The directories that hold what a new copy has replaced. */
+/** Lists the directories with the old data that a reinitialization has replaced. */
 export function oldData({ dataDir }: Member): readonly string[] {
   return readdirSync(dirname(dataDir)).filter(
     (name) => name.startsWith(`${basename(dataDir)}.`) && /\.(replaced|kept)-/.test(name),
   )
 }
 
-/** Waits for the member's `cannot_reach_leader`. */
+/** Waits until the member reports the problem `cannot_reach_leader` with a matching text. */
 export function tells(member: Member, pattern: RegExp): Promise<string> {
   return until(`${member.name} reports ${pattern}`, 2 * LIMIT_MS, async () => {
     const report = (await member.rest('GET', '/patroni'))?.json as

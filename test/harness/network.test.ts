@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { filterScript, Network } from './network.ts'
 import { command } from './shell.ts'
 
-test('a filter drops all packets of one host and some of another, and replaces what was there', () => {
+test('a filter drops all packets of one host and some of another, and replaces the earlier filter', () => {
   const addresses: Readonly<Record<string, string>> = { n2: '10.0.0.2', n3: '10.0.0.3' }
   const script = filterScript(
     [
@@ -17,7 +17,7 @@ test('a filter drops all packets of one host and some of another, and replaces w
   assert.match(script, /^ {4}ip saddr 10\.0\.0\.3 numgen random mod 1000 < 250 drop$/m)
 })
 
-test('hosts come and go, and the hardware addresses that their neighbours remember stay right', async (t) => {
+test('hardware addresses stay the same when hosts come and go, so that ARP caches stay valid', async (t) => {
   const network = await Network.open().catch((error: unknown) => t.skip(`no network of our own: ${String(error)}`))
   if (!network) return
   t.after(() => network.close())

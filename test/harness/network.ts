@@ -3,12 +3,12 @@ import type { Host } from './host.ts'
 import { signalHost } from './host-processes.ts'
 import { command } from './shell.ts'
 
-/** The last part of those that hosts have. */
+/** The last octets of the hosts' addresses. */
 const ADDRESSES = Array.from({ length: 200 }, (_, i) => 11 + i)
 
-/** Packets from one host to another are dropped: all (`share` 1) or by chance. One direction only. */
+/** Drops packets from one host to another, in one direction only. `share` is the probability, and 1 drops all. */
 export interface Drop {
-  /** `null`: from anywhere outside the host, clients included. */
+  /** If this is `null`, packets from anywhere outside the host are dropped, including those of clients. */
   readonly from: string | null
   readonly to: string
   readonly share: number
@@ -22,8 +22,8 @@ export type Slowness =
   | { readonly kind: 'throttle'; readonly kbit: number }
 
 /**
- * Hosts as network namespaces on one bridge. Clients are outside: they reach every host at all times, so that whatever
- * a host does that the others no longer see, they do see.
+ * Hosts as network namespaces on one bridge. Clients are outside and reach every host at all times, so they see what a
+ * host does even when the other hosts cannot.
  */
 export class Network {
   readonly #id: string
@@ -39,8 +39,8 @@ export class Network {
 
   /**
    * A bridge with a network that nothing else on this machine uses.
-   * @param label a capital letter, where one process has several networks
-   * @throws where this machine does not permit it
+   * @param label a capital letter, if one process has several networks
+   * @throws if this machine does not permit it
    */
   static async open(label = ''): Promise<Network> {
     await removeLeftOvers()
@@ -58,7 +58,7 @@ export class Network {
     return network
   }
 
-  /** Of this machine, as the hosts see it. */
+  /** The address of this machine, as the hosts see it. */
   get address(): string {
     return `${this.#subnet}.1`
   }
@@ -68,7 +68,7 @@ export class Network {
     return { range: `${this.#subnet}.224/27`, first: `${this.#subnet}.225` }
   }
 
-  /** This machine answers at one more address. */
+  /** Gives this machine one more address. */
   async addAddress(address: string): Promise<void> {
     await command(['ip', 'address', 'add', `${address}/32`, 'dev', this.#bridge])
   }
@@ -93,7 +93,7 @@ export class Network {
     return host
   }
 
-  /** @param name of a host whose processes have ended */
+  /** @param name a host whose processes have ended */
   async removeHost(name: string): Promise<void> {
     const { namespace } = this.#host(name)
     await command(['ip', 'netns', 'del', `${namespace}`])
@@ -104,7 +104,7 @@ export class Network {
     return `${this.#host(name).namespace}`
   }
 
-  /** @returns what ends it */
+  /** @returns a function that ends the fault */
   async drop(drops: readonly Drop[]): Promise<() => Promise<void>> {
     const key = {}
     this.#drops.set(key, drops)
@@ -115,7 +115,7 @@ export class Network {
     }
   }
 
-  /** No packet leaves or reaches that host, and nobody is told. @returns what ends it */
+  /** Silently drops all packets to and from the host. @returns a function that ends the fault */
   async unplug(name: string): Promise<() => Promise<void>> {
     const link = this.namespaceOf(name)
     await command(['ip', 'link', 'set', link, 'nomaster'])
@@ -128,7 +128,7 @@ export class Network {
     await this.#filter()
   }
 
-  /** @returns what ends it */
+  /** @returns a function that ends the fault */
   async slow(name: string, slowness: Slowness): Promise<() => Promise<void>> {
     const { namespace } = this.#host(name)
     const discipline =
@@ -139,7 +139,7 @@ export class Network {
     return async () => void (await command(['tc', '-n', `${namespace}`, 'qdisc', 'del', 'dev', 'eth0', 'root']))
   }
 
-  /** Ends the network; the processes in it have ended. */
+  /** Removes the network. The processes in it must have ended. */
   async close(): Promise<void> {
     for (const { namespace } of this.#hosts.values()) {
       // A namespace outlives its name while sockets linger in it, and the next network needs the name of its link.
@@ -155,7 +155,7 @@ export class Network {
     return host
   }
 
-  /** One after the other: two faults may begin at the same time. */
+  /** Applies the filters one update at a time, because two faults may begin together. */
   #filter(): Promise<void> {
     const next = this.#filtering.then(async () => {
       const drops = [...this.#drops.values()].flat()
@@ -172,7 +172,7 @@ export class Network {
   }
 }
 
-/** Hosts of a run that was killed, with what still runs on them; their names begin with the number of its process. */
+/** Removes the hosts of a run that was killed, and kills what still runs on them. Their names contain the PID of that run. */
 async function removeLeftOvers(): Promise<void> {
   const names = (await command(['ip', 'netns', 'list'])).split('\n').map((line) => line.split(' ')[0] ?? '')
   for (const name of names) {
@@ -189,7 +189,7 @@ async function removeLeftOvers(): Promise<void> {
   }
 }
 
-/** What a host does with the packets that reach it: nftables replaces the whole table at once. */
+/** Returns the nftables script for the incoming packets of a host. It replaces the whole table atomically. */
 export function filterScript(drops: readonly Drop[], addressOf: (host: string) => string): string {
   const rules = drops.map(({ from, share, port }) => {
     const chance = share >= 1 ? '' : ` numgen random mod 1000 < ${Math.round(share * 1000)}`
@@ -210,8 +210,8 @@ export function filterScript(drops: readonly Drop[], addressOf: (host: string) =
 }
 
 /**
- * The same for an IP address at all times. By itself a bridge takes the lowest one of its ports, and changes it when a host comes or
- * goes: the other hosts then cannot reach this machine until their ARP entries have expired.
+ * Derives a fixed MAC address from an IP address. By default a bridge takes the lowest address of its ports and changes
+ * it when a host comes or goes. The other hosts then cannot reach this machine until their ARP entries expire.
  */
 function hardwareAddress(address: string): string {
   return ['02', '00', ...address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))].join(':')

@@ -8,7 +8,7 @@ import { isOpenToAll } from './programs.ts'
 
 export const CURRENT_PATRONI = '4.1.6'
 
-/** What `scripts/patroni.mjs` has made; `null`: it is not there, and tests that need it say so. */
+/** Returns the folder that `scripts/patroni.mjs` has made, or `null` if there is none. Tests that need it report that. */
 export function patroniFolder(version = CURRENT_PATRONI): string | null {
   const given = version === CURRENT_PATRONI ? process.env['PATRONI'] : undefined
   const found = [given, join(CACHE, `patroni-${version}`)].find(
@@ -19,14 +19,14 @@ export function patroniFolder(version = CURRENT_PATRONI): string | null {
 
 export type Kind = 'matriarch' | 'patroni'
 
-/** Patroni as people have it: members of a cluster can be run by it instead of by our agent. */
+/** An unmodified Patroni, which can run members of a cluster instead of our agent. */
 export class Patroni {
   readonly #cluster: Cluster
   readonly #python: string
   readonly #folder: string
   readonly #kinds = new Map<Member, Kind>()
 
-  /** @throws when it is not there */
+  /** @throws when this version of Patroni is not installed */
   constructor(cluster: Cluster, version = CURRENT_PATRONI) {
     const folder = patroniFolder(version)
     if (folder === null) throw new Error('Patroni is not there: ./check --only patroni says why')
@@ -36,14 +36,14 @@ export class Patroni {
     this.#python = join(this.#folder, 'bin/python3')
   }
 
-  /** Who runs a member, from the next start of its agent on. */
+  /** Chooses which agent runs a member, from its next start on. */
   assign(member: Member, kind: Kind): void {
     const { agent } = this.#cluster.programs
     member.useAgent(kind === 'patroni' ? [...this.command('patroni'), '{cfg}'] : [agent, '{cfg}'])
     this.#kinds.set(member, kind)
   }
 
-  /** How to start one of its programs. */
+  /** Returns the command that starts one of Patroni's programs. */
   command(name: string): readonly string[] {
     return [this.#python, join(this.#folder, 'bin', name)]
   }

@@ -12,16 +12,16 @@ import { until } from './wait.ts'
 const LIMIT_MS = 20_000
 
 export interface PoolerOptions {
-  /** Where members that are Patronis say that they stop. */
+  /** The address at which members that run Patroni announce that they stop. */
   readonly listen?: string
   readonly holdLimitSeconds?: number
   /** The cluster in the other site. */
   readonly partner?: Cluster
-  /** Databases that lead to replicas: name for clients to name on the server. */
+  /** The databases that are routed to replicas. Each maps the name for clients to the name on the server. */
   readonly readers?: Readonly<Record<string, string>>
 }
 
-/** A PgBouncer before a cluster, and the router that leads its clients. */
+/** A PgBouncer in front of a cluster, and the router that directs it. */
 export class Pooler {
   readonly folder: string
   readonly #cluster: Cluster
@@ -78,7 +78,7 @@ export class Pooler {
     })
   }
 
-  /** What all its routers have written. */
+  /** Returns the log of all runs of the router. */
   routerLog(): string {
     return readFileSync(join(this.folder, 'router.log'), 'utf8')
   }
@@ -90,7 +90,7 @@ export class Pooler {
     await this.#pooler?.ended
   }
 
-  /** @param secret as the server keeps it: PgBouncer needs 4 ms of processor time at each login for a password in plain text */
+  /** @param secret the password hash of the server. A plain password would cost PgBouncer 4 ms of CPU time per login. */
   #write({ holdLimitSeconds, readers, partner, ...router }: PoolerOptions, secret: string): void {
     const { folder } = this
     const include = join(folder, 'databases.ini')

@@ -21,7 +21,7 @@ const asked = (): number[] => {
   return stdout.split(' ').map(Number)
 }
 
-test('ports belong to a process as long as it lives, whether anybody listens on them or not', async (t) => {
+test('ports belong to a process as long as it lives, even if nothing listens on them', async (t) => {
   const holder = spawn(process.execPath, program('setInterval(() => {}, 1000)'), { env: environment })
   t.after(() => holder.kill('SIGKILL'))
   const [first] = (await once(holder.stdout, 'data')).map(String)
@@ -33,7 +33,7 @@ test('ports belong to a process as long as it lives, whether anybody listens on 
   assert.deepEqual(asked(), [19000, 19001], 'and who is killed holds none')
 })
 
-test('of two processes that find the claim of a killed one, the slower does not remove that of the faster', () => {
+test('if two processes find the claim of a killed one, the slower does not remove the new claim of the faster', () => {
   const claim = join(folder, 'matriarch-ports-19000')
   writeFileSync(claim, String(spawnSync('true').pid))
   const overtaken = `import { writeFileSync } from 'node:fs'

@@ -2,21 +2,21 @@ import { closeSync, constants, mkdirSync, openSync, readFileSync, rmdirSync, rmS
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 
-/** Below the range from which Linux takes the local ports of outgoing connections. */
+/** This lies below the range from which Linux takes the local ports of outgoing connections. */
 const DEFAULT_RANGE = '20000-32000'
 
 /**
- * So many ports belong to one process as long as it lives: a member that is down does not listen, and another test that runs
- * at the same time would take its port.
+ * A process owns a block of this many ports as long as it lives. A member that is down does not listen, so a concurrent
+ * test could otherwise take its port.
  */
 const BLOCK = 100
 
 const range = process.env['MATRIARCH_PORTS'] ?? DEFAULT_RANGE
 const [low = 0, high = 0] = range.split('-').map(Number)
-/** Of the block that was claimed last. */
+/** The unused ports of the block that was claimed last. */
 let left: number[] = []
 
-/** Where everybody on this machine looks: suites have temporary folders of their own. */
+/** All processes of this machine must share this folder, and suites have temporary folders of their own. */
 const CLAIMS = process.env['MATRIARCH_PORT_CLAIMS'] ?? '/tmp'
 
 /** Ports of 127.0.0.1 on which nothing listens, each given out once. `MATRIARCH_PORTS=21000-21999` says where to look. */
@@ -50,7 +50,7 @@ function claimed(claim: string): boolean {
   }
 }
 
-/** Under a lock, and after a second look: another process may have replaced it with its own claim since the first. */
+/** Checks again under a lock, because another process may have replaced the stale claim with its own. */
 function removeForsaken(claim: string): void {
   const lock = `${claim}.lock`
   mkdirSync(lock)
@@ -64,7 +64,7 @@ function removeForsaken(claim: string): void {
 function isForsaken(claim: string): boolean {
   let file: number | null = null
   try {
-    // Anybody may have put something there, a pipe too.
+    // Any user may have put something at this path, even a named pipe.
     file = openSync(claim, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
     process.kill(Number(readFileSync(file, 'utf8')), 0)
     return false

@@ -10,13 +10,13 @@ export interface ProgramOptions {
   readonly cwd: string
   readonly user: ServerUser | null
   readonly env?: Readonly<Record<string, string>>
-  /** It gets `env` and nothing of our own environment. */
+  /** The program gets only `env`, and nothing of our own environment. */
   readonly bareEnv?: boolean
   /** The network namespace to run in; needs root. */
   readonly namespace?: string | null
-  /** Only with `namespace`. */
+  /** This applies only together with `namespace`. */
   readonly volume?: Host['volume']
-  /** It may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
+  /** The program may change the addresses of that namespace, as with `AmbientCapabilities=CAP_NET_ADMIN`. */
   readonly isNetAdmin?: boolean
 }
 
@@ -28,10 +28,10 @@ export interface Exit {
 /** A program that was started, in a session of its own so that Ctrl-C in the terminal reaches only us. */
 export interface Program {
   readonly pid: number
-  /** `null` while it runs. */
+  /** Returns `null` while the program runs. */
   readonly exit: () => Exit | null
   readonly ended: Promise<Exit>
-  /** Does nothing when it has ended. */
+  /** Does nothing if the program has ended. */
   readonly signal: (signal: NodeJS.Signals) => void
 }
 
@@ -81,8 +81,8 @@ function withVolume({ volume }: ProgramOptions): readonly string[] {
 }
 
 /**
- * Only root may enter a namespace, so the user is changed afterwards, and what is meant for the program (a library to
- * preload) set last. Each of these commands replaces itself: the pid stays.
+ * Only root may enter a namespace, so the user is changed afterwards. The program's environment, such as a library to
+ * preload, is set last. Each of these commands execs the next one, so the PID stays the same.
  */
 function enter(namespace: string, { user, env = {}, isNetAdmin }: ProgramOptions): readonly string[] {
   const become = user ? ['-S', String(user.uid), '-G', String(user.gid)] : []
@@ -128,7 +128,7 @@ export function isStopped(pid: number): boolean {
   return threads.every((id) => statFields(`/proc/${pid}/task/${id}/stat`)[0] === 'T')
 }
 
-/** Of a process or a thread, from its state on: the name before it may itself hold blanks and parentheses. */
+/** Returns the fields of a stat file from the state on. The name before it may contain spaces and parentheses. */
 function statFields(file: string): readonly string[] {
   const stat = readFileSync(file, 'utf8')
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
@@ -154,7 +154,7 @@ export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void
   }
 }
 
-/** Whether this process works in that directory: a number alone may meanwhile belong to somebody else. */
+/** Whether the process has this working directory. A PID alone may have been reused. */
 export function worksIn(pid: number, directory: string): boolean {
   return workingDirectory(pid) === directory
 }
@@ -195,5 +195,5 @@ export function resourceUse(pid: number): ResourceUse {
   }
 }
 
-/** The unit of processor time in /proc: 100 a second on every Linux that people run. */
+/** The unit of CPU time in /proc, which is 100 ticks a second on all common Linux systems. */
 const TICK_MS = 10

@@ -13,8 +13,8 @@ export interface Programs {
 }
 
 /**
- * Copies what was built into the run's own folder: a checkout below /root is closed to the servers' user, and a build
- * while servers run may not change their programs.
+ * Copies the build into the run's own folder. The servers' user cannot read a checkout below /root, and a new build
+ * must not change the programs of running servers.
  * @throws when something is missing, with what to do
  */
 export function stagePrograms(checkout: string, folder: string, user: ServerUser | null): Programs {

@@ -22,26 +22,26 @@ export interface RaftGroupOptions {
   /** An existing folder that belongs to `user`. */
   readonly folder: string
   readonly user: ServerUser | null
-  /** The agent, which also is the voter without PostgreSQL, and its environment. */
+  /** The agent program, which also runs the witnesses. */
   readonly program: string
   readonly env: Readonly<Record<string, string>>
-  /** Members that the group begins with. */
+  /** The number of members that the group begins with. */
   readonly members: number
-  /** Voters without PostgreSQL that it has besides. */
+  /** The number of additional voters without PostgreSQL. */
   readonly witnesses: number
-  /** Messages go by wires of ours, so that `stop` and `freeze` are possible. */
+  /** Routes all messages through relays, so that `stop` and `freeze` are possible. */
   readonly interruptible: boolean
-  /** Certificates with which all of them, and clients, know each other; without them by the password alone. */
+  /** The certificates by which voters and clients authenticate each other. Without them, only the password is used. */
   readonly tls: TlsPaths | null
-  /** Of the voters' hosts, ascending; default: all on 127.0.0.1. */
+  /** The addresses of the voters' hosts, in ascending order. By default all are on 127.0.0.1. */
   readonly addresses?: readonly string[]
 }
 
-/** The place of one voter. */
+/** The ports of one voter. */
 interface Seat {
-  /** Where the others find it. */
+  /** The port that the others connect to. */
   readonly port: number
-  /** Where it listens. */
+  /** The port that the voter listens on. */
   readonly bindPort: number
 }
 
@@ -62,14 +62,14 @@ export class RaftGroup implements Store {
   readonly #data: string
   readonly #witnesses: Program[] = []
   readonly #sections = new Map<string, ConfigDocument>()
-  /** Seats in use; witnesses sit first. */
+  /** The number of seats in use. The witnesses take the first ones. */
   #taken: number
   #client: Promise<RaftClient> | null = null
   #isRunning = false
 
   private constructor(options: RaftGroupOptions) {
     this.#options = options
-    // In memory if possible: no machine really loses power here, and a busy disk takes many seconds to sync.
+    // The data are in memory if possible: no machine really loses power here, and a busy disk takes many seconds to sync.
     this.#data = mkdtempSync(join(existsSync(MEMORY) ? MEMORY : options.folder, 'matriarch-raft-'))
     giveTo(options.user, this.#data)
     this.#taken = options.witnesses
@@ -78,7 +78,7 @@ export class RaftGroup implements Store {
   static async create(options: RaftGroupOptions): Promise<RaftGroup> {
     const group = new RaftGroup(options)
     for (let i = 0; i < options.members + options.witnesses; i += 1) await group.#addSeat()
-    // The one with the lowest address founds the group: it has to be among those who come first.
+    // The voter with the lowest address founds the group, so it must be among the first to start.
     group.#seats.sort((a, b) => a.port - b.port)
     return group
   }
@@ -145,7 +145,7 @@ export class RaftGroup implements Store {
     return this.#change('transfer', addressIn(config), (seat) => seat?.leader === true)
   }
 
-  /** Asks until it is so: while one change is under way, or nobody leads, another one is refused. */
+  /** Repeats the request until it has taken effect. It is refused during another change, or while the group has no leader. */
   async #change(
     what: 'remove' | 'transfer',
     address: string,
@@ -229,7 +229,7 @@ export class RaftGroup implements Store {
   }
 }
 
-/** Under which the others know the member with this configuration. */
+/** Returns the Raft address of the member with this configuration. */
 function addressIn(config: ConfigDocument): string {
   return String((config['raft'] as ConfigDocument)['self_addr'])
 }

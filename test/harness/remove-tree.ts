@@ -5,8 +5,8 @@ import { sleep } from './wait.ts'
 const ATTEMPTS = 20
 
 /**
- * Removes a folder in which other users may still be at work. By `rm`, which opens each folder by its handle: one that is
- * exchanged for a link while root is on its way through does not lead it elsewhere.
+ * Removes a folder in which other users may still be at work. It uses `rm`, which opens each folder by its descriptor,
+ * so a folder that is replaced by a symlink meanwhile cannot lead root elsewhere.
  */
 export async function removeTree(path: string): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {

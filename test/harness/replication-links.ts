@@ -10,10 +10,10 @@ const STANDBY_NAME = /\0application_name\0([^\0]*)\0/
 
 /** Relays in front of the members' servers that disturb the WAL stream to chosen standbys. Clients, REST and the DCS are not affected. */
 export class ReplicationLinks {
-  /** By the name of the standby. */
+  /** The faults, by the name of the standby. */
   readonly faults = new Map<string, LinkFault>()
 
-  /** Before the members start. The relays end with the cluster. */
+  /** Call this before the members start. The relays end with the cluster. */
   async install(cluster: Cluster): Promise<void> {
     for (const member of cluster.members) {
       const relay = createServer({ noDelay: true }, (client) => this.#serve(client, member))

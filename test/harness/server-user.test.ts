@@ -10,7 +10,7 @@ import { asUser, giveTo } from './server-user.ts'
 
 const USER = { name: 'nobody', uid: 65534, gid: 65534 }
 
-/** A folder of his, and a file of root's to which he has put a link there. */
+/** Makes a folder of the servers' user, with a symlink in it to a file of root. */
 function folderWithLink(t: TestContext): { readonly link: string; readonly precious: string; readonly folder: string } {
   const root = mkdtempSync(join(tmpdir(), 'mt-lab-'))
   t.after(() => removeTree(root))
@@ -24,7 +24,9 @@ function folderWithLink(t: TestContext): { readonly link: string; readonly preci
   return { link, precious, folder }
 }
 
-test("a link in the servers' user's folder gives him none of root's files", { skip: needsRoot }, async (t) => {
+test("a symlink in a folder of the servers' user gives that user no access to root's files", {
+  skip: needsRoot,
+}, async (t) => {
   const { link, precious, folder } = folderWithLink(t)
   await assert.rejects(startProgram(['true'], { logFile: link, cwd: folder, user: USER }), { code: 'EACCES' })
   assert.throws(() => giveTo(USER, link), { code: 'ELOOP' })
@@ -37,7 +39,7 @@ test("a link in the servers' user's folder gives him none of root's files", { sk
   assert.equal(statSync(link).uid, USER.uid)
 })
 
-test('what is removed takes nothing with it that a link leads to', { skip: needsRoot }, async (t) => {
+test('removeTree does not remove the target of a symlink', { skip: needsRoot }, async (t) => {
   const { precious, folder } = folderWithLink(t)
   await removeTree(folder)
   assert.equal(readFileSync(precious, 'utf8'), 'precious')

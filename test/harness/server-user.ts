@@ -8,9 +8,9 @@ export interface ServerUser {
 }
 
 /**
- * Whom servers run as: PostgreSQL refuses to be root.
- * @returns `null` where we are an ordinary user already
- * @throws when we are root and the user (`MATRIARCH_SERVER_USER`, else `postgres`) does not exist
+ * Returns the user that servers run as, because PostgreSQL refuses to run as root.
+ * @returns `null` if this process is not root
+ * @throws when this process is root and the user (`MATRIARCH_SERVER_USER`, else `postgres`) does not exist
  */
 export function serverUser(): ServerUser | null {
   if (process.getuid?.() !== 0) return null
@@ -29,8 +29,8 @@ function idOf(name: string, flag: '-u' | '-g'): number {
 }
 
 /**
- * Does something with files as the servers' user. In his folders he may have put links to files that only root may change:
- * what he may not do himself, nobody does for him.
+ * Runs file operations as the servers' user. That user's folders may contain symlinks to files that only root may
+ * change, and root must not follow them.
  */
 export function asUser<T>(user: ServerUser | null, work: () => T): T {
   if (!user) return work()
@@ -47,7 +47,7 @@ export function asUser<T>(user: ServerUser | null, work: () => T): T {
   }
 }
 
-/** Gives him files and folders that root has made. @throws for a link, or a file with a second name */
+/** Changes the owner of files and folders to the servers' user. @throws for a symlink, or a file with a second hard link */
 export function giveTo(user: ServerUser | null, ...paths: readonly string[]): void {
   if (!user) return
   for (const path of paths) {

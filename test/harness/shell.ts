@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 /** A busy machine has been seen to hold such a command up for more than twenty seconds. */
 const LIMIT_MS = 120_000
 
-/** Runs a command of the system; what it is given on stdin may be a script. @throws with what it wrote to stderr */
+/** Runs a system command, with optional input such as a script. @throws with the first line of its stderr */
 export function command(argv: readonly string[], stdin = ''): Promise<string> {
   const [program = '', ...args] = argv
   return new Promise((resolve, reject) => {

@@ -16,7 +16,7 @@ export async function sitedCluster(
     await cluster.bootstrap(CDC_LIMIT_MS)
     const [first] = cluster.members
     const leader = await cluster.healthy(CDC_LIMIT_MS)
-    // Where the members are the DCS, several start at once.
+    // With the embedded Raft several members start at once, so any of them may lead.
     if (first && leader !== first)
       await until(`${first.name} leads`, CDC_LIMIT_MS, async () => {
         await leader.rest('POST', '/switchover', { leader: leader.name, candidate: first.name }, 60_000)

@@ -34,7 +34,7 @@ export class Session {
     })
   }
 
-  /** @throws when the server does not let us in within `limitMs` */
+  /** @throws when the login does not succeed within `limitMs` */
   static async open(address: ServerAddress, limitMs: number): Promise<Session> {
     const settings = Object.entries(address.settings ?? {}).map(([name, value]) => `-c ${name}=${value}`)
     const client = new pg.Client({

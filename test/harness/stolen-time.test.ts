@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { watchTheft } from './stolen-time.ts'
 
-test('the worst two seconds are remembered, of all that the processors had', (t) => {
+test('the watch remembers the highest share of stolen CPU time in any two seconds', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
   const looks = ['100 0 0 300 0 0 0 0 9 0', '150 0 0 400 0 0 0 50 9 0', '350 0 0 600 0 0 0 60 9 0']
   const watch = watchTheft(() => `cpu  ${looks.shift()}\ncpu0 1 1 1 1 1 1 1 1 0 0\n`)
@@ -13,7 +13,7 @@ test('the worst two seconds are remembered, of all that the processors had', (t)
   watch.end()
 })
 
-test('where nothing can be read nothing was stolen', (t) => {
+test('the stolen time is zero if /proc/stat cannot be read', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
   const watch = watchTheft(() => {
     throw new Error('no such file')

@@ -9,7 +9,7 @@ export interface TheftWatch {
   end(): void
 }
 
-/** Watches `/proc/stat`, column steal (proc(5)). Where that cannot be read nothing was stolen. */
+/** Watches the column `steal` of `/proc/stat` (proc(5)). If the file cannot be read, the stolen time is zero. */
 export function watchTheft(read: () => string = () => readFileSync('/proc/stat', 'utf8')): TheftWatch {
   let worst = 0
   let before = ticks(read)
@@ -29,7 +29,7 @@ export function watchTheft(read: () => string = () => readFileSync('/proc/stat',
   }
 }
 
-/** user nice system idle iowait irq softirq steal; what guests of this machine got is in the first two already. */
+/** Sums user, nice, system, idle, iowait, irq, softirq and steal. The guest columns are included in the first two. */
 function ticks(read: () => string): { readonly all: number; readonly stolen: number } {
   try {
     const counts = (/^cpu +([\d ]+)$/m.exec(read())?.[1] ?? '').split(' ').slice(0, 8).map(Number)

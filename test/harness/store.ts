@@ -3,29 +3,29 @@ import type { ConfigDocument } from './member.ts'
 export const STORE_KINDS = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zookeeper'] as const
 export type StoreKind = (typeof STORE_KINDS)[number]
 
-/** Where a cluster keeps its keys: looked into by tests, and what befalls it. */
+/** The DCS of a test cluster. Tests read its keys and inject its faults. */
 export interface Store {
   readonly kind: StoreKind
   readonly isRunning: boolean
   /** Starts it, or starts it again on the same data. */
   start(): Promise<void>
-  /** Nobody reaches it any more; what it holds stays. */
+  /** Makes the DCS unreachable. Its data stay. */
   stop(): Promise<void>
-  /** It holds its connections and answers nothing. */
+  /** The DCS keeps its connections open and answers nothing. */
   freeze(): void
   thaw(): void
-  /** @returns the value of a key; `null` when there is none */
+  /** Returns the value of a key, or `null` if there is none. */
   get(key: string): Promise<string | null>
   delete(key: string): Promise<void>
-  /** What one more member says about the store in its configuration. @param folder the member's own */
+  /** Returns the DCS section for the configuration of one more member. @param folder the member's own folder */
   sectionFor(folder: string): Promise<ConfigDocument>
-  /** Lets this member lead the store, where members do: its loss is the worst one. */
+  /** Makes this member the leader of the embedded Raft, because losing that member is the worst case. */
   leadFrom(config: ConfigDocument): Promise<void>
   /** How many members must run before the first of them can begin to work. */
   readonly membersNeeded: number
-  /** A member with this configuration will not come back. */
+  /** Removes the member with this configuration for good. */
   forget(config: ConfigDocument): Promise<void>
-  /** Requests of clients served so far by method; `null` where nobody counts them. */
+  /** Returns the number of client requests served so far by method, or `null` if this DCS does not count them. */
   requestsServed(): Promise<ReadonlyMap<string, number> | null>
   /** Ends it for good. */
   close(): Promise<void>

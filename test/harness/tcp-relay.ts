@@ -2,11 +2,11 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 
 export interface Place {
   readonly host: string
-  /** 0: any that is free. */
+  /** The value 0 picks any free port. */
   readonly port: number
 }
 
-/** Between clients and a server: passes everything on, unless it is told to change what the server answers. */
+/** A TCP proxy that forwards everything, unless the test makes it change the server's answers. */
 export class TcpRelay {
   /** Called for each connection; what it returns is called with what the client sends. */
   onClient: () => (chunk: Buffer) => void = () => () => {}
@@ -35,7 +35,7 @@ export class TcpRelay {
     await new Promise<void>((done, fail) => listener.once('error', fail).listen(this.#at, done))
   }
 
-  /** Nobody reaches the server by it any more. */
+  /** Stops listening and closes all connections. */
   close(): void {
     this.#listener?.close()
     for (const socket of this.#sockets) socket.destroy()

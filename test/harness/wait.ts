@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** How often a condition is looked at. Nothing outside the processes under test tells us when it came true. */
+/** The polling interval. The processes under test send no event when a condition comes true. */
 const LOOK_EVERY_MS = 30
 
 const cancellation = new AsyncLocalStorage<AbortSignal>()

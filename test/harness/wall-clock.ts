@@ -2,7 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { asUser, serverUser } from './server-user.ts'
 
-/** Where Debian and Fedora put it. */
+/** Looks for libfaketime where Debian and Fedora install it. */
 export function libraryOfFaketime(): string | null {
   const places = [`/usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`, '/usr/lib64', '/usr/lib']
   return places.map((folder) => `${folder}/faketime/libfaketime.so.1`).find(existsSync) ?? null
@@ -18,7 +18,7 @@ export function fakeTime(library: string, memberFolder: string): Readonly<Record
   }
 }
 
-/** Steps the clock by which a member tells the time of day; the clock of its deadlines goes on as it did. */
+/** Steps a member's wall clock. Its monotonic clock is not affected. */
 export function setWallClock(memberFolder: string, offsetSeconds: number): void {
   const sign = offsetSeconds < 0 ? '-' : '+'
   asUser(serverUser(), () => writeFileSync(join(memberFolder, 'clock'), `${sign}${Math.abs(offsetSeconds)}\n`))

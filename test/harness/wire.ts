@@ -1,6 +1,6 @@
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 
-/** The way to one port of 127.0.0.1 by another one, so that it can be interrupted: pulled out, or dead silent. */
+/** A relay from one port of 127.0.0.1 to another, which can be cut or made silent. */
 export class Wire {
   readonly port: number
   readonly #target: number
@@ -58,7 +58,7 @@ export class Wire {
     ] as const) {
       this.#sockets.add(from)
       from.setNoDelay(true)
-      // Few and small messages: nothing has to be held back for a reader who is slow.
+      // Messages are few and small, so backpressure is not needed.
       from.on('data', (bytes) => isBarred() || to.write(bytes))
       from.on('error', () => to.destroy())
       from.on('close', () => {

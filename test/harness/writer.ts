@@ -19,7 +19,7 @@ const PATIENCE_MS = 2000
 export class Writer {
   readonly #ledger = new Ledger('ledger', 'seq')
   readonly acknowledged = this.#ledger.acknowledged
-  /** Writes that a member refused, or whose session it ended, right after one that it took. A slow answer is none. */
+  /** Writes that failed right after a successful one on the same member. A slow answer does not count. */
   readonly interruptions: string[] = []
   readonly #cluster: WrittenCluster
   #clients: readonly WritingClient[] = []
@@ -40,7 +40,7 @@ export class Writer {
     await Promise.all(this.#clients.map((client) => client.stop()))
   }
 
-  /** The first row that was sent after `since` and acknowledged, by `node` or (`null`) by anybody. */
+  /** Returns the first acknowledged row that was sent after `since`, to `node` or, if that is `null`, to any member. */
   firstWrite(node: string | null, since: number): Acknowledged | null {
     return this.acknowledged.find((row) => row.sentAt > since && (node === null || row.node === node)) ?? null
   }

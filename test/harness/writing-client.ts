@@ -1,4 +1,4 @@
-// The one client that writes during faults, and the account of what it was promised. Tests, chaos and benchmarks add a workload.
+// The client that writes during faults, and the ledger of its acknowledged commits. Tests, chaos and benchmarks add a workload.
 import { type Account, type Acknowledged, accountFor } from './ledger.ts'
 import { GivenUp, type ServerAddress, Session } from './sql.ts'
 import { sleep } from './wait.ts'
@@ -7,7 +7,7 @@ import { sleep } from './wait.ts'
 export const WRITE_LIMIT_MS = 600_000
 const AUDIT_LIMIT_MS = 30_000
 
-/** A standby's refusals would fill its log. */
+/** These settings keep a standby's refusals from filling its log. */
 export const QUIET = { log_min_messages: 'panic', log_min_error_statement: 'panic' } as const
 
 /** A member, a router or a pooler. */

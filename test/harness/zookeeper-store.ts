@@ -45,7 +45,7 @@ export class ZooKeeperStore implements Store {
     return this.#first.delete(key)
   }
 
-  /** Ends the session that this node lives on, long before its time. */
+  /** Ends the session that owns this node, long before it would expire. */
   endSession(path: string): Promise<void> {
     return this.#first.endSession(path)
   }
@@ -54,13 +54,13 @@ export class ZooKeeperStore implements Store {
     return { zookeeper: { hosts: this.servers.map(({ port }) => `127.0.0.1:${port}`) } }
   }
 
-  /** Its keys end with its session. */
+  /** There is nothing to do, because a member's keys expire with its session. */
   async forget(): Promise<void> {}
 
-  /** No member does. */
+  /** There is nothing to do, because no member leads this DCS. */
   async leadFrom(): Promise<void> {}
 
-  /** ZooKeeper does not count them by kind. */
+  /** ZooKeeper does not count requests by type. */
   async requestsServed(): Promise<null> {
     return null
   }

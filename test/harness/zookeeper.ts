@@ -21,19 +21,19 @@ import { type Program, startProgram } from './processes.ts'
 import { until } from './wait.ts'
 
 export interface ZooKeeperServerOptions {
-  /** With the archives of the program. */
+  /** The folder with the JAR files of ZooKeeper. */
   readonly jars: string
   /** An existing folder. */
   readonly folder: string
-  /** Its unit of time: sessions last two of them at least. */
+  /** ZooKeeper's `tickTime`. A session lasts at least two ticks. */
   readonly tickMs?: number
   /** More lines of its configuration, such as `maxSessionTimeout=10000`. */
   readonly settings?: readonly string[]
-  /** For its Java. */
+  /** Options for the JVM. */
   readonly properties?: readonly string[]
 }
 
-/** What `scripts/zookeeper.mjs` has found; `null`: it is not there, and tests that need it say so. */
+/** Returns the folder that `scripts/zookeeper.mjs` has found, or `null` if there is none. Tests that need it report that. */
 export function zooKeeperJars(): string | null {
   const places = [process.env['ZOOKEEPER'], '/usr/share/java', join(CACHE, 'zookeeper/usr/share/java')]
   const found = places.find((place) => place !== undefined && existsSync(join(place, 'zookeeper.jar')))
@@ -78,7 +78,7 @@ export class ZooKeeperServer {
     return this.#own.client
   }
 
-  /** For clients with TLS; it listens where the settings name a key store. */
+  /** The port for TLS clients. The server listens on it if the settings name a key store. */
   get securePort(): number {
     return this.#own.secure
   }
@@ -152,7 +152,7 @@ export class ZooKeeperServer {
     this.#program = null
   }
 
-  /** It holds its connections and answers nothing. */
+  /** The server keeps its connections open and answers nothing. */
   freeze(): void {
     this.#program?.signal('SIGSTOP')
   }
@@ -161,7 +161,7 @@ export class ZooKeeperServer {
     this.#program?.signal('SIGCONT')
   }
 
-  /** @returns the value of a node; `null` when there is none */
+  /** Returns the value of a node, or `null` if there is none. */
   async get(path: string): Promise<string | null> {
     const body = await this.#ask(REQUEST.getData, pathAndWatch(path, false))
     return body?.buffer().toString() ?? null
@@ -171,7 +171,7 @@ export class ZooKeeperServer {
     await this.#ask(REQUEST.multi, multi([{ kind: 'delete', path, version: ANY_VERSION }]))
   }
 
-  /** Ends the session that a node lives on, as a server does that has not heard of it in time. */
+  /** Ends the session that owns a node, as the server does when the session expires. */
   async endSession(path: string): Promise<void> {
     const body = await this.#ask(REQUEST.getData, pathAndWatch(path, false))
     if (!body) throw new Error(`there is no ${path}`)
@@ -180,7 +180,11 @@ export class ZooKeeperServer {
     await this.#ask(REQUEST.exists, pathAndWatch('/', false), { sessionId: owner, password: passwordOf(owner) })
   }
 
-  /** By a session of its own, which it ends. @returns `null`: no such node. @throws when there is no answer */
+  /**
+   * Sends one request in a session that it closes afterwards.
+   * @returns `null` if there is no such node
+   * @throws when there is no answer
+   */
   async #ask(
     type: number,
     body: Buffer,
@@ -199,7 +203,7 @@ export class ZooKeeperServer {
   }
 }
 
-/** Every server can tell the password of a session by its number: java.util.Random, begun with both of these. */
+/** Derives a session's password as ZooKeeper does: from java.util.Random, seeded with the session ID and a fixed constant. */
 function passwordOf(sessionId: bigint): Buffer {
   const [factor, mask] = [0x5deece66dn, (1n << 48n) - 1n]
   let state = (sessionId ^ 0xb3415c00n ^ factor) & mask

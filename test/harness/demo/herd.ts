@@ -4,7 +4,10 @@ import type { StoreKind } from '../store.ts'
 import { until } from '../wait.ts'
 import { chapter, good, say, seconds } from './screen.ts'
 
-/** Short, for a host that is lost before fast failover is armed again: `ttl` below 20 needs the lease guard, which comes with the agent. */
+/**
+ * These timers are short in case a host is lost before fast failover is armed again.
+ * A `ttl` below 20 needs the lease guard, which comes with the agent.
+ */
 export const TIMING = { ttl: 10, loopWait: 2, retryTimeout: 3 }
 const START_LIMIT_MS = 60_000
 const STORES: Readonly<Record<StoreKind, string>> = {
@@ -16,7 +19,7 @@ const STORES: Readonly<Record<StoreKind, string>> = {
   zookeeper: 'three ZooKeeper servers',
 }
 
-/** Prepares three members. On etcd that is started here; on Raft they are the store themselves. */
+/** Prepares three members. With etcd, this also starts the DCS. With Raft, the members are the DCS. */
 export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOptions> = {}): Promise<Cluster> {
   return Cluster.create({
     checkout: process.cwd(),
@@ -41,7 +44,7 @@ export async function bringUp(cluster: Cluster): Promise<void> {
   await settledRows(cluster)
 }
 
-/** The members' own words, once they agree: what a member publishes may be some seconds old. */
+/** Returns the rows of `GET /cluster` once they agree, because what a member publishes may be some seconds old. */
 export async function settledRows(cluster: Cluster): Promise<readonly MemberRow[]> {
   const limitMs = 2000 * TIMING.loopWait
   const agree = (rows: readonly MemberRow[]): boolean =>
@@ -55,13 +58,13 @@ export async function settledRows(cluster: Cluster): Promise<readonly MemberRow[
   return settled.catch(() => cluster.rows())
 }
 
-/** How to look at it from another terminal. */
+/** Prints how to use the cluster from another terminal. */
 export function tellHowToConnect(cluster: Cluster): void {
   const [first] = cluster.members
   const ports = cluster.members.map((member) => member.pgPort).join(',')
   const hosts = cluster.members.map(() => '127.0.0.1').join(',')
   chapter('From another terminal')
-  // Not in psql's arguments: every user of this machine could read it in the list of processes.
+  // The password is not in psql's arguments, where every user of this machine could read it in the process list.
   say('  Connect to whichever server is the primary, with the password of this run:')
   say(
     `    PGPASSWORD=${SUPERUSER.password} psql "host=${hosts} port=${ports} user=postgres dbname=postgres target_session_attrs=read-write"`,

@@ -5,7 +5,7 @@ import { bringUp, tellHowToConnect } from './herd.ts'
 import { chapter, memberTable, redraw, styled } from './screen.ts'
 
 const REFRESH_MS = 500
-/** Long enough to see another member take over first: the lease of a lost primary lasts 10 s. */
+/** This is long enough to see another member take over first, because the lease of a lost primary lasts 10 s. */
 const OFF_MS = 20_000
 
 /** Shows the members until the signal aborts. A host that the reader has "lost" is switched on again after a while. */
@@ -24,13 +24,13 @@ export async function live(cluster: Cluster, signal: AbortSignal): Promise<void>
   }
 }
 
-/** The agent and its server at once, as when a host loses power: an agent that is left would start its server again. */
+/** The command kills the agent and its server together, like a power loss. An agent alone would restart its server. */
 function howToLose(leader: Member | null): string {
   if (!leader) return '  There is no primary: the replicas wait for its lease to expire.'
   return `  Lose the primary and watch:  kill -9 ${leader.agentPid ?? ''} ${leader.postmasterPid() ?? ''}   (${leader.name})`
 }
 
-/** What there is to say of a member whose agent has been killed; starts it when its time has come. */
+/** Describes a member whose agent was killed, and restarts it after `OFF_MS`. */
 async function hostLine(member: Member, offSince: Map<Member, number>): Promise<string | null> {
   if (member.isRunning) {
     offSince.delete(member)

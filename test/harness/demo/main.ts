@@ -18,7 +18,7 @@ const USAGE = `usage: ./demo              three servers and their agents, until 
        --dcs raft|etcd3    where the agents keep the lock: among themselves (default), or in an etcd
        --keep              leave data and logs behind at the end
 `
-/** Those whose programs `./demo` can install. */
+/** The DCS types whose programs `./demo` can install. */
 const DEMO_STORES: readonly StoreKind[] = ['etcd3', 'raft']
 const BEFORE_UPGRADE = {
   timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
@@ -87,7 +87,7 @@ function storeNamed(name: string): StoreKind {
   return kind
 }
 
-/** An orderly end; a second Ctrl-C makes it short. */
+/** Stops the cluster cleanly. A second Ctrl-C kills it at once. */
 async function end(cluster: Cluster, options: { readonly keep: boolean }): Promise<void> {
   say()
   say('Ending everything that was started ...')

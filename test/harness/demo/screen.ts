@@ -54,7 +54,7 @@ export function redraw(text: string): void {
   lastDrawn = text
 }
 
-/** A moving line for terminals only: elsewhere it would fill the log. */
+/** Shows a changing line on a terminal only, because it would fill a log file. */
 export function progress(text: string): void {
   if (isTerminal) redraw(styled('dim', text))
 }

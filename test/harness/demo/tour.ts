@@ -9,7 +9,7 @@ import { bringUp, settledRows, TIMING } from './herd.ts'
 import { bad, chapter, clear, command, good, memberTable, progress, quote, say, seconds } from './screen.ts'
 
 const LIMIT_MS = 60_000
-/** How old an acknowledged row may be and still be lost with the primary: replication does not wait for the standbys. */
+/** Replication is asynchronous, so a row that was acknowledged this shortly before the loss of the primary may be lost. */
 const ASYNC_WINDOW_MS = 500
 
 /** The guided tour. @returns whether everything went as it should */

@@ -9,15 +9,15 @@ import type { OperatorLab } from './operator-lab.ts'
 
 export interface Load {
   readonly transactions: number
-  /** What pgbench said of each run that did not end well. */
+  /** The output of each pgbench run that failed. */
   readonly errors: readonly string[]
 }
 
-/** Connections live so long, as those of an application's pool have a limit. */
+/** Connections last this long, like those of an application's pool with a maximum lifetime. */
 const RUN_S = 6
 /**
- * Short, since a run stays with one pod, which takes new connections only for a few seconds after it has left its Service.
- * A thread for each client: a login that waits would keep the other's transaction open.
+ * The run is short, because it stays with one pod, which takes new connections for only a few seconds after it has left
+ * its Service. Each client has its own thread, because a login that waits would keep the other's transaction open.
  */
 const CONNECTING = ['--connect', '--time=1', '--jobs=2']
 
@@ -34,7 +34,7 @@ export class Clients {
     this.#login = login
   }
 
-  /** @throws what psql says */
+  /** @throws with the error message of psql */
   async ask(text: string): Promise<string> {
     const { service } = this.#login
     await until(`${service} has a pod`, SETTLE_MS, async () => (await this.#cluster.addresses(service)).length > 0)
@@ -47,8 +47,8 @@ export class Clients {
   }
 
   /**
-   * Two rows of pgbench runs, one shifted against the other: clients are connected at every moment of the work.
-   * @param withLogins a third row opens a connection for each transaction
+   * Runs two staggered series of pgbench runs, so that clients are connected at every moment of the work.
+   * @param withLogins adds a third series that opens a connection for each transaction
    */
   async during(work: () => Promise<unknown>, { withLogins = false } = {}): Promise<Load> {
     const done = new AbortController()
@@ -83,7 +83,7 @@ export class Clients {
     return { transactions, errors }
   }
 
-  /** pgbench writes during the work: it sees no error, and every transaction is there afterwards. */
+  /** Asserts that pgbench sees no error during the work, and that all its transactions are there afterwards. */
   async unnoticed(work: () => Promise<unknown>, options: { withLogins?: boolean } = {}): Promise<void> {
     await this.ask('TRUNCATE pgbench_history')
     const { errors, transactions } = await this.during(work, options)

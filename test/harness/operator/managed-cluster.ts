@@ -19,7 +19,7 @@ export interface ClusterObject {
   }
 }
 
-/** The operator has looked at the last change and is content. */
+/** Whether the operator has observed the last change and reports `Running`. */
 export function isSettled({ metadata, status }: ClusterObject): boolean {
   return status?.PostgresClusterStatus === 'Running' && status.observedGeneration === metadata.generation
 }
@@ -43,7 +43,7 @@ export class ManagedCluster {
     await this.#lab.api.call('PATCH', `${CLUSTERS}/${this.name}`, { spec })
   }
 
-  /** Those of the members. */
+  /** Lists the pods of the members. */
   async pods(): Promise<readonly PodObject[]> {
     const path = `${NAMESPACE}/pods?labelSelector=cluster-name%3D${this.name}`
     return ((await this.#lab.api.call('GET', path)) as List<PodObject>).items
@@ -60,7 +60,7 @@ export class ManagedCluster {
     })
   }
 
-  /** As the superuser, in the container of a member. @returns `null`: it has failed */
+  /** Runs SQL as the superuser in the container of a member. Returns `null` on failure. */
   async ask(member: string, text: string, database = 'postgres'): Promise<string | null> {
     const command = ['psql', '-XAt', '-h', '/run/postgresql', '-U', 'postgres', '-d', database, '-c', text]
     return (await this.#lab.container(member).run(command, 30_000))?.trim() ?? null
@@ -72,7 +72,7 @@ export class ManagedCluster {
     return (await this.#lab.container(member).run(['psql', '-Xw', login, '-c', 'SELECT'], 30_000)) !== null
   }
 
-  /** Its other entries stay. */
+  /** Changes entries of a Secret and keeps the others. */
   async editSecret(name: string, stringData: object): Promise<void> {
     await this.#lab.api.call('PATCH', `${NAMESPACE}/secrets/${name}`, { stringData })
   }
@@ -93,7 +93,7 @@ export class ManagedCluster {
     return this.secret(this.secretOf(user), key)
   }
 
-  /** Of the pods to which a Service leads its clients now. */
+  /** Returns the addresses of the pods that a Service currently routes to. */
   async addresses(service: string): Promise<readonly string[]> {
     const found = await this.#lab.api.call('GET', `${NAMESPACE}/endpoints/${service}`)
     const { subsets = [] } = found as { subsets?: { addresses?: { ip: string }[] }[] }

@@ -8,7 +8,7 @@ import { sleep, until } from '../wait.ts'
 export const S3_ENDPOINT = 'http://s3.default:8333'
 export const S3_KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'storage-secret' }
 
-/** What adds the programs of the logical backup to the image of a member. */
+/** Returns a function that adds the programs of the logical backup to the image of a member. */
 export function logicalBackupLayer(): (image: Image) => Image {
   const setUp = `
     ln -s ${rclone()} /usr/local/bin/

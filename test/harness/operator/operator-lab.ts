@@ -16,12 +16,12 @@ const KUBECTL_MS = 300_000
 export interface OperatorLab {
   readonly lab: KubernetesLab
   readonly programs: Programs
-  /** Of this machine's PostgreSQL, the only one that pods have. */
+  /** The major version of this machine's PostgreSQL, which is the only one that pods have. */
   readonly major: string
   readonly close: () => Promise<void>
 }
 
-/** Three nodes whose pods get our image. @param extend adds to it */
+/** Starts three nodes whose pods get our image. @param extend adds to the image */
 export async function startImageLab(extend = (image: Image, _name: string): Image => image): Promise<OperatorLab> {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-image-'))
   chmodSync(folder, 0o755)
@@ -36,7 +36,7 @@ export async function startImageLab(extend = (image: Image, _name: string): Imag
   return { lab, programs, major: programs.postgresBin.split('/').at(-2) ?? '', close }
 }
 
-/** The same with the operator, as `examples/operator` installs it. @param settings more entries of its ConfigMap */
+/** Starts the image lab and installs the operator from `examples/operator`. @param settings more entries of its ConfigMap */
 export async function startOperatorLab(
   settings: Readonly<Record<string, string>> = {},
   extend?: (image: Image, name: string) => Image,
@@ -55,14 +55,14 @@ export async function startOperatorLab(
   return started
 }
 
-/** Makes the kinds of the operator known to the API server. */
+/** Installs the operator's custom resource definitions. */
 export async function defineKinds(api: Kubernetes): Promise<void> {
   const { stdout } = await run(process.execPath, ['dist/operator.cjs', 'definition'])
   await kubectl(api, ['apply', '--validate=false', '-f', '-'], stdout)
   await kubectl(api, ['wait', '--for=condition=Established', '--timeout=120s', 'crd', '--all'])
 }
 
-/** @returns what it prints @throws with what it says, when it fails */
+/** @returns the output of kubectl @throws with its error message when it fails */
 export async function kubectl(api: Kubernetes, args: readonly string[], input = ''): Promise<string> {
   const config = await api.kubeconfig()
   const all = [`--kubeconfig=${config}`, `--cache-dir=${config}.cache`, ...args]

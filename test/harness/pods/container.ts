@@ -3,16 +3,16 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Exit, type Program, signalAll, startProgram } from '../processes.ts'
 
-/** What a container finds beside the system of this machine. */
+/** What a container has in addition to the file system of this machine. */
 export interface Image {
   /** The file system of a real image, in place of this machine's. */
   readonly root?: string
   readonly env: Readonly<Record<string, string>>
   /** Folders of this machine, by their place in the container. */
   readonly folders: Readonly<Record<string, string>>
-  /** What runs where the pod names no command. */
+  /** The command that runs if the pod names none. */
   readonly entry?: readonly string[]
-  /** A script that root runs in the new file system before anything else: users, folders. */
+  /** A script that root runs first in the new file system, to create users and folders. */
   readonly setUp: string
 }
 
@@ -21,7 +21,7 @@ export interface ContainerOptions {
   /** The network namespace of its pod. */
   readonly namespace: string
   readonly hostname: string
-  /** Its own; made when it is missing. */
+  /** The container's own folder, which is created if it is missing. */
   readonly folder: string
   readonly logFile: string
   readonly command: readonly string[]
@@ -36,8 +36,8 @@ export interface ContainerOptions {
 }
 
 /**
- * A file system of its own over that of this machine, which it can read: what it writes is in memory and vanishes with it. Everything
- * that this machine keeps for running programs (sockets, temporary files, processes) is hidden.
+ * Gives the container an overlay over this machine's file system. Its writes are in memory and vanish with it.
+ * The sockets, temporary files and processes of this machine are hidden.
  */
 const INSIDE = `set -e
   trap 'exit 143' TERM
@@ -85,7 +85,7 @@ export class Container {
     const env = Object.entries({ ...image.env, HOSTNAME: hostname, ...options.env })
     writeFileSync(join(folder, 'mounts'), mounts.map(([to, from]) => `${from} ${to}\n`).join(''))
     writeFileSync(join(folder, 'set-up'), image.setUp)
-    // Not in the arguments, which every user of this machine can read.
+    // The variables are not passed as arguments, which every user of this machine can read.
     const environment = env.map(([name, value]) => `${name}=${quoted(value)}\n`).join('')
     writeFileSync(join(folder, 'environment'), environment, { mode: 0o600 })
     const separate = ['unshare', '--mount', '--uts', '--ipc', '--pid', '--fork', '--kill-child']
@@ -118,7 +118,7 @@ export class Container {
     return this.#program.ended
   }
 
-  /** Its first process, as seen from outside; `null`: there is none (yet). */
+  /** The PID of the container's first process as seen from outside, or `null` if there is none. */
   get firstProcess(): number | null {
     const { pid } = this.#program
     try {
@@ -128,13 +128,13 @@ export class Container {
     }
   }
 
-  /** To the first process alone; when that ends all others do. */
+  /** Signals only the first process. When that ends, all others do. */
   signal(signal: NodeJS.Signals): void {
     const { firstProcess } = this
     if (firstProcess !== null) signalAll([firstProcess], signal)
   }
 
-  /** Runs a command in it, as `kubectl exec` does. @returns what it printed; `null` when it failed or took too long */
+  /** Runs a command in the container, as `kubectl exec` does. Returns its output, or `null` if it fails or times out. */
   run(command: readonly string[], limitMs: number): Promise<string | null> {
     const { firstProcess } = this
     if (firstProcess === null) return Promise.resolve(null)

@@ -51,7 +51,7 @@ export function withPostgres(image: Image, { binDir, major }: NewerPostgres): Im
   return { ...image, setUp }
 }
 
-/** What adds WAL-G to the image of a member. @returns `null`: `wal-g` or `envdir` is not in `PATH` */
+/** Returns a function that adds WAL-G to the image of a member, or `null` if `wal-g` or `envdir` is not in `PATH`. */
 export function walGLayer(): ((image: Image) => Image) | null {
   const folders = (process.env['PATH'] ?? '').split(delimiter)
   const [walG, envdir] = ['wal-g', 'envdir'].map((name) => folders.map((folder) => join(folder, name)).find(existsSync))

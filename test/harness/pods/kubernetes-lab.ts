@@ -13,12 +13,12 @@ import type { Metadata } from './objects.ts'
 
 export interface LabOptions {
   readonly nodes: readonly string[]
-  /** By name of the image. */
+  /** Returns the image with this name. */
   readonly images: (name: string) => Image
   readonly etcd: string
 }
 
-/** Where objects are that are no part of the core. */
+/** The resource name in API paths for each kind. */
 const GROUPS: Readonly<Record<string, string>> = {
   ConfigMap: 'configmaps',
   Endpoints: 'endpoints',
@@ -64,7 +64,7 @@ export class KubernetesLab {
     }
     const network = await Network.open()
     const folder = mkdtempSync(join(tmpdir(), 'matriarch-pods-'))
-    // Other users may enter it, since containers run as any of them, and not look around.
+    // Containers run as any user, so other users may enter the folder. They may not list it.
     chmodSync(folder, 0o711)
     const { address, spare } = network
     const api = await Kubernetes.create({ binary, etcd, folder, controllers, address, services: spare.range })
@@ -88,7 +88,7 @@ export class KubernetesLab {
     }
   }
 
-  /** Creates objects, or changes them, as `kubectl apply` does; takes nothing away. @param text one or more documents */
+  /** Creates or patches objects, like `kubectl apply`, but never removes a field. @param text one or more YAML documents */
   async apply(text: string): Promise<void> {
     for (const document of parseAllDocuments(text)) {
       const object = document.toJS() as { apiVersion: string; kind: string; metadata: Metadata }

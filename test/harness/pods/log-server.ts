@@ -6,8 +6,8 @@ import { join } from 'node:path'
 
 /**
  * The part of a kubelet that answers `kubectl logs`, with `--tail` and without `--follow`.
- * @param folder of the lab
- * @returns what a node says in its status, so that the API server finds it
+ * @param folder the folder of the lab
+ * @returns the fields of a node's status by which the API server finds this server
  */
 export async function serveLogs(folder: string, address: string, closing: AbortSignal): Promise<object> {
   const [cert, key] = ['crt', 'key'].map((ending) => readFileSync(join(folder, `certificates/apiserver.${ending}`)))

@@ -18,7 +18,7 @@ const CAPACITY = { cpu: '8', memory: '32Gi', pods: '100' }
 interface Node {
   readonly name: string
   readonly pods: Map<string, Pod>
-  /** It runs and is connected. */
+  /** The node runs and is connected. */
   isUp: boolean
   isCordoned: boolean
   upSince: string
@@ -83,14 +83,13 @@ export class Nodes {
     this.#isBinding = false
   }
 
-  /** @returns `null`: no pod of this name runs anywhere */
-  /** @param name with `NAMESPACE/` before it where two pods have it */
+  /** Returns the running pod of this name, or `null`. @param name may begin with `NAMESPACE/` if it is ambiguous */
   pod(name: string): Pod | null {
     const all = this.#nodes.flatMap(({ pods }) => [...pods.values()])
     return all.find((pod) => [pod.name, `${pod.namespace}/${pod.name}`].includes(name)) ?? null
   }
 
-  /** The node of a pod is cut off, its kubelet too: what runs there goes on, and nobody hears of it. @returns what heals it */
+  /** Cuts off the node of a pod, including its kubelet. Its containers keep running. @returns a function that heals it */
   async cutOff(pod: Pod): Promise<() => Promise<void>> {
     const node = this.#nodes.find(({ pods }) => [...pods.values()].includes(pod))
     if (!node) throw new Error(`${pod.name} runs on no node`)
@@ -104,7 +103,7 @@ export class Nodes {
     return () => turn('up')
   }
 
-  /** Only the kubelet of a node dies: its pods run, and reach everybody. @returns what starts it again */
+  /** Stops only the kubelet of a node. Its pods keep running and stay connected. @returns a function that restarts it */
   stopKubelet(name: string): () => void {
     const node = this.#nodes.find((one) => one.name === name)
     if (!node) throw new Error(`there is no node ${name}`)
@@ -166,7 +165,11 @@ export class Nodes {
     if (claims?.status === 200) for (const claim of (claims.json as List<Claim>).items) await this.#provide(claim)
   }
 
-  /** To the node that has the fewest. @param names of the nodes of all pods @returns that of this one, if there is any */
+  /**
+   * Binds a pod to the node with the fewest pods.
+   * @param names the node of each bound pod
+   * @returns the chosen node, if there is one
+   */
   async #bind({ metadata }: PodObject, names: readonly string[]): Promise<readonly string[]> {
     // A drain evicts right after it has cordoned the node.
     await this.#beat()

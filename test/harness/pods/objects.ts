@@ -1,4 +1,4 @@
-/** Objects of Kubernetes, as far as the lab looks at them. The API server has checked them before we see them. */
+/** The fields of Kubernetes objects that the lab uses. The API server has already validated them. */
 
 export interface Metadata {
   readonly name: string
@@ -6,7 +6,7 @@ export interface Metadata {
   readonly uid: string
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
-  /** Somebody wants it to be gone; it is when its node says so. */
+  /** The pod was deleted. It disappears when its node confirms that. */
   readonly deletionTimestamp?: string
   readonly deletionGracePeriodSeconds?: number
 }

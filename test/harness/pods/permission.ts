@@ -1,17 +1,17 @@
 import { Network } from '../network.ts'
 import { command } from '../shell.ts'
 
-/** All that a container asks of the kernel; nothing of it outlives the command. */
+/** Tries everything that a container needs from the kernel. Nothing of it outlives the command. */
 const NEEDS = `set -e
   mount --make-rprivate /
   mount -t tmpfs lab /mnt
   mkdir /mnt/changes /mnt/work /mnt/all
   mount -t overlay -o lowerdir=/,upperdir=/mnt/changes,workdir=/mnt/work lab /mnt/all`
 
-/** Nobody listens there: who is reached says so. */
+/** Nothing listens on this port, so a refused connection proves that the host was reached. */
 const CLOSED_PORT = 9
 
-/** @returns why this machine can run no pods, in one line; `false`: it can */
+/** Returns in one line why this machine cannot run pods, or `false` if it can. */
 export async function whyNoPods(): Promise<string | false> {
   if (process.getuid?.() !== 0) return 'only root can run pods'
   try {

@@ -13,11 +13,11 @@ export interface PodSurroundings {
   readonly api: Kubernetes
   /** The machine's own address, as pods see it. */
   readonly nodeAddress: string
-  /** By name of the image. */
+  /** Returns the image with this name. */
   readonly images: (name: string) => Image
   /** Where pods, volumes and logs are. */
   readonly folder: string
-  /** Of every container, where the API is. */
+  /** The variables by which every container finds the API. */
   readonly env: Readonly<Record<string, string>>
 }
 
@@ -32,16 +32,16 @@ interface Running {
 }
 
 const LOOK_EVERY_MS = 100
-/** A kubelet takes up to a minute. */
+/** Volumes are refreshed at this interval. A real kubelet takes up to a minute. */
 const REFRESH_EVERY_MS = 5000
 const LONGEST_PAUSE_MS = 10_000
-/** How the API writes a moment. */
+/** The current time in the format of the API. */
 const moment = (): string => new Date().toISOString().replace(/\.\d+Z$/, 'Z')
 
-/** No image knows it. */
+/** A user ID that no image has in its passwd file. */
 export const ASSIGNED_USER = 1_000_680_000
 
-/** As OpenShift admits a pod that names no user: an ID from the range of the namespace, also for its volumes, and the group 0. */
+/** Imitates OpenShift for a pod that names no user: it gets an ID from the namespace's range, also for volumes, and group 0. */
 function withAssignedUser(pod: PodObject): PodObject {
   const { securityContext: given } = pod.spec
   if (!given?.runAsNonRoot || given.runAsUser !== undefined) return pod
@@ -49,10 +49,10 @@ function withAssignedUser(pod: PodObject): PodObject {
   return { ...pod, spec: { ...pod.spec, securityContext } }
 }
 
-/** What a kubelet does for one pod, from the day it is bound to its node until it is gone. */
+/** Does what a kubelet does for one pod, from its binding to a node until it is gone. */
 export class Pod {
   readonly host: Host
-  /** Its kubelet is dead: it runs on, and no kubelet reports it. */
+  /** The pod's kubelet is dead, so the pod keeps running but its status is not reported. */
   isUnreported = false
   readonly #object: PodObject
   readonly #with: PodSurroundings
@@ -65,7 +65,7 @@ export class Pod {
   #reported = ''
   #reportedAt = 0
   #isForsaken = false
-  /** By container: why its environment cannot be made. */
+  /** For each container, the reason why its environment cannot be built. */
   readonly #configErrors = new Map<string, string>()
 
   constructor(object: PodObject, host: Host, surroundings: PodSurroundings) {
@@ -88,7 +88,7 @@ export class Pod {
     return this.#object.metadata.name
   }
 
-  /** @param object as the API has it now; `null`: it has been deleted by force, and its node learns of it only so */
+  /** @param object the pod as the API has it now, or `null` if it was deleted by force and is simply gone */
   update(object: PodObject | null): void {
     if (object) this.#latest = object
     else this.#isForsaken = true
@@ -99,7 +99,7 @@ export class Pod {
     return this.#running.get(name ?? first?.name ?? '')?.container ?? null
   }
 
-  /** Until it is gone. @param closing the node goes down, and all that runs on it */
+  /** Runs the pod until it is gone. @param closing aborts when the node goes down with everything on it */
   async live(closing: AbortSignal): Promise<void> {
     while (!this.#isForsaken && !this.#latest.metadata.deletionTimestamp && !closing.aborted) {
       try {
@@ -107,7 +107,7 @@ export class Pod {
         for (const spec of this.#object.spec.containers) await this.#tend(spec)
         await this.#report()
       } catch (error) {
-        // What it refers to may not be there yet, or the API is away.
+        // An object that the pod refers to may not exist yet, or the API is down.
         this.#note(error instanceof Error ? error.message : String(error))
         await sleep(1000)
       }
@@ -118,7 +118,7 @@ export class Pod {
     if (closing.aborted || this.#isForsaken) return
     await this.#reportEnd()
     const { uid } = this.#object.metadata
-    // Another one of the same name may be there already.
+    // The UID protects a new pod of the same name, which may exist already.
     const confirmation = { gracePeriodSeconds: 0, preconditions: { uid } }
     await this.#with.api.ask('DELETE', pathOf('pods', this.#object.metadata), confirmation)
   }
@@ -232,7 +232,7 @@ export class Pod {
     })
     const isReady = statuses.every(({ ready }) => ready)
     const text = JSON.stringify(statuses)
-    // The node controller writes there as well: what the API says counts, not what we have said.
+    // The node controller also writes this condition, so the API's value counts, and not our last report.
     const said = this.#latest.status?.conditions?.find(({ type }) => type === 'Ready')?.status === 'True'
     if (text === this.#reported && (said === isReady || performance.now() - this.#reportedAt < 1000)) return
     this.#reportedAt = performance.now()
@@ -269,7 +269,7 @@ export class Pod {
     await this.#with.api.ask('PATCH', `${pathOf('pods', metadata)}/status`, body)
   }
 
-  /** @returns `null`: it runs, or will run again */
+  /** Returns `null` if the container runs or will be restarted. */
   #finalExitCode({ name }: ContainerSpec): number | null {
     const exit = this.container(name)?.exit
     return exit && this.#object.spec.restartPolicy === 'Never' ? (exit.code ?? 137) : null

@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import type { Container } from './container.ts'
 import type { ContainerSpec, Probe } from './objects.ts'
 
-/** Asks a container once whether it is well. */
+/** Runs one probe against a container. */
 export function probe(
   { httpGet, tcpSocket, exec, timeoutSeconds = 1 }: Probe,
   address: string,
@@ -28,7 +28,7 @@ function numberOf(port: number | string, { ports = [] }: ContainerSpec): number 
 function answers(url: string, limitMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(limitMs)
-    // As the kubelet: whoever answers there is the pod, whatever its certificate says.
+    // Like the kubelet, this does not verify the certificate.
     const sent = url.startsWith('https')
       ? askHttps(url, { signal, agent: false, rejectUnauthorized: false })
       : askHttp(url, { signal, agent: false })

@@ -17,7 +17,7 @@ export class References {
     this.#addresses = addresses
   }
 
-  /** @throws when something that it refers to is not there yet */
+  /** @throws when a Secret or ConfigMap that the container refers to does not exist yet */
   async environment({ env = [], envFrom = [] }: ContainerSpec): Promise<Readonly<Record<string, string>>> {
     const values: Record<string, string> = await this.#serviceLinks()
     for (const { prefix = '', secretRef, configMapRef } of envFrom) {
@@ -56,7 +56,7 @@ export class References {
 
   /**
    * Makes the folder of a volume, or brings its files up to date, as a kubelet does from time to time.
-   * @param claims where those of persistent volumes are
+   * @param claims the folder that holds the persistent volumes
    * @returns the folder
    */
   async volume(volume: Volume, own: string, claims: string): Promise<string> {
@@ -120,7 +120,7 @@ export class References {
     return Object.fromEntries(Object.entries(data).map(([key, text]) => [key, Buffer.from(text, encoding)]))
   }
 
-  /** As the downward API names it. */
+  /** Returns the value of a field path of the downward API. */
   #field(path: string): string {
     const { metadata, spec } = this.#pod
     const [, map, key = ''] = /^metadata\.(labels|annotations)\['(.*)'\]$/.exec(path) ?? []
@@ -139,12 +139,12 @@ export class References {
   }
 }
 
-/** `$(NAME)` stands for what was set before. */
+/** Replaces `$(NAME)` with the value of an earlier variable. */
 export function expanded(text: string, values: Readonly<Record<string, string>>): string {
   return text.replace(/\$\(([^)]+)\)/g, (written, name: string) => values[name] ?? written)
 }
 
-/** Whoever reads it sees the old text or the new one. */
+/** Replaces a file atomically. */
 function replaceFile(path: string, text: Buffer, mode = 0o644, group = 0): void {
   if (existsSync(path) && readFileSync(path).equals(text)) return
   writeFileSync(`${path}.new`, text, { mode })

@@ -7,7 +7,7 @@ import type { KubernetesLab } from './kubernetes-lab.ts'
 /** Claims are directories here, without a PersistentVolume. */
 const VOLUME_PLUGINS = ['VolumeBinding', 'VolumeZone', 'VolumeRestrictions', 'NodeVolumeLimits']
 
-/** Lets the real kube-scheduler place the pods, by affinity, taints and topology. @returns what stops it */
+/** Lets the real kube-scheduler place the pods, by affinity, taints and topology. @returns a function that stops it */
 export async function startScheduler({ api, nodes, folder }: KubernetesLab): Promise<() => Promise<unknown>> {
   const binary = kubernetesProgram('kube-scheduler')
   if (binary === null) throw new Error('there is no kube-scheduler: node scripts/kubernetes.mjs installs it')

@@ -1,10 +1,10 @@
 import { mkdirSync } from 'node:fs'
 import { command } from '../shell.ts'
 
-/** Claims of a storage class whose name begins so get a file system of their size, in memory. The others are plain folders. */
+/** A claim whose storage class begins with this name gets an in-memory file system of its size. Others get plain folders. */
 export const SIZED_CLASS = 'sized'
 
-/** What a storage driver does: provides file systems, and expands them while they are in use. */
+/** Acts as a storage driver: it provides file systems, and expands them while they are in use. */
 export class SizedVolumes {
   readonly #mounted = new Set<string>()
 

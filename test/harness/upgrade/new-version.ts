@@ -29,12 +29,12 @@ export class NewVersion {
     return this.#onHostOf(this.#cluster.members[0], action, ...options)
   }
 
-  /** The other way: no second cluster is made. */
+  /** Upgrades in place, without a second cluster. */
   inPlace(...options: readonly string[]): Promise<CtlResult> {
     return this.upgrade('in-place', ...this.#versionOptions, '--force', ...options)
   }
 
-  /** Has the new cluster made, with a member beside each of the old ones, and follow the old one. */
+  /** Creates the new cluster, with a member beside each old one, and makes it follow the old cluster. */
   async follow(): Promise<void> {
     await this.#must(this.upgrade('prepare', ...this.#versionOptions))
     for (const old of this.#cluster.members) {
@@ -42,7 +42,7 @@ export class NewVersion {
       this.members.push(member)
       await member.start()
       if (this.members.length > 1) continue
-      // The others copy the first one, and join a cluster that follows already.
+      // The other members copy the first one, and join a cluster that already follows.
       await this.#leads(member)
       await until(
         'it has its slots',
@@ -85,7 +85,7 @@ export class NewVersion {
     await this.#must(this.#onHostOf(old, 'member', ...this.#versionOptions, '--file', file, ...ports))
     const config = parse(readFileSync(file, 'utf8')) as ConfigDocument
     const { data_dir: dataDir } = config['postgresql'] as { readonly data_dir: string }
-    // The command that makes the copy is found as on a host where the package is installed.
+    // The bootstrap command needs matriarchctl in PATH, as on a host where the package is installed.
     const path = [dirname(programs.ctl), process.env['PATH'], dirname(programs.node)].join(':')
     const place = {
       name: String(config['name']),

@@ -10,7 +10,7 @@ const LIMIT_MS = 180_000
 const LOG_LINES = 25
 const PARAMETERS = { wal_level: 'logical', wal_log_hints: 'on', shared_buffers: '16MB' }
 
-/** The cluster `orders` before its upgrade, with a pooler and clients that keep account. */
+/** The cluster `orders` before its upgrade, with a pooler and clients that record their commits. */
 export class UpgradeScene {
   readonly cluster: Cluster
   readonly pooler: Pooler
@@ -62,7 +62,10 @@ export class UpgradeScene {
   }
 }
 
-/** `upgrade in-place` judges the replicas by the store, which is a cycle behind the servers. @returns the leader */
+/**
+ * Waits until the DCS shows the replicas as streaming. `upgrade in-place` goes by the DCS, which lags by a cycle.
+ * @returns the leader
+ */
 export async function readyForUpgrade(cluster: Cluster): Promise<Member> {
   const leader = await cluster.healthy(LIMIT_MS)
   await until('the store says that the replicas stream', LIMIT_MS, async () => {
