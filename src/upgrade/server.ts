@@ -1,22 +1,22 @@
 import { sessionOptions } from '../cluster/connections/session-settings.ts'
 
-/** Texts as the server sent them. */
+/** The values are the texts that the server sent. */
 export type Rows = readonly (readonly (string | null)[])[]
 
 /** The primary of one cluster, as a superuser sees it. */
 export interface Server {
   /**
-   * Runs one statement or several in one database; the rows are those of the last one.
+   * Runs one or more statements in one database, and returns the rows of the last one.
    * @throws {ServerRefused}
    */
   rows(database: string, sql: string): Promise<Rows>
-  /** As `rows`, in a session of its own, for work that can take minutes. Only servers that keep their sessions need it. */
+  /** Works like `rows`, but in a separate session, for work that can take minutes. Only servers that keep their sessions need it. */
   rowsApart?(database: string, sql: string): Promise<Rows>
 }
 
-/** What a server said no to, or that it did not answer. */
+/** A server has refused a statement, or has not answered. */
 export class ServerRefused extends Error {
-  /** `null`: it is no error of a server. */
+  /** It is `null` if the error did not come from a server. */
   readonly sqlState: string | null
 
   constructor(message: string, sqlState: string | null) {
@@ -26,8 +26,8 @@ export class ServerRefused extends Error {
 }
 
 /**
- * Of every session of an upgrade: it may write to a side that is closed and change definitions, and no statement of it, some of which have a
- * password, gets into the log or the statistics of the server.
+ * The options of every session of an upgrade. The session may write to a closed side and run DDL. None of its statements gets into the
+ * server's log or statistics, because some of them contain a password.
  */
 export const SESSION_OPTIONS = sessionOptions(
   { major: 0, isSuperuser: true },
@@ -43,11 +43,14 @@ export const SESSION_OPTIONS = sessionOptions(
   },
 )
 
-/** These cannot be among the options: a version that does not know one refuses the connection. */
+/** These settings cannot be among the options, because a version that does not know one would refuse the connection. */
 export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
   WHERE name IN ('transaction_timeout', 'idle_session_timeout')`
 
-/** For a transaction that compares: both sides print a value alike, no lock is awaited for ever, and no time goes into compiling. */
+/**
+ * The settings for a transaction that compares the sides. Both sides print a value alike, no lock is awaited for ever, and no time goes into
+ * JIT compilation.
+ */
 export const SAME_TEXT = [
   "timezone = 'UTC'",
   "datestyle = 'iso, mdy'",

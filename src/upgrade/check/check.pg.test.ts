@@ -7,7 +7,7 @@ import { trySchema } from './schema-trial.ts'
 import { availableExtensions, findInstallation, type Installation } from './target.ts'
 
 const { signal } = new AbortController()
-/** As an operator may have them: nothing in a name means anything to a shell, to SQL or to libpq. */
+/** A user may choose such a name, and neither a shell, SQL nor libpq may interpret any part of it. */
 const ODD = "o'dd\\ name=x"
 
 let cluster: TestCluster
@@ -30,7 +30,7 @@ before(async () => {
 
 after(() => cluster?.remove())
 
-test('an empty cluster has nothing that could not be followed', async () => {
+test('an empty cluster has nothing that logical replication cannot carry', async () => {
   const { databases, walLevel, ...others } = await inspectSource(server)
   assert.equal(walLevel, 'logical')
   assert.deepEqual([others.consumers.count, others.preparedTransactions.count, others.superusers.count], [0, 0, 0])
@@ -40,7 +40,7 @@ test('an empty cluster has nothing that could not be followed', async () => {
   assert.ok((await availableExtensions(installed))?.includes('plpgsql'))
 })
 
-test('the look into a database finds what logical replication does not carry', async () => {
+test('the inspection of a database finds what logical replication does not carry', async () => {
   await cluster.sql(`
     CREATE TABLE keyless (a int); CREATE TABLE late (a int PRIMARY KEY DEFERRABLE); CREATE TABLE "Full" (a int);
     ALTER TABLE "Full" REPLICA IDENTITY FULL;
@@ -98,7 +98,7 @@ test('definitions that a release does not know are found without copying a row',
     errors: [],
     icuVersion,
   })
-  // As a newer minor release may write it.
+  // This simulates an option that only a newer minor release knows.
   await cluster.sql(
     "UPDATE pg_attribute SET attoptions = attoptions || '{later_option=1}' WHERE attrelid = 'good'::regclass AND attname = 't'",
   )
@@ -107,7 +107,7 @@ test('definitions that a release does not know are found without copying a row',
   assert.deepEqual(trial, { kind: 'tried', errors: [{ database: 'postgres', message }], icuVersion })
 })
 
-test('a version that is not here is named with the folders in which it was searched', async () => {
+test('a version that is not installed is reported with the folders that were searched', async () => {
   assert.deepEqual(await findInstallation(99, null, signal), ['/usr/lib/postgresql/99/bin', '/usr/pgsql-99/bin'])
 })
 
@@ -159,7 +159,7 @@ test('each kind of name that a function resolves by search_path is found, with i
   )
 })
 
-test('stored results of text search are found, also behind a function, and so is a table that TRUNCATE cannot follow', async () => {
+test('stored results of text search are found, also behind a function, and so is a table whose TRUNCATE would stop replication', async () => {
   await cluster.sql(`CREATE TABLE posts (body text, words tsvector, a int REFERENCES good) PARTITION BY LIST (a);
     CREATE INDEX searched ON good USING gin (to_tsvector('english', t))`)
   const [database] = (await inspectSource(server)).databases

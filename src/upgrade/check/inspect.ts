@@ -5,22 +5,22 @@ import type { Capacity, DatabaseFacts, Named, SourceFacts } from '../core/facts.
 import { type Server, ServerRefused } from '../server.ts'
 import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
-/** The database in which questions about the whole cluster are asked. */
+/** The database in which queries about the whole cluster run. */
 export const MAINTENANCE_DATABASE = 'postgres'
-/** Slots, publications and roles that an upgrade makes begin so: it does not count them as somebody else's. */
+/** The slots, publications and roles of an upgrade have this prefix, so that the check does not mistake them for the user's. */
 export const OWN_PREFIX = 'matriarch_upgrade'
 
-/** Lists are cut there; their number is told. */
+/** Lists of names are cut to this length. Their full count is still reported. */
 const NAMES_MAX = 100
 
 const named = (query: string): string =>
   `(SELECT json_build_object('count', count(*), 'names', coalesce((json_agg(name ORDER BY name))::jsonb, '[]'))
     FROM (${query}) AS found)`
 
-/** By this version ICU sorts; `NULL` for a server without it. Two versions of PostgreSQL on one host may have different ones. */
+/** Selects the collation version of ICU, or `NULL` on a server without ICU. Two versions of PostgreSQL on one host may use different ones. */
 export const ICU_VERSION = `SELECT max(pg_catalog.pg_collation_actual_version(oid)) FROM pg_catalog.pg_collation WHERE collname = 'und-x-icu'`
 
-/** Types of PostgreSQL's own processes; any other is a worker of an extension. */
+/** Matches the backend types of PostgreSQL's own processes. Any other type is a worker of an extension. */
 const OWN_PROCESSES =
   '^(client backend|autovacuum|logical replication|parallel|background writer|checkpointer|archiver|startup|wal ?(s|w|r)|io worker|slotsync)'
 
@@ -54,12 +54,15 @@ const CLUSTER = `SELECT json_build_object(
   'databases', (SELECT json_agg(json_build_object('name', datname, 'bytes', pg_catalog.pg_database_size(oid)) ORDER BY datname)
     FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate))`
 
-/** Tables of users: what an extension brings belongs to it, and counts all the same. */
+/** Selects the tables outside the system schemas. The tables of extensions count too. */
 const USER_TABLE = `NOT EXISTS (SELECT FROM pg_catalog.pg_namespace AS system WHERE system.oid = relnamespace
   AND (system.nspname ~ '^pg_' OR system.nspname = 'information_schema'))`
 const FULL_NAME = `format('%s.%I', relnamespace::regnamespace, relname)`
 
-/** A column of the table `class` whose type has no equality, such as json or point; also inside a domain, an array or a composite type. */
+/**
+ * Selects a column of the table `class` whose type has no equality operator, such as json or point. It also looks inside domains, arrays and
+ * composite types.
+ */
 const INCOMPARABLE_COLUMN = `(WITH RECURSIVE part(name, type) AS (
     SELECT attname, atttypid FROM pg_catalog.pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped
     UNION SELECT name, inside FROM part JOIN pg_catalog.pg_type AS whole ON whole.oid = type, LATERAL (
@@ -111,7 +114,7 @@ const DATABASE = `SELECT json_build_object(
     WHERE collname NOT IN ('C', 'POSIX', 'C.UTF-8', 'C.utf8', 'ucs_basic') AND collprovider <> 'i')))`
 
 /**
- * Looks into all databases; changes nothing.
+ * Inspects all databases and changes nothing.
  * @throws {ServerRefused}
  */
 export async function inspectSource(server: Server): Promise<SourceFacts> {
@@ -181,7 +184,7 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
   }
 }
 
-/** Compiling these queries takes seconds, running them milliseconds. PostgreSQL 10 does not have the setting. */
+/** JIT compilation of these queries takes seconds, while running them takes milliseconds. PostgreSQL 10 does not have the setting. */
 const NO_JIT = `DO $$ BEGIN PERFORM set_config(name, 'off', true) FROM pg_catalog.pg_settings WHERE name = 'jit'; END $$`
 
 async function ask(server: Server, database: string, sql: string): Promise<JsonObject> {

@@ -12,12 +12,12 @@ import { ICU_VERSION, OWN_PREFIX } from './inspect.ts'
 import { forTemporaryServer, type Settings } from './server-settings.ts'
 import type { Installation } from './target.ts'
 
-/** How programs of PostgreSQL reach the running cluster. */
+/** How PostgreSQL's client programs connect to the running cluster. */
 export interface Login {
   readonly host: string
   readonly port: string
   readonly user: string
-  /** `null`: libpq finds it by itself. */
+  /** If it is `null`, libpq finds the password by itself. */
   readonly password: string | null
   /** libpq's keywords for TLS and authentication. */
   readonly security?: Readonly<Record<string, string>>
@@ -40,18 +40,18 @@ const DUMP_OPTIONS = [
 ]
 
 export interface TrialOptions {
-  /** What the cluster preloads: some extensions cannot be loaded later. */
+  /** The libraries that the cluster preloads. Some extensions cannot be loaded later. */
   readonly libraries?: Settings
-  /** For the data of the empty server; default: a temporary folder. */
+  /** The folder for the data of the empty server. The default is a temporary folder. */
   readonly workDir?: string
 }
 
 /**
- * Gives the definitions of all databases, without any row, to an empty server of the new version. That finds what no list knows: functions
- * that are gone, options that the new release does not have yet. Needs no more disk than an empty server.
+ * Restores the schema of all databases, without any row, into an empty server of the new version. That finds problems which no fixed list
+ * knows, such as removed functions or options that the new release does not have yet. It needs no more disk space than an empty server.
  *
- * Dump and server are in the mode that pg_upgrade uses. A plain dump would install the newest version of each extension in place of the
- * objects that the cluster has, and so find errors that pg_upgrade does not meet, and miss others.
+ * The dump and the server use the binary upgrade mode of pg_upgrade. A plain dump would install the newest version of each extension in place
+ * of the objects that the cluster has. It would then find errors that pg_upgrade does not meet, and miss others.
  */
 export async function trySchema(
   source: Login,
@@ -75,7 +75,7 @@ export async function trySchema(
     let trial = impossible('cancelled')
     const refusal =
       (await withPrivateServer(place, signal, async () => {
-        // Definitions name roles. What the roles themselves meet here says nothing about the upgrade.
+        // The roles are restored because the schema names them. Errors in the roles themselves say nothing about the upgrade, and are ignored.
         const roles = await handOver(['pg_dumpall', '--roles-only', '--no-role-passwords'], 'postgres')
         if (typeof roles !== 'string') trial = impossible(roles.reason)
         else trial = { kind: 'tried', errors: [], icuVersion: await icuVersion() }
@@ -92,7 +92,7 @@ export async function trySchema(
       for (const database of databases) {
         if (trial.kind !== 'tried') return
         await run('createdb', ...own, 'trial')
-        // Owners stay: expressions of indexes run with their rights.
+        // The dump keeps the owners, because index expressions run with their privileges.
         const output = await handOver(['pg_dump', ...DUMP_OPTIONS, '-d', connection(database)], 'trial')
         trial =
           typeof output === 'string'
@@ -103,7 +103,7 @@ export async function trySchema(
       }
     }
 
-    /** @returns what the new version said */
+    /** @returns the output of the restore on the new version */
     async function handOver(
       [program = '', ...args]: readonly string[],
       into: string,
@@ -115,7 +115,7 @@ export async function trySchema(
       const dumped = await runTool(dump, { limitMs: STEP_LIMIT_MS, signal, env })
       if (dumped.kind === 'failed') return dumped
       const psql = [join(binDir, 'psql'), '-Xq', '-o', '/dev/null', ...own, '-d', into, '-f', file]
-      // What does not fit is told as it goes on, and by the one stream that is kept.
+      // psql goes on after an error and prints it on stderr. That is redirected, because only stdout is kept.
       const told = await runTool(['sh', '-c', 'exec "$0" "$@" 2>&1', ...psql], { limitMs: STEP_LIMIT_MS, signal })
       await rm(file, { force: true })
       return told.kind === 'done' ? told.output : told
@@ -123,7 +123,7 @@ export async function trySchema(
   })
 }
 
-/** A name of a database may look like a connection string. */
+/** The name is quoted, because it may look like a connection string. */
 function connection(database: string): string {
   return `dbname='${database.replaceAll(/[\\']/g, (character) => `\\${character}`)}'`
 }
@@ -136,7 +136,7 @@ function impossible(reason: string): SchemaTrial {
   return { kind: 'impossible', reason }
 }
 
-/** One error often brings others after it. */
+/** Keeps only the first errors, because one error often causes the following ones. */
 function messagesIn(output: string): readonly string[] {
   const messages = output.split('\n').flatMap((line) => /\bERROR: {2}(.*)/.exec(line)?.[1] ?? [])
   return [...new Set(messages)].slice(0, ERRORS_MAX).map((message) => inOneLine(message, MESSAGE_MAX))

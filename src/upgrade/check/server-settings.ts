@@ -1,5 +1,5 @@
-// Temporary servers work on the data of the cluster: those of the schema trial, of pg_upgrade and of the copy. They need its libraries and
-// its limits, and must not do its work.
+// The schema trial, pg_upgrade and the copy run temporary servers on the data of the cluster. These servers need the cluster's libraries and
+// limits, and must not run its background jobs.
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
@@ -16,19 +16,19 @@ const SHARED = 'shared_preload_libraries'
 const PLUGINS = 'output_plugin_libraries'
 const LIMIT_MS = 60_000
 
-/** Of extensions, only what they read when they are loaded, such as cron.database_name. Other settings can hold secrets. */
+/** Selects only those settings of extensions that they read when they are loaded, such as cron.database_name. Other settings can hold secrets. */
 const OF_LIBRARIES = `name = '${SHARED}' OR name ~ '[.]' AND context = 'postmaster' AND source <> 'default'`
-/** pg_upgrade's servers need these as the cluster has them; standbys too, if the old version goes on after all. */
+/** pg_upgrade's servers need the cluster's values of these. So do the standbys, if the upgrade is aborted and the old version goes on. */
 const LIMITS = `name IN ('max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_replication_slots',
   'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type', '${ORIGINS}')`
 const where = (condition: string): string => `SELECT name, setting FROM pg_catalog.pg_settings WHERE ${condition}`
 const asObject = (pairs: string): string => `SELECT json_object_agg(name, setting)::text FROM (${pairs}) AS pairs`
 
-/** For `parseSettings`. pg_upgrade makes the logical slots again, so their plugins have to be permitted. */
+/** `parseSettings` reads the result. pg_upgrade recreates the logical slots, so their plugins have to be permitted. */
 export const SERVER_SETTINGS = asObject(`${where(`${OF_LIBRARIES} OR ${LIMITS}`)}
   UNION ALL SELECT '${PLUGINS}', string_agg(DISTINCT quote_ident(plugin), ',') FROM pg_catalog.pg_replication_slots HAVING count(plugin) > 0`)
 
-/** @returns `null`: it is no answer to `SERVER_SETTINGS` */
+/** @returns `null` if the text is not a result of `SERVER_SETTINGS` */
 export function parseSettings(answer: string): Settings | null {
   const found = parseJson(answer)
   return isObject(found)
@@ -46,7 +46,10 @@ export function librarySettings(server: Server): Promise<Settings> {
   return ask(server, asObject(where(`(${OF_LIBRARIES}) AND source <> 'default'`)))
 }
 
-/** Without one of these the new version would not start, or would refuse every session. @throws {ServerRefused} */
+/**
+ * Returns the preloaded libraries that the new version lacks. Without one of them, it would not start or would refuse every session.
+ * @throws {ServerRefused}
+ */
 export async function lackedLibraries(server: Server, target: Installation): Promise<readonly string[]> {
   const lists = await ask(
     server,
@@ -57,9 +60,9 @@ export async function lackedLibraries(server: Server, target: Installation): Pro
 }
 
 /**
- * The settings of the cluster, for a temporary server of any version. It has no background workers, so no scheduler runs a job. It does
- * without a library that is not installed: pg_upgrade names those that the data need.
- * @param dataDir any of that version
+ * Adapts the settings of the cluster for a temporary server of any version. The server has no background workers, so no scheduler runs a job.
+ * A library that is not installed is left out, because pg_upgrade reports those that the data needs.
+ * @param dataDir any data directory of that version
  */
 export async function forTemporaryServer(
   settings: Settings,
@@ -70,14 +73,15 @@ export async function forTemporaryServer(
   const newer: Record<string, string> = {}
   for (const [name, value] of Object.entries({ [ORIGINS]: origins, [PLUGINS]: plugins })) {
     if (value === undefined) continue
-    // The question is whether this version knows the name. The data directory need not have a postgresql.conf.
+    // This only tests whether the version knows the parameter. The data directory need not have a postgresql.conf.
     const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir, '--config-file=/dev/null']
     if ((await runTool(argv, { limitMs: LIMIT_MS, signal })).kind === 'done') newer[name] = value
   }
   const wanted = namesIn(settings[SHARED] ?? '')
   const missing = missingLibraries({ binDir }, wanted)
   const libraries = wanted.filter((name) => !missing.includes(name)).join()
-  // The guard against DDL is restored too, and would refuse what follows it: the event triggers of an extension.
+  // The guard against DDL is restored too. Unless it is bypassed, it refuses what is restored after it, such as the event triggers of an
+  // extension.
   return { ...others, ...newer, [SHARED]: libraries, max_worker_processes: '0', [DDL_SETTING]: 'on' }
 }
 

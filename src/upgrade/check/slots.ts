@@ -7,7 +7,10 @@ import { MAINTENANCE_DATABASE, OWN_PREFIX } from './inspect.ts'
 const SLOTS = `SELECT slot_name, database, active::text, invalidation_reason FROM pg_catalog.pg_replication_slots
   WHERE slot_type = 'logical' AND NOT temporary ORDER BY slot_name`
 
-/** The logical slots that pg_upgrade would carry along; moves none of them. @throws {ServerRefused} */
+/**
+ * Returns the logical slots that pg_upgrade would migrate. It advances none of them.
+ * @throws {ServerRefused}
+ */
 export async function carriedSlots(server: Server): Promise<readonly SlotFacts[]> {
   if ((await versionOf(server)) < SLOTS_CARRIED_FROM) return []
   const slots: SlotFacts[] = []
@@ -21,8 +24,9 @@ export async function carriedSlots(server: Server): Promise<readonly SlotFacts[]
 }
 
 /**
- * Positions do not tell: an idle slot is always behind some WAL, and pg_upgrade minds only transactions in the slot's database. So a
- * temporary copy is decoded, by a plugin that needs no options and shows every transaction. PostgreSQL drops the copy after an error too.
+ * Finds out whether a slot has unread changes. Its LSN does not show that, because an idle slot is always behind some WAL and pg_upgrade minds
+ * only transactions in the slot's database. So a temporary copy of the slot is decoded, with a plugin that needs no options and shows every
+ * transaction. PostgreSQL drops the copy after an error too.
  */
 async function peek(
   server: Server,

@@ -1,24 +1,25 @@
 import type { PathFunction } from '../core/facts.ts'
 import type { Server } from '../server.ts'
 
-// What indexes, constraints, partition keys and generated columns compute is computed again on the other side, maybe with another result.
+// The other cluster evaluates the expressions of indexes, constraints, partition keys and generated columns again, and may get another result.
 
 const OUTSIDE_CATALOG = `(SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema')`
 
-/** The words in the body of the function `own`. Only this text says what a function uses. */
+/** Selects the words in the body of the function `own`. Only this text shows what a function uses. */
 const WORDS = `(SELECT coalesce(part[2], lower(part[3])) AS word, coalesce(part[1], '') AS prefix, part[4] IS NOT NULL AS is_call
   FROM regexp_matches(regexp_replace(own.prosrc, '^\\s*--.*$', '', 'gn'),
     '([.]|::|\\m(?:from|join|as)\\s)?\\s*(?:"([^"\\n'']+)"|([[:alpha:]_][[:alnum:]_$]*))(\\s*[(])?', 'gi') AS part)`
 
-/** The function behind what a row of pg_depend refers to. */
+/** Selects the function that a row of pg_depend refers to, directly or through an operator. */
 const REFERRED = `CASE refclassid WHEN 'pg_proc'::regclass THEN refobjid
   WHEN 'pg_operator'::regclass THEN (SELECT oprcode::oid FROM pg_operator WHERE oid = refobjid) END`
 const TAKES_CALLERS_PATH = `own.oid >= 16384 AND coalesce(own.proconfig::text, '') !~ 'search_path='
   AND own.prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal'))`
 
 /**
- * Functions that such expressions call, directly or not, and that resolve a name by `search_path`; with the schemas that have these names.
- * An overload of a built-in name for a type of users, such as `=` of citext, counts only where a value of such a type can occur.
+ * Selects the functions that such expressions call, directly or not, and that resolve a name by `search_path`. Each comes with the schemas
+ * that have these names. An overload of a built-in name for a user-defined type, such as `=` of citext, counts only where a value of such a
+ * type can occur.
  */
 export const PATH_FUNCTIONS = `WITH RECURSIVE reached(id) AS (
     SELECT own.oid FROM pg_depend JOIN pg_proc AS own ON own.oid = ${REFERRED}
@@ -49,13 +50,16 @@ export const PATH_FUNCTIONS = `WITH RECURSIVE reached(id) AS (
     OR EXISTS (SELECT FROM pg_type WHERE oid = ANY (types) AND (oid >= 16384 OR typtype = 'p'))
   GROUP BY id ORDER BY 1 LIMIT 100`
 
-/** Asked again while one side follows: a new index can bring such a function into use. @throws {ServerRefused} */
+/**
+ * This is checked again during replication, because a new index can bring such a function into use.
+ * @throws {ServerRefused}
+ */
 export async function pathFunctions(server: Server, database: string): Promise<readonly PathFunction[]> {
   const rows = await server.rows(database, `SET LOCAL jit = off; ${PATH_FUNCTIONS}`)
   return rows.map(([name, schemas]) => ({ name: String(name), schemas: String(schemas) }))
 }
 
-/** Stemmers, stop words, the rules of unaccent and the Unicode tables come with each major version. */
+/** Matches functions whose results can change, because each major version has its own stemmers, stop words, unaccent rules and Unicode tables. */
 const CHANGING = `'(to_tsvector|to_tsquery|ts_lexize|ts_headline|unaccent|\\mnormalize|unicode_assigned|casefold)"?\\s*[(]|IS( \\w+)* NORMALIZED'`
 const callsChanging = (
   catalog: string,

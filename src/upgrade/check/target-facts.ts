@@ -9,8 +9,8 @@ import { availableExtensions, collationVersion, type Installation } from './targ
 const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1'
 
 /**
- * What the new version on this host makes of the cluster.
- * @param trial `null`: the schema is not tried
+ * Checks the cluster against the new version on this host.
+ * @param trial `null` skips the schema trial
  * @throws {ServerRefused}
  */
 export async function targetFacts(

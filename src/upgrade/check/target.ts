@@ -7,7 +7,7 @@ import { runTool } from '../../pg-tools/tool.ts'
 export interface Installation {
   readonly binDir: string
   readonly major: number
-  /** `17.12` or `19rc1`. */
+  /** For example `17.12` or `19rc1`. */
   readonly release: string
 }
 
@@ -17,7 +17,7 @@ const FOLDERS: readonly ((major: number) => string)[] = [
 ]
 const LIMIT_MS = 10_000
 
-/** @returns the programs of that version, or the folders in which they are not */
+/** @returns the installation of that version, or the folders that were searched in vain */
 export async function findInstallation(
   major: number,
   given: string | null,
@@ -32,10 +32,10 @@ export async function findInstallation(
   return folders
 }
 
-/** @returns the extensions that this installation can have; `null`: their folder was not found */
+/** @returns the extensions that this installation offers, or `null` if their folder was not found */
 export async function availableExtensions({ binDir, major }: Installation): Promise<readonly string[] | null> {
   const root = dirname(binDir)
-  // Debian keeps them apart from the programs, others below the same folder.
+  // Debian keeps the extensions apart from the programs. Other builds keep both below the same folder.
   const places = [join(root, '../../../share/postgresql', String(major), 'extension'), join(root, 'share/extension')]
   for (const place of places) {
     const names = await readdir(place).catch(() => [])
@@ -45,17 +45,17 @@ export async function availableExtensions({ binDir, major }: Installation): Prom
   return null
 }
 
-/** @returns those that this installation certainly lacks. A name with a path is the server's to judge. */
+/** @returns the libraries that this installation certainly lacks. A name with a path is left for the server to judge */
 export function missingLibraries(
   { binDir }: Pick<Installation, 'binDir'>,
   names: readonly string[],
 ): readonly string[] {
   const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
-  // Every installation has plpgsql: without it the libraries are elsewhere.
+  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
   return isInstalled('plpgsql') ? names.filter((name) => /^[\w-]+$/.test(name) && !isInstalled(name)) : []
 }
 
-/** The version of the C library of this host, by which text is sorted; `null`: it is another library. */
+/** Returns the version of this host's glibc, which decides how text sorts, or `null` if the host has another C library. */
 export async function collationVersion(signal: AbortSignal): Promise<string | null> {
   const told = await runTool(['getconf', 'GNU_LIBC_VERSION'], { limitMs: LIMIT_MS, signal })
   return told.kind === 'done' ? (/^glibc (\S+)/.exec(told.output)?.[1] ?? null) : null

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { type Instant, later } from '../../cluster/time.ts'
 import { takeBaseCopy } from './base-copy.ts'
 
-/** With a pg_basebackup that fails so many times. */
+/** Takes a copy with a pg_basebackup that fails the given number of times. */
 async function copyAfter(failures: number): Promise<string | null> {
   const folder = await mkdtemp(join(tmpdir(), 'matriarch-base-copy-'))
   const script = `#!/bin/sh\necho >> "$0.tries"\n[ $(wc -l < "$0.tries") -gt ${failures} ] && exit\necho starting up, sslmode $PGSSLMODE >&2\nexit 1\n`

@@ -10,14 +10,14 @@ import type { Clock } from '../../ports/clock.ts'
 import { type Login, loginEnvironment } from '../check/schema-trial.ts'
 
 const DAY_MS = 86_400_000
-/** Soon after `upgrade prepare` each replica restarts to take the new slots. A copy that fails so early is begun again. */
+/** Soon after `upgrade prepare`, each replica restarts to take the new slots. So a copy that fails within this time is retried. */
 const RETRY_WITHIN_MS = 30_000
 const RETRY_PAUSE_MS = 2000
 const SIGNAL_FILES = ['standby.signal', 'recovery.signal']
 
 /**
- * Copies the files of a running server, primary or standby.
- * @returns why there is no copy; `null`: there is one
+ * Copies the files of a running primary or standby.
+ * @returns the reason why the copy failed, or `null` on success
  */
 export async function takeBaseCopy(
   from: Login,
@@ -46,7 +46,7 @@ export async function takeBaseCopy(
     if (signal.aborted || clock.now() >= lastTry) return taken.reason
     await clock.sleep(RETRY_PAUSE_MS, signal)
   }
-  // A copy of a standby would go on following.
+  // With these files, a copy of a standby would go on replicating.
   for (const name of SIGNAL_FILES) await rm(join(dataDir, name), { force: true })
   await writeFile(join(dataDir, 'postgresql.auto.conf'), FOLLOWS_NOBODY + NO_WORKERS, { flag: 'a' })
   return null
@@ -57,8 +57,9 @@ const FOLLOWS_NOBODY = `primary_conninfo = ''\nprimary_slot_name = ''\nrestore_c
 const NO_WORKERS = 'max_worker_processes = 0\n'
 
 /**
- * Starts the copy and follows the primary exactly until a position: everything that was committed before it is in the copy, and nothing else.
- * @returns why it did not get there; `null`: it has, and is a server of its own
+ * Starts the copy and replicates from the primary up to an exact LSN. The copy then has everything that was committed before that LSN, and
+ * nothing else.
+ * @returns the reason why it did not get there, or `null` once it has been promoted there
  */
 export async function recoverTo(
   position: string,

@@ -21,25 +21,25 @@ export interface Watch {
 }
 
 export interface Conversion {
-  /** The copy under the old version: it runs, and takes connections. Its files are used up. */
+  /** The copy under the old version, which runs and accepts connections. The conversion makes its files unusable. */
   readonly old: CopyPlace
   readonly target: Installation
-  /** Where the new version gets its data. */
+  /** The data directory of the new version. */
   readonly dataDir: string
   readonly watch?: Watch | undefined
 }
 
-/** `superuser`: who made the old cluster, and so the new one. */
+/** `superuser` is the bootstrap superuser of the old cluster, and therefore of the new one. */
 export type Converted =
   | { readonly kind: 'converted'; readonly superuser: string }
   | { readonly kind: 'failed'; readonly reason: string }
 
 const DAY_MS = 86_400_000
 const SETTINGS_FILE = 'postgresql.auto.conf'
-/** The first line of pg_upgrade that is neither a heading nor a step that went well. */
+/** Matches the first line of pg_upgrade that is neither a heading nor a successful step. */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
-/** What `initdb` has to be told, so that the new cluster is like the old one. */
+/** Selects the options that `initdb` needs to make the new cluster match the old one. */
 export const LIKENESS = `SELECT json_build_object(
   'owner', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'checksums', current_setting('data_checksums'),
@@ -49,8 +49,8 @@ export const LIKENESS = `SELECT json_build_object(
   FROM pg_catalog.pg_database WHERE datname = 'template0'`
 
 /**
- * Turns the copy of a server into one of the new major version, by links to the same files. It has the settings of a temporary server
- * until `dropTemporarySettings`.
+ * Converts the copy of a server to the new major version, with hard links to the same files. The result has the settings of a temporary server
+ * until `dropTemporarySettings` is called.
  */
 export async function convert(
   { old, target, dataDir, watch }: Conversion,
@@ -78,7 +78,10 @@ export function dropTemporarySettings(dataDir: string): Promise<void> {
   return writeFile(join(dataDir, SETTINGS_FILE), '')
 }
 
-/** @param likeness the answer to `LIKENESS`. @returns why there is no new cluster; `null`: there is one */
+/**
+ * @param likeness the result of `LIKENESS`
+ * @returns the reason why initdb failed, or `null` on success
+ */
 export async function initdbLike(
   likeness: JsonObject,
   target: Installation,
@@ -104,7 +107,7 @@ export interface PgUpgradeRun {
   readonly watch?: Watch | undefined
 }
 
-/** @returns why it failed; `null`: it is done */
+/** @returns the reason why pg_upgrade failed, or `null` on success */
 export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Promise<string | null> {
   const { old, new: next, superuser, socketDir, workDir, options, watch } = run
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
@@ -141,7 +144,7 @@ function initdbOptions(likeness: JsonObject, { major }: Installation): readonly 
     `--lc-ctype=${textForm(datctype ?? '')}`,
     `--wal-segsize=${textForm(likeness['segment'] ?? '')}`,
     ...(provider === 'libc' ? [] : [`--locale-provider=${provider}`, `--${provider}-locale=${textForm(locale ?? '')}`]),
-    // From 18 on they are there unless one says otherwise.
+    // From PostgreSQL 18 on, initdb enables checksums by default.
     ...(hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : []),
   ]
 }

@@ -18,7 +18,7 @@ function left(files: Readonly<Record<string, string>>): Promise<readonly string[
   return logFiles([folder], join(folder, 'new'))
 }
 
-test('the error of one job is named, not what the stop of the server did to another', async () => {
+test('the error of the job that failed is reported, not the errors that the stop of the server caused in other jobs', async () => {
   const cause = 'pg_restore: error: could not execute query: ERROR:  unrecognized parameter "later"'
   const files = await left({
     [`${OUTPUT}/log/pg_upgrade_dump_1.log`]:
@@ -38,7 +38,7 @@ test('before 15 the logs are in the working folder, and a running old server is 
   assert.equal(await firstError(files), 'FATAL:  could not access file "pgaudit"')
 })
 
-test('the logs of the last failure are kept for their owner alone, without the dumps', async () => {
+test('the logs of the last failure are kept without the dumps, and only their owner can read them', async () => {
   const folder = join(root, 'data.upgrade-logs')
   await withKeptLogs('earlier', await left({ 'earlier.log': '' }), folder)
   const files = await left({

@@ -4,17 +4,23 @@ import { basename, join } from 'node:path'
 import { inOneLine } from '../../cluster/text/values.ts'
 
 const MESSAGE_MAX = 400
-/** Not the dumps beside them, which hold the hashes of passwords. */
+/** The dumps beside the logs are left out, because they hold password hashes. */
 const LOG = /\.(?:log|txt)$/
-/** From 15 on pg_upgrade writes below the new data directory; before, into the folder in which it runs. */
+/** From 15 on, pg_upgrade writes below the new data directory. Older versions write into the folder in which they run. */
 const OUTPUT_FOLDER = 'pg_upgrade_output.d'
-/** When one job fails, pg_upgrade stops the server under the others. By the lock file a check learns that the old server runs. */
+/**
+ * These messages are not causes. When one job fails, pg_upgrade stops the server under the other jobs. The lock file error is how `--check`
+ * learns that the old server runs.
+ */
 const SIDE_EFFECT =
   /terminating connection|canceling statement|database system is (?:shutting down|starting up)|lock file "postmaster.pid"|connection to client lost|server closed the connection|no connection to the server/
-/** The likeliest cause first. */
+/** The most likely cause comes first. */
 const KINDS = [/\bERROR: /, /\b(?:FATAL|PANIC): /, /\berror: /]
 
-/** The logs of pg_upgrade and of temporary servers. Folders inside these are not searched: they may hold the logs of the cluster. */
+/**
+ * Lists the logs of pg_upgrade and of temporary servers. The subfolders of `folders` are not searched, because they may hold the logs of the
+ * cluster.
+ */
 export async function logFiles(folders: readonly string[], newData: string): Promise<readonly string[]> {
   const within = async (folder: string, recursive: boolean): Promise<readonly string[]> =>
     (await readdir(folder, { recursive }).catch((): string[] => [])).sort().map((name) => join(folder, name))
@@ -25,7 +31,10 @@ export async function logFiles(folders: readonly string[], newData: string): Pro
   return found.flat().filter((path) => LOG.test(path))
 }
 
-/** pg_upgrade itself only says in which of many files the reason is. @returns `null`: they name none */
+/**
+ * Finds the cause of a failure, because pg_upgrade itself only says in which of many files it is.
+ * @returns `null` if the files name no error
+ */
 export async function firstError(files: readonly string[]): Promise<string | null> {
   const errors: string[] = []
   for (const file of files)
@@ -35,7 +44,10 @@ export async function firstError(files: readonly string[]): Promise<string | nul
   return first === undefined ? null : inOneLine(first.trim(), MESSAGE_MAX)
 }
 
-/** A check of pg_upgrade that fails lists the objects in a file of its own. @returns `null`: there is none */
+/**
+ * A failed check of pg_upgrade lists the refused objects in a separate file.
+ * @returns `null` if there is no such file
+ */
 export async function refusedObjects(files: readonly string[]): Promise<string | null> {
   const list = files.find((file) => file.endsWith('.txt'))
   return list === undefined ? null : inOneLine((await textOf(list)).trim().replaceAll(/\s+/g, ' '), MESSAGE_MAX)
@@ -47,8 +59,8 @@ export function logFolderOf(dataDir: string): string {
 }
 
 /**
- * Copies logs out of folders that are about to be removed; into a temporary folder if that one cannot be made. Never rejects.
- * @returns the reason, with the place of its logs
+ * Copies logs out of folders that are about to be removed. If `folder` cannot be created, a temporary folder is used. It never rejects.
+ * @returns the reason, with the location of its logs
  */
 export async function withKeptLogs(reason: string, files: readonly string[], folder: string): Promise<string> {
   if (files.length === 0) return reason

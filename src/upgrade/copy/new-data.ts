@@ -17,27 +17,27 @@ import { logFiles, withKeptLogs } from './logs.ts'
 import { withPrivateServer } from './private-server.ts'
 
 export interface NewDataRequest {
-  /** The server that is copied, as a user with the right to replicate. */
+  /** The server that is copied, and a user with the replication privilege. */
   readonly from: Login
-  /** Programs of the version that runs now. */
+  /** The programs of the version that runs now. */
   readonly old: Pick<Installation, 'binDir'>
   readonly target: Installation
-  /** Superuser of the cluster. */
+  /** The superuser of the cluster. */
   readonly user: string
-  /** Where the new version gets its data; empty or missing. */
+  /** The data directory of the new version. It must be empty or missing. */
   readonly dataDir: string
-  /** For the copy while it is turned into the new version; on the same disk as `dataDir`, and removed in the end. */
+  /** Holds the copy during the conversion, and is removed in the end. It must be on the same file system as `dataDir`. */
   readonly workDir: string
   /** Gets the logs if a step fails. */
   readonly logDir: string
-  /** Asked when the copy is there; `null`: as far as the copy goes. */
+  /** Is called after the base backup, and returns the LSN to recover to. If it is `null`, recovery ends with the WAL of the copy. */
   readonly position: (() => Promise<{ readonly lsn: string; readonly primary: Login }>) | null
-  /** With the new server, which runs for nobody else: the first thing that is done to it, and the last. */
+  /** Is called as the last step, while the new server runs and no other client can connect to it. */
   readonly finish: (
     place: Pick<CopyPlace, 'binDir' | 'socketDir' | 'port'>,
     superuser: string,
   ) => Promise<string | null>
-  /** The order of text may be another one on this host. */
+  /** The indexes must be rebuilt, because text may sort differently on this host. */
   readonly reindexes: boolean
   readonly onStep: (step: string) => void
   readonly onProgress?: ReportProgress
@@ -144,7 +144,11 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
   })
 }
 
-/** The files of initdb trust every local client and know no other, and an agent without `postgresql.pg_hba` keeps them. @throws {ServerRefused} */
+/**
+ * Copies pg_hba.conf and pg_ident.conf. The files of initdb trust every local client and admit no other, and an agent without
+ * `postgresql.pg_hba` would keep them.
+ * @throws {ServerRefused}
+ */
 export async function copyAccessFiles(from: Server, dataDir: string): Promise<void> {
   for (const kind of ['hba', 'ident']) {
     const sql = `SELECT encode(pg_catalog.pg_read_binary_file(current_setting('${kind}_file')), 'hex')`

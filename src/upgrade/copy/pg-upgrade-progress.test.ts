@@ -25,7 +25,7 @@ test('the schema restore is measured in relation files and the linking in bytes,
   const meter = new ProgressMeter(clock)
   const progress = new PgUpgradeProgress({ old: join(root, 'old'), new: join(root, 'new') }, meter.report)
   const { signal } = new AbortController()
-  /** As matriarchctl gets it from the agent. */
+  /** Returns the progress as matriarchctl gets it from the agent. */
   const shown = async (): Promise<string> => {
     await clock.advance(1000)
     await progress.measure(signal)

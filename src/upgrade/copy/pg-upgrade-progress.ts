@@ -1,4 +1,5 @@
-// pg_upgrade prints no amounts, and ends the line of a step only when that is done. Its long steps show in the new data directory.
+// pg_upgrade prints no amounts, and ends the line of a step only when the step is done. So its long steps are measured in the new data
+// directory.
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Amount, ReportProgress } from '../../cluster/reports/work-progress.ts'
@@ -10,7 +11,7 @@ const STEP_MAX = 60
 const FIRST_USER_FILE = 16_384
 
 interface MeasuredStep {
-  /** The step of pg_upgrade that it follows. */
+  /** Matches the step of pg_upgrade that comes before this one. */
   readonly after: RegExp
   readonly name: string
   readonly unit?: 'files'
@@ -26,7 +27,7 @@ const MEASURED: readonly MeasuredStep[] = [
   },
 ]
 
-/** One for each table, index and sequence, however large it is. */
+/** Counts one file for each table, index and sequence, however large it is. */
 async function relationFiles(base: string, signal: AbortSignal): Promise<number> {
   let count = 0
   for (const database of (await readdir(base)).filter((name) => /^\d+$/.test(name))) {

@@ -6,9 +6,9 @@ import { firstError } from './logs.ts'
 const START_MS = 600_000
 
 /**
- * Runs the server of a data directory for a while. Only this process's system user can connect to it.
- * @param flags of `postgres`
- * @returns why it does not start; `null`: it has run
+ * Runs a server on the data directory while `work` runs. Only the system user of this process can connect to it.
+ * @param flags more options for `postgres`
+ * @returns the reason why the server does not start, or `null` if it has run
  */
 export async function withPrivateServer(
   {

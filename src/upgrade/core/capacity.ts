@@ -3,18 +3,18 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
 import { count, type Finding, stops } from './finding.ts'
 
-// Each database takes a slot and a WAL sender on the side that sends, and a worker and a replication origin on the side that follows.
+// Each database needs a slot and a WAL sender on the publisher, and a worker and a replication origin on the subscriber.
 
-/** From 18 on this limits the origins. Before, max_replication_slots did. */
+/** From 18 on, this parameter limits the replication origins. Before that, max_replication_slots did. */
 export const ORIGINS = 'max_active_replication_origins'
 export const ORIGINS_FROM = 18
 const DEFAULT_ORIGINS = 10
-/** For the copy. */
+/** The base backup for the copy needs these. */
 const OWN_SENDERS = 2
-/** Tables that are copied later take one each. */
+/** Each table that is copied later needs an origin of its own. */
 const SPARE_ORIGINS = 4
 
-/** The old cluster sends, and follows after the cutover. */
+/** The old cluster needs room for both roles, because it publishes first and subscribes after the cutover. */
 export function ofCapacity(source: SourceFacts): readonly Finding[] {
   const wanted = source.databases.length
   const slots = source.maxSlots - source.usedSlots
@@ -41,7 +41,7 @@ export function ofCapacity(source: SourceFacts): readonly Finding[] {
 export function ofFollower(server: Capacity, databases: number): readonly Finding[] {
   const limits = [
     ['max_logical_replication_workers', server.maxWorkers, databases],
-    // One more is the launcher of the workers.
+    // The launcher of the workers needs one more process.
     ['max_worker_processes', server.maxProcesses, databases + server.usedProcesses + 1],
     [ORIGINS, server.maxOrigins ?? databases, databases],
   ] as const
@@ -50,12 +50,12 @@ export function ofFollower(server: Capacity, databases: number): readonly Findin
     .map(([name, is, needed]) => stops(null, `${name} is ${is}, the upgrade needs ${needed}`, [raise(name, needed)]))
 }
 
-/** The value for a server with so many subscriptions. */
+/** Returns the value of `ORIGINS` for a server with this many subscriptions. */
 export function originsFor(subscriptions: number): number {
   return Math.max(DEFAULT_ORIGINS, subscriptions + SPARE_ORIGINS)
 }
 
-/** pg_upgrade carries the origins along, and a server with more of them than it may have does not start. */
+/** pg_upgrade migrates the replication origins, and a server with more of them than its limit does not start. */
 export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
   if (source.maxOrigins !== null || target.major < ORIGINS_FROM) return []
   const needed = source.databases.reduce((sum, { subscriptions }) => sum + subscriptions.count, 0)

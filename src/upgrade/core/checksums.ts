@@ -1,13 +1,13 @@
-/** Rows are spread over so many buckets by the last bits of their hashes. That is all the memory that a table takes. */
+/** Rows are spread over this many buckets by the last bits of their hashes. A table takes no more memory than its buckets. */
 export const BUCKETS = 1024
 
 export interface Bucket {
   readonly rows: number
-  /** Of the 64-bit hashes. Unlike XOR, a sum also shows a row that is there twice more. */
+  /** The sum of the 64-bit hashes. Unlike XOR, a sum also reveals two extra copies of a row. */
   readonly sum: bigint
 }
 
-/** Of one table on one side, whatever the order of its rows. */
+/** The checksum of one table in one cluster. It does not depend on the order of the rows. */
 export type Checksum = ReadonlyMap<number, Bucket>
 
 const EMPTY: Bucket = { rows: 0, sum: 0n }
@@ -25,7 +25,7 @@ export function areEqual(one: Checksum, other: Checksum): boolean {
   return one.size === other.size && surplus(one, other).every(({ rows, sum }) => rows === 0 && sum === 0n)
 }
 
-/** Likely hashes of rows that only `one` has: where a bucket has a single row more, its sum is greater by the hash of that row. */
+/** Returns the likely hashes of rows that only `one` has. If a bucket has a single row more, its sum is greater by the hash of that row. */
 export function extraHashes(one: Checksum, other: Checksum): readonly bigint[] {
   return surplus(one, other).flatMap(({ rows, sum }) => (rows === 1 && BigInt.asIntN(64, sum) === sum ? [sum] : []))
 }

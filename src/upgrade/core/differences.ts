@@ -1,13 +1,13 @@
-/** What one side has and the other has not, as lines that a person understands. */
+/** What one side has and the other lacks, as lines that a user can read. */
 export interface Differences {
   readonly database: string | null
-  /** On the side where clients are. */
+  /** The lines that only the side with the clients has. */
   readonly onlyThere: readonly string[]
-  /** On the side that follows. */
+  /** The lines that only the subscribing side has. */
   readonly onlyHere: readonly string[]
 }
 
-/** Compares the definitions of both sides, each a line: whatever differs would be missed after the move. */
+/** Compares the definitions of both sides line by line. Clients would miss any difference after the cutover. */
 export function differencesOf(
   database: string | null,
   there: readonly string[],
@@ -24,17 +24,17 @@ export interface Definition {
   readonly line: string
   /** The parts of the line that another version may print differently. */
   readonly pieces: readonly string[]
-  /** A statement by which a server parses these parts; `null`: there are none. */
+  /** A statement that makes a server parse these parts, or `null` if there are none. */
   readonly probe: string | null
 }
 
-/** Those of `own` that the other side does not have word for word. */
+/** Returns the definitions in `own` that the other side does not have word for word. */
 export function unmatched(own: readonly Definition[], others: readonly Definition[]): readonly Definition[] {
   const known = new Set(others.map(({ line }) => withoutQuotes(line)))
   return own.filter(({ line }) => !known.has(withoutQuotes(line)))
 }
 
-/** Pairs that differ only in such parts, and so may mean the same. */
+/** Returns the pairs that differ only in parts that versions print differently, and so may mean the same. */
 export function lookalikes(
   there: readonly Definition[],
   here: readonly Definition[],
@@ -46,13 +46,16 @@ export function lookalikes(
   })
 }
 
-/** The longest piece first: it may contain another one. */
+/** Returns the line without its pieces. The longest piece is removed first, because it may contain another one. */
 function frameOf({ line, pieces }: Definition): string {
   const longestFirst = pieces.toSorted((one, other) => other.length - one.length)
   return withoutQuotes(longestFirst.reduce((rest, piece) => rest.replace(piece, '\0'), line))
 }
 
-/** A name such as `json` is a keyword, and so in quotes, in later versions only. Strings stay as they are. */
+/**
+ * Removes the quotes of names, because a name such as `json` is a keyword, and is therefore quoted, only in later versions. String literals
+ * stay as they are.
+ */
 function withoutQuotes(line: string): string {
   return line.replaceAll(/'[^']*'|"[^"]*"/g, (text) => (/^"[a-z_]+"$/.test(text) ? text.slice(1, -1) : text))
 }

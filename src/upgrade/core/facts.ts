@@ -1,17 +1,17 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 
-/** A table from which changed rows cannot be told apart: nothing says which row an `UPDATE` means. */
+/** A table without a usable replica identity, so that a replicated `UPDATE` cannot say which row it means. */
 export interface TableWithoutKey {
-  /** Quoted as SQL wants it. */
+  /** The name is quoted for SQL. */
   readonly name: string
   readonly bytes: number
-  /** Rows updated and deleted since the statistics began. */
+  /** The number of rows that were updated or deleted since the statistics began. */
   readonly changes: number
-  /** A column without equality, such as one of json: `REPLICA IDENTITY FULL` does not help then. */
+  /** A column without an equality operator, such as one of type json. With such a column, `REPLICA IDENTITY FULL` does not help. */
   readonly incomparableColumn: string | null
 }
 
-/** Some names out of many: lists are cut, numbers are not. */
+/** A list of names that may be cut short, with its full count. */
 export interface Named {
   readonly count: number
   readonly names: readonly string[]
@@ -20,7 +20,7 @@ export interface Named {
 /** A function in an index, a constraint or a generated column that resolves a name by `search_path`. */
 export interface PathFunction {
   readonly name: string
-  /** Where these names are, as a value for `search_path`. */
+  /** The schemas that have these names, as a value for `search_path`. */
   readonly schemas: string
 }
 
@@ -34,7 +34,7 @@ export interface DatabaseFacts {
   readonly materializedViews: Named
   /** Triggers that fire for replicated rows too. */
   readonly eagerTriggers: Named
-  /** Tables whose row-level security binds their owner too. */
+  /** Tables whose row-level security also applies to their owner. */
   readonly forcedPolicies: Named
   /** Tables with a generated column in their key. */
   readonly generatedKeys: Named
@@ -53,35 +53,35 @@ export interface DatabaseFacts {
   readonly icuIndexes: Named
 }
 
-/** What limits the number of databases that a server can send and follow. */
+/** The limits on the number of databases that a server can publish and subscribe to. */
 export interface Capacity {
   readonly maxSlots: number
   readonly usedSlots: number
   readonly maxSenders: number
   readonly usedSenders: number
-  /** Processes that can apply what another server sends. */
+  /** The limit on logical replication workers. */
   readonly maxWorkers: number
   readonly maxProcesses: number
-  /** Background workers of extensions. */
+  /** The number of background workers that extensions use. */
   readonly usedProcesses: number
-  /** `null`: before 18, where `maxSlots` limits the replication origins. */
+  /** It is `null` before 18, where `maxSlots` limits the replication origins. */
   readonly maxOrigins: number | null
 }
 
-/** What the running cluster is, as its primary says. */
+/** The facts about the running cluster, as its primary reports them. */
 export interface SourceFacts extends Capacity {
   /** `150020` is 15.20. */
   readonly version: number
   readonly walLevel: string
   readonly tablespaces: Named
-  /** Logical slots that somebody else reads, such as Debezium. */
+  /** The logical slots of other consumers, such as Debezium. */
   readonly consumers: Named
   readonly preparedTransactions: Named
-  /** Of the oldest transaction that is open, of a client. */
+  /** The age of the oldest open transaction of a client. */
   readonly oldestTransactionSeconds: number
-  /** Roles with the right of a superuser under which clients are connected from elsewhere. */
+  /** The superuser roles under which clients are connected over the network. */
   readonly superusers: Named
-  /** Of the C library when the databases were made; `null`: their order does not depend on it, or nobody noted it. */
+  /** The version of the C library that sorts the text of the databases, or `null` if the server reports none. */
   readonly collationVersion: string | null
   readonly icuVersion: string | null
   readonly databases: readonly DatabaseFacts[]
@@ -91,16 +91,16 @@ export interface SourceFacts extends Capacity {
 export interface SlotFacts {
   readonly name: string
   readonly database: string
-  /** `read`: a consumer is connected. Without one it is `caught up`, or has `unread` changes, or that is `unknown`. */
+  /** `read` means that a consumer is connected. A slot without a consumer is `caught up`, has `unread` changes, or is in an `unknown` state. */
   readonly state: 'read' | 'caught up' | 'unread' | 'unknown' | 'invalid'
-  /** What the server said, where the state is `unknown` or `invalid`. */
+  /** The server's message, if the state is `unknown` or `invalid`. */
   readonly reason: string | null
 }
 
 /** What matters only to an upgrade in place. */
 export interface InPlaceFacts {
   readonly slots: readonly SlotFacts[]
-  /** Of the agent's configuration: they include those that only the new version knows. */
+  /** The parameters of the agent's configuration. They include those that only the new version knows. */
   readonly parameters: JsonObject
 }
 
@@ -110,18 +110,18 @@ export type TargetFacts =
   | {
       readonly kind: 'installed'
       readonly major: number
-      /** `17.12`. */
+      /** For example `17.12`. */
       readonly release: string
-      /** `null`: the folder of its extensions was not found. */
+      /** It is `null` if the folder of the extensions was not found. */
       readonly extensions: readonly string[] | null
-      /** Those that the cluster preloads, and this version lacks. */
+      /** The libraries that the cluster preloads and that this version lacks. */
       readonly missingLibraries: readonly string[]
       readonly collationVersion: string | null
-      /** What the new version said when it was given the tables without their rows; `null`: it was not tried. */
+      /** The result of restoring the schema into the new version, or `null` if that was not tried. */
       readonly trial: SchemaTrial | null
     }
 
-/** The definitions of one database, taken over by the new version. */
+/** An error from restoring the schema of one database into the new version. */
 export interface TrialError {
   readonly database: string
   readonly message: string

@@ -1,9 +1,9 @@
 import type { Problem } from '../../cluster/reports/problem.ts'
 import type { Named } from './facts.ts'
 
-/** `error`: it has to be mended before the upgrade. `warning`: the upgrade works, and something will be different. */
+/** An `error` has to be fixed before the upgrade. A `warning` means that the upgrade works, but something will be different. */
 export interface Finding extends Pick<Problem<string, 'error' | 'warning'>, 'severity' | 'text'> {
-  /** `null`: it is about the whole cluster. */
+  /** It is `null` if the finding is about the whole cluster. */
   readonly database: string | null
   /** What to do, as a sentence or as the commands themselves. */
   readonly todo: readonly string[]

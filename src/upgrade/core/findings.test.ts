@@ -55,7 +55,7 @@ const TARGET = {
   trial: { kind: 'tried', icuVersion: '153.120', errors: [] },
 } as const satisfies TargetFacts
 
-test('a cluster in which everything can be followed has no findings', () => {
+test('a cluster in which everything can be replicated has no findings', () => {
   assert.deepEqual(findingsOf(SOURCE, TARGET), [])
 })
 
@@ -192,7 +192,7 @@ for (const [title, { severity, text, todo = /./ }, source, target] of CASES)
     if (found?.todo.length) assert.match(found.todo.join('\n'), todo)
   })
 
-test('a large table without a key that changes all the time is named a second time', () => {
+test('a large table without a key that changes all the time also gets a warning', () => {
   const found = findingsOf({ ...SOURCE, ...within({ tablesWithoutKey: [{ ...KEYLESS, changes: 1e6 }] }) }, TARGET)
   assert.deepEqual(
     found.map(({ severity }) => severity),
@@ -200,7 +200,7 @@ test('a large table without a key that changes all the time is named a second ti
   )
 })
 
-test('what stops the upgrade comes first, and a version that is not installed is one of these', () => {
+test('errors come before warnings, and a version that is not installed is an error', () => {
   const missing: TargetFacts = { kind: 'missing', major: 17, searched: ['/usr/lib/postgresql/17/bin'] }
   const found = findingsOf({ ...SOURCE, consumers: some('debezium') }, missing)
   assert.match(found[0]?.text ?? '', /not installed on this host: \/usr\/lib\/postgresql\/17\/bin/)
@@ -218,7 +218,7 @@ test('an option that the new release lacks is one finding for all databases', ()
 const NOTHING = { slots: [], parameters: {} }
 const NEXT = { ...TARGET, major: 18 }
 
-test('in place, from 17 on, a slot is kept unless pg_upgrade would refuse it; before, it is lost', () => {
+test('an upgrade in place from 17 or later keeps a slot unless pg_upgrade would refuse it, and one from an older version loses it', () => {
   const source = { ...SOURCE, version: 170_012, consumers: some('cdc') }
   const verdicts: Readonly<Record<SlotFacts['state'], RegExp>> = {
     read: /^warning .* cdc is kept/,
@@ -236,7 +236,7 @@ test('in place, from 17 on, a slot is kept unless pg_upgrade would refuse it; be
   assert.match(findingsInPlace({ ...source, version: 160_004 }, NEXT, NOTHING)[0]?.todo[0] ?? '', /do not move/)
 })
 
-test('in place, the new version has to start with the libraries and the subscriptions of the cluster', () => {
+test("an upgrade in place is refused if the new version could not start with the cluster's libraries and subscriptions", () => {
   const blockers = (...facts: Parameters<typeof findingsInPlace>): readonly string[] =>
     findingsInPlace(...facts).flatMap(({ severity, text }) => (severity === 'error' ? [text] : []))
   assert.match(blockers(SOURCE, { ...TARGET, missingLibraries: ['pgaudit'] }, NOTHING).join(), /libraries: pgaudit$/)

@@ -11,7 +11,7 @@ const MANY_CHANGES = 100_000
 /** Extensions that make or change tables by themselves. */
 const PARTITION_MANAGERS = ['pg_partman', 'timescaledb']
 
-/** Judges whether clients can move to the new version and back. What stops it comes first. */
+/** Judges whether clients can move to the new version and back. Errors come before warnings. */
 export function findingsOf(source: SourceFacts, target: TargetFacts): readonly Finding[] {
   const found = [
     ...ofTarget(source, target),
@@ -35,7 +35,7 @@ export function findingsOf(source: SourceFacts, target: TargetFacts): readonly F
   ]
 }
 
-/** The same for an upgrade in place: no rows are replicated, so keys, large objects and triggers do not matter. */
+/** Judges an upgrade in place. It replicates no rows, so keys, large objects and triggers do not matter. */
 export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: InPlaceFacts): readonly Finding[] {
   const subscribers = source.databases.filter(({ subscriptions }) => subscriptions.count > 0)
   return [
@@ -109,7 +109,7 @@ function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Fi
   ]
 }
 
-/** The partitions are sent without their parent, which has the foreign key too. */
+/** The partitions are replicated without their parent, which also has the foreign key. */
 function ofTruncate({ name, referredByPartitioned }: DatabaseFacts): readonly Finding[] {
   if (referredByPartitioned.count === 0) return []
   return [
@@ -244,7 +244,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
   return found
 }
 
-/** Generated columns are not sent. From 18 on PostgreSQL misses them in `REPLICA IDENTITY FULL` too. */
+/** Generated columns are not replicated. From 18 on, PostgreSQL also requires them for `REPLICA IDENTITY FULL`. */
 function ofGenerated({ name, generatedKeys, generatedInFull }: DatabaseFacts, target: TargetFacts): readonly Finding[] {
   return [generatedKeys, ...(target.major < 18 ? [] : [generatedInFull])]
     .filter((tables) => tables.count > 0)

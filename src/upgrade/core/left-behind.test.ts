@@ -15,7 +15,7 @@ const OLD: Setup = {
   server: { archives: true, parameters: ['work_mem'], byAlterSystem: ['work_mem'] },
 }
 
-test('what only the old cluster has is named, until the new one has it too', () => {
+test('what only the old cluster has is reported until the new one has it too', () => {
   const warnings = leftBehind(OLD, BARE, { virtual_ip: { ip: '192.0.2.1/24' }, watchdog: { mode: 'off' } })
   assert.match(
     warnings.join('\n'),
@@ -24,6 +24,6 @@ test('what only the old cluster has is named, until the new one has it too', () 
   assert.deepEqual(leftBehind(OLD, OLD, {}), [])
 })
 
-test('an archive counts also where another program makes the backups', () => {
+test('a WAL archive is also reported if another program makes the backups', () => {
   assert.match(leftBehind({ ...OLD, hasBackups: false }, BARE, {})[0] ?? '', /old archives its WAL and new does not/)
 })

@@ -1,23 +1,23 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 
-/** How one cluster is set up, as far as `upgrade member` does not carry it. */
+/** The parts of a cluster's setup that `upgrade member` does not copy. */
 export interface Setup {
   readonly scope: string
   readonly dynamic: JsonObject
   readonly hasBackups: boolean
-  /** `null`: its server was not reached. */
+  /** It is `null` if the cluster's server could not be reached. */
   readonly server: {
     readonly archives: boolean
-    /** Names of the parameters that any of its files sets. */
+    /** The names of the parameters that any of the server's files sets. */
     readonly parameters: readonly string[]
     readonly byAlterSystem: readonly string[]
   } | null
 }
 
 /**
- * What the old cluster has and the new one lacks, as warnings.
- * @param file the configuration file of an old member; empty if there is none on this host
+ * Returns warnings about what the old cluster has and the new one lacks.
+ * @param file the configuration file of an old member. It is empty if this host has none
  */
 export function leftBehind(old: Setup, next: Setup, file: JsonObject): readonly string[] {
   const warnings: string[] = []

@@ -75,7 +75,7 @@ test('a new member lies beside the old one, on the next ports, and takes nothing
   })
 })
 
-test('a data directory without the number of its version gets the new one at its end, or is what one says', () => {
+test('a data directory without a version in its path gets the new version appended, unless the user names one', () => {
   const dataDir = (member: NewMember): unknown => {
     const document = { ...OLD, postgresql: { data_dir: '/data/orders' } }
     return (newMemberDocument(document, member)['postgresql'] as JsonObject)['data_dir']

@@ -7,28 +7,28 @@ import { slotSection } from './settings.ts'
 export interface NewMember {
   readonly from: number
   readonly to: number
-  /** Scope of the cluster that is left. */
+  /** The scope of the old cluster. */
   readonly old: string
   readonly binDir: string
-  /** `null`: beside that of the old version. */
+  /** If it is `null`, the directory is beside that of the old version. */
   readonly dataDir: string | null
-  /** Ports of PostgreSQL and of the REST server; `null`: the next ones. */
+  /** The ports of PostgreSQL and of the REST API. If one is `null`, the old port plus one is used. */
   readonly port: number | null
   readonly restPort: number | null
   /** The dynamic configuration of the old cluster. */
   readonly dynamic: JsonObject
   readonly slots: Readonly<Record<string, string>>
-  /** Parameters that the old server has, from whichever file. */
+  /** The parameters of the old server, from any of its files. */
   readonly parameters?: JsonObject
-  /** The superuser of the old cluster has such a hash. */
+  /** The superuser of the old cluster has an MD5 password hash. */
   readonly hashesByMd5?: boolean
-  /** What makes the data of the first member. */
+  /** The bootstrap command that creates the data of the first member. */
   readonly command: string
 }
 
-/** What belongs to the old version, its archive or its place on the host. */
+/** These keys are not copied, because they belong to the old version, its archive or its place on the host. */
 const LEFT_OUT = [
-  // They would announce the leader of a closed side as the primary.
+  // The callbacks would announce the leader of a closed side as the primary.
   'callbacks',
   'config_dir',
   'custom_conf',
@@ -45,14 +45,14 @@ export function newScope(old: string, to: number): string {
 }
 
 /**
- * The configuration of a member of the new cluster, from that of a member of the old one on the same host. It archives nothing: the archive
+ * Derives the configuration of a new member from that of an old member on the same host. The new member does not archive, because the archive
  * belongs to the old version.
  */
 export function newMemberDocument(document: JsonObject, member: NewMember): JsonObject {
   const { to, from, old, binDir, command } = member
   const postgresql = sectionOf(document, 'postgresql')
   const restapi = sectionOf(document, 'restapi')
-  // From 14 on the default is another one. The agents would hash their passwords anew, and a pooler with the old hashes could not log in.
+  // From 14 on, the default is SCRAM. The agents would hash their passwords again, and a pooler with the old hashes could not log in.
   const hashing = member.hashesByMd5 ? { password_encryption: 'md5' } : {}
   const parameters = { ...hashing, ...withoutArchive(sectionOf(postgresql, 'parameters')) }
   const dataDir = member.dataDir ?? besides(textForm(postgresql['data_dir'] ?? ''), from, to)
@@ -100,7 +100,7 @@ function withoutArchive(parameters: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(parameters).filter(([name]) => !ARCHIVE.test(name)))
 }
 
-/** `/var/lib/postgresql/15/main` has its number in the path; others get it at the end. */
+/** A path such as `/var/lib/postgresql/15/main` gets its version replaced. Any other path gets the new version appended. */
 function besides(dataDir: string, from: number, to: number): string {
   const parts = dataDir.split('/')
   const at = parts.indexOf(String(from))

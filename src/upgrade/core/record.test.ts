@@ -22,7 +22,7 @@ const RECORD: UpgradeRecord = {
   isFinished: false,
 }
 
-test('a record is read as it was written, and anything else is none', () => {
+test('a record is read as it was written, and anything else is ignored', () => {
   for (const record of [RECORD, moveBegun(RECORD), { ...moveDone(moveBegun(RECORD)), isFinished: true }])
     assert.deepEqual(parseUpgradeRecord(printUpgradeRecord(record)), record)
   const document = printUpgradeRecord(RECORD)
@@ -41,26 +41,26 @@ test('a record is read as it was written, and anything else is none', () => {
   assert.equal(parseUpgradePointer({ of: '../other' }), null)
 })
 
-/** A server that refuses what is older than what it was told already (`side.ts`). */
+/** Models a server that refuses a step older than the one it has already seen (`side.ts`). */
 interface ModelSide {
   step: number
   isOpen: boolean
 }
 
-/** Somebody who has read the record at some time, and acts on it whenever he wakes up. The tool does what is next. */
+/** Each actor reads the record at some time, and may act on it much later. The tool always does the next step of the move. */
 type Act = readonly [who: 'tool' | 'old' | 'new', what: 'read' | 'act' | 'call off']
 
 const WHO = fc.constantFrom('tool' as const, 'tool' as const, 'old' as const, 'new' as const)
 const WHAT = fc.constantFrom('read' as const, 'act' as const, 'act' as const, 'act' as const, 'call off' as const)
 const acts: fc.Arbitrary<readonly Act[]> = fc.array(fc.tuple(WHO, WHAT), { minLength: 20, maxLength: 60 })
 
-test('whoever sleeps, dies or is late at any step: never are both sides open, and the next look opens one', () => {
+test('whichever actor sleeps, dies or is late at any step, both sides are never open at once, and the next check opens one', () => {
   fc.assert(
     fc.property(acts, (plan) => {
       let stored = RECORD
       const servers: Record<Side, ModelSide> = { old: { step: 1, isOpen: true }, new: { step: 1, isOpen: false } }
       const known = { tool: RECORD, old: RECORD, new: RECORD }
-      /** As the compare-and-set of the store. */
+      /** This models the compare-and-set of the DCS. */
       const write = (who: keyof typeof known, next: UpgradeRecord): void => {
         if (stored.step === known[who].step) stored = next
         known[who] = stored

@@ -1,51 +1,54 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 
-/** `old`: the cluster that is left, `new`: the one of the new major version. */
+/** A side is one of the two clusters of an upgrade. `old` is the cluster that is left, and `new` is the one of the new major version. */
 export type Side = 'old' | 'new'
 
 /**
- * Section `upgrade` in the dynamic configuration of the old cluster, and the only place that says which side takes clients. It is changed by
- * compare-and-set only, and each change counts `step` up.
+ * The section `upgrade` in the dynamic configuration of the old cluster. It alone says which side accepts clients. It is changed only by
+ * compare-and-set, and each change increments `step`.
  */
 export interface UpgradeRecord {
-  /** Scope of the new cluster. */
+  /** The scope of the new cluster. */
   readonly peer: string
   readonly step: number
   /** Where clients are, or were before the move that is under way. */
   readonly clients: Side
-  /** A move is under way: its tool has the side of the clients closed, and no side opens. */
+  /** A move (a cutover or a rollback) is under way. Its tool closes the side that has the clients, and no side opens. */
   readonly isMoving: boolean
-  /** The slot of each database; it has the same name in both clusters. */
+  /** The slot of each database. It has the same name in both clusters. */
   readonly slots: Readonly<Record<string, string>>
-  /** There is no way back any more: neither side follows. */
+  /** No rollback is possible any more, and neither side replicates from the other. */
   readonly isFinished: boolean
   /** The name by which routers know the cluster since an earlier upgrade. */
   readonly routedAs?: string
-  /** `wal_writer_delay` is the upgrade's setting and not the operator's: it ends with the upgrade. */
+  /** The upgrade has set `wal_writer_delay`, not the user, so the setting is removed when the upgrade ends. */
   readonly ownsWalWriterDelay?: true
   /** The step since which clients are on their side. Earlier releases drop it whenever they write the record. */
   readonly clientsSince?: number
-  /** Of the last move. */
+  /** The patience of the last move. */
   readonly patience?: Patience
 }
 
 /** How a move treats transactions that are open at the poolers. */
 export interface Patience {
   readonly waitMs: number
-  /** After the wait they are ended. Otherwise the move is called off. */
+  /** The transactions are terminated after the wait. Otherwise the move is called off. */
   readonly endsThem: boolean
 }
 
-/** The same section in the new cluster: where the record is. After the end it is in the cluster that has the clients. */
+/** The section `upgrade` in the new cluster, which says where the record is. After the upgrade, it is in the cluster that has the clients. */
 export interface UpgradePointer {
-  /** Scope of the old cluster; after the end, the name that routers know. */
+  /** The scope of the old cluster. After the upgrade, it is the name that routers know. */
   readonly of: string
-  /** The step with which the upgrade was finished: the old cluster is not asked any more. `null`: it is not finished. */
+  /**
+   * The step with which the upgrade was finished, or `null` if it is not finished. Once it is set, the old cluster's record is not read any
+   * more.
+   */
   readonly finishedAt: number | null
 }
 
 const NAME = /^[^/\s]{1,200}$/
-/** Names of slots go into SQL, and the slots are advanced. */
+/** Only such names are accepted, because they go into SQL and the slots are advanced. */
 const SLOT = /^matriarch_upgrade_\d{1,9}$/
 
 export function parseUpgradeRecord(section: Json | undefined): UpgradeRecord | null {
@@ -100,7 +103,7 @@ export function parseUpgradePointer(section: Json | undefined): UpgradePointer |
   return { of, finishedAt: typeof finished === 'number' ? finished : null }
 }
 
-/** Whether that side may take clients. Never true for both. */
+/** Whether that side may accept clients. It is never true for both. */
 export function isOpen({ clients, isMoving }: UpgradeRecord, side: Side): boolean {
   return !isMoving && clients === side
 }
@@ -114,12 +117,12 @@ export function otherSide(side: Side): Side {
   return side === 'old' ? 'new' : 'old'
 }
 
-/** Clients begin to wait. */
+/** Returns the record with which clients begin to wait. */
 export function moveBegun(record: UpgradeRecord): UpgradeRecord {
   return { ...record, step: record.step + 1, isMoving: true }
 }
 
-/** They go on at the other side. */
+/** Returns the record with which clients continue on the other side. */
 export function moveDone(record: UpgradeRecord): UpgradeRecord {
   return {
     ...record,
@@ -130,7 +133,7 @@ export function moveDone(record: UpgradeRecord): UpgradeRecord {
   }
 }
 
-/** They go on where they were. */
+/** Returns the record with which clients continue where they were. */
 export function moveCalledOff(record: UpgradeRecord): UpgradeRecord {
   return { ...record, step: record.step + 1, isMoving: false }
 }

@@ -1,10 +1,10 @@
 import { type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { printUpgradeRecord, type UpgradeRecord } from './record.ts'
 
-/** The apply workers of PostgreSQL wait for the WAL writer: it makes the difference of 0.4 s to a switch. */
+/** The apply workers of PostgreSQL wait for the WAL writer, so this short delay saves 0.4 s in a cutover. */
 const WAL_WRITER_DELAY = '10ms'
 
-/** The dynamic configuration with the record, and with the settings that the upgrade needs. */
+/** Returns the dynamic configuration with the record and with the settings that the upgrade needs. */
 export function withUpgrade(document: JsonObject, record: UpgradeRecord): JsonObject {
   const postgresql = sectionOf(document, 'postgresql')
   const parameters = sectionOf(postgresql, 'parameters')
@@ -16,7 +16,7 @@ export function withUpgrade(document: JsonObject, record: UpgradeRecord): JsonOb
   }
 }
 
-/** Takes those settings back. What the operator has set, before or since, stays. */
+/** Removes the settings of the upgrade. What the user has set, before or since, stays. */
 export function withoutUpgradeSettings(document: JsonObject, record: UpgradeRecord): JsonObject {
   const own = Object.values(record.slots)
   const slots = Object.entries(sectionOf(document, 'slots')).filter(([name]) => !own.includes(name))
@@ -27,7 +27,7 @@ export function withoutUpgradeSettings(document: JsonObject, record: UpgradeReco
   return withSection(rest, 'postgresql', withSection(postgresql, 'parameters', parameters))
 }
 
-/** As `slots` in the dynamic configuration has them: the agents make them and keep them. */
+/** Returns the slots in the form of the section `slots`, so that the agents create and keep them. */
 export function slotSection(slots: UpgradeRecord['slots']): JsonObject {
   return Object.fromEntries(
     Object.entries(slots).map(([database, slot]) => [slot, { type: 'logical', database, plugin: 'pgoutput' }]),

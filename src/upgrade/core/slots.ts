@@ -1,7 +1,7 @@
 import type { SlotFacts, SourceFacts } from './facts.ts'
 import { differs, type Finding, named, stops } from './finding.ts'
 
-/** From a cluster of this version on, pg_upgrade carries logical slots along. It refuses any that is not read to its end. */
+/** pg_upgrade migrates the logical slots of a cluster of this version or later. It refuses any slot that has unread changes. */
 export const SLOTS_CARRIED_FROM = 170_000
 
 export function ofLostSlots({ consumers }: SourceFacts): readonly Finding[] {

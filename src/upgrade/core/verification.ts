@@ -3,10 +3,10 @@ import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { Named } from './facts.ts'
 import { count, named } from './finding.ts'
 
-/** What `upgrade verify` found. Both sides keep it, where any role can read it: it has names of tables and indexes, and no values. */
+/** The result of `upgrade verify`. Both sides store it where any role can read it, so it has names of tables and indexes but no values. */
 export interface Verification {
   readonly atMs: number
-  /** Those that were found equal, or intact. */
+  /** The numbers of the tables and rows that were found equal, and of the indexes that were found intact. */
   readonly tables: number
   readonly rows: number
   readonly indexes: number
@@ -14,7 +14,7 @@ export interface Verification {
   readonly unchecked: Named
 }
 
-/** About one table or index. */
+/** The result for one table or index. */
 export type Verdict =
   | { readonly kind: 'equal'; readonly rows: number }
   | { readonly kind: 'intact' }

@@ -15,7 +15,7 @@ export async function sharedParameters(server: Server): Promise<Readonly<Record<
   return Object.fromEntries(rows.flatMap(([name, value]) => (name && value ? [[name, value]] : [])))
 }
 
-/** Tables of which the rows would not arrive. */
+/** Selects the tables whose rows the subscription would not receive. */
 const UNFOLLOWED = `SELECT format('rows of %s are not followed', class.oid::regclass)
   FROM pg_catalog.pg_class AS class JOIN pg_catalog.pg_namespace AS schema ON schema.oid = relnamespace
   WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_SCHEMA} AND NOT EXISTS (
@@ -23,9 +23,9 @@ const UNFOLLOWED = `SELECT format('rows of %s are not followed', class.oid::regc
     WHERE srrelid = class.oid AND subname = '${UPGRADE_ROLE}' AND srsubstate = 'r')`
 
 /**
- * Compares two sides of an upgrade, except for their rows.
- * @param there the side where clients are
- * @param here the side that follows
+ * Compares the two sides of an upgrade, except for their rows.
+ * @param there the side that has the clients
+ * @param here the subscribing side
  */
 export async function compareSides(
   there: Server,
@@ -63,7 +63,10 @@ export async function unfollowedTables(server: Server, database: string): Promis
   return texts(await server.rows(database, UNFOLLOWED))
 }
 
-/** Template databases that both sides have. They are copied once and not followed. @throws {ServerRefused} */
+/**
+ * Returns the template databases that both sides have. They are copied once and not replicated.
+ * @throws {ServerRefused}
+ */
 export async function sharedTemplates(there: Server, here: Server): Promise<readonly string[]> {
   const known = texts(await here.rows(MAINTENANCE_DATABASE, TEMPLATES))
   return texts(await there.rows(MAINTENANCE_DATABASE, TEMPLATES)).filter((name) => known.includes(name))

@@ -1,18 +1,18 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
-// Each query gives a line for each object. A line with SQL that the server has printed comes with these pieces of SQL, and with a
-// statement that puts them into the temporary object `probe`: see reprint.ts.
+// Each query returns one line for each object. If a line contains SQL that the server has printed, it comes with those pieces of SQL and with
+// a statement that puts them into the temporary object `probe`. reprint.ts explains why.
 
 export const USER_SCHEMA = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`
 const FIRST_USER_OID = 16384
 
-/** What an extension or another object brings along is defined by that. */
+/** Leaves out objects that belong to an extension or to another object, because that one defines them. */
 const standsAlone = (catalog: string, oid: string, kinds = `'e', 'i'`): string =>
   `${oid} NOT IN (SELECT objid FROM pg_depend WHERE classid = '${catalog}'::regclass AND objsubid = 0 AND deptype IN (${kinds}))`
 const sorted = (array: string): string =>
   `(SELECT string_agg(item::text, ', ' ORDER BY item::text COLLATE "C") FROM unnest(${array}) AS item)`
-/** For what is long, or may be secret. In FIPS mode md5() raises an error. */
+/** Hashes a text that is long or may be secret. It avoids md5(), which raises an error in FIPS mode. */
 export const digest = (text: string, length = 12): string =>
   `left(encode(sha256(convert_to(${text}, getdatabaseencoding())), 'hex'), ${length})`
 const roleName = (oid: string): string => `CASE ${oid} WHEN 0 THEN 'PUBLIC' ELSE ${oid}::regrole::text END`
@@ -62,7 +62,7 @@ const PLAIN = [
   `SELECT format('large objects: %s; no replication carries them', count(*)) FROM pg_largeobject_metadata HAVING count(*) > 0`,
 ]
 
-/** Rarer objects: their catalog, and what defines them beside their name. */
+/** Maps the catalog of each rarer kind of object to the attributes that define it beside its name. */
 const OTHERS: Readonly<Record<string, string>> = {
   pg_cast: 'castfunc::regprocedure, castcontext, castmethod',
   pg_collation: `collprovider, collisdeterministic, coalesce(to_jsonb(own)->>'colllocale', to_jsonb(own)->>'colliculocale', collcollate::text)`,
@@ -89,7 +89,7 @@ const otherLines = ([catalog, attributes]: readonly [string, string]): string =>
   `SELECT concat_ws(' ', type, identity || ':', ${attributes}) FROM ${catalog} AS own, pg_identify_object(own.tableoid, own.oid, 0)
     WHERE own.oid >= ${FIRST_USER_OID} AND identity !~ '^(${UPGRADE_ROLE}|pg_)' AND ${standsAlone(catalog, 'own.oid')}`
 
-/** A line, the expressions in it, and the FROM list in which these have a meaning. */
+/** Each query returns a line, the expressions in it, and the FROM list in which they can be parsed. */
 const WITH_EXPRESSIONS = [
   `SELECT concat_ws(', ', pg_get_indexdef(id), CASE WHEN indisreplident THEN 'replica identity' END, CASE WHEN indisclustered THEN 'clustered' END),
       ${indexExpressions('id')}, indrelid::regclass::text
@@ -121,11 +121,11 @@ const WITH_EXPRESSIONS = [
     FROM types JOIN pg_constraint AS own ON contypid = id WHERE contype = 'c'`,
 ]
 
-/** The text with another piece in place of the first `piece`. */
+/** Builds SQL that replaces the first `piece` in the text with `other`. */
 const replaceFirst = (text: string, piece: string, other: string): string =>
   `overlay(${text} PLACING '${other}' FROM greatest(strpos(${text}, ${piece}), 1) FOR length(${piece}))`
 
-/** The name of an object, and its whole definition as a statement that makes `probe`. */
+/** Each query returns the name of an object, and its whole definition as a statement that creates `probe`. */
 const WITH_BODIES = [
   `SELECT 'view ' || name, 'CREATE TEMP VIEW probe AS ' || pg_get_viewdef(id) FROM relations WHERE relkind IN ('v', 'm')`,
   `SELECT format('function %s, owner %s', id::regprocedure, proowner::regrole),
@@ -136,7 +136,7 @@ const WITH_BODIES = [
     FROM relations JOIN pg_rewrite AS own ON ev_class = id AND rulename <> '_RETURN', pg_get_ruledef(own.oid) AS body`,
 ]
 
-/** Catalog, kind for `acldefault`, and the columns with the owner, the rights and the schema. */
+/** Each entry has the catalog, the kind for `acldefault`, and the columns with the owner, the privileges and the schema. */
 const WITH_RIGHTS: readonly (readonly [string, string, string, string, string])[] = [
   ['pg_class', `CASE relkind WHEN 'S' THEN 's' ELSE 'r' END`, 'relowner', 'relacl', 'relnamespace'],
   ['pg_proc', `'f'`, 'proowner', 'proacl', 'pronamespace'],
@@ -148,8 +148,9 @@ const WITH_RIGHTS: readonly (readonly [string, string, string, string, string])[
 ]
 
 /**
- * In what rights differ from the default ones: pg_upgrade drops a list that says no more than these. From 17 on ALL includes MAINTAIN.
- * Each version has its own rights on the system catalogs: there only grants to the roles of users count.
+ * Selects how privileges differ from the defaults, because pg_upgrade drops an ACL that only repeats them. MAINTAIN is left out, because ALL
+ * includes it only from 17 on. On the system catalogs only grants to the roles of users count, because each version has its own privileges
+ * there.
  */
 function rightLines(agents: readonly string[]): string {
   const lists = WITH_RIGHTS.map(
@@ -185,7 +186,10 @@ export function databaseDefinitions(agents: readonly string[]): string {
   ) AS lines WHERE line IS NOT NULL ORDER BY line COLLATE "C"`
 }
 
-/** Parameters that change what the statements of clients mean, as the server's files have them. initdb sets some by the host's locale. */
+/**
+ * Selects the parameters that change what the statements of clients mean, as the server's files have them. initdb sets some of them by the
+ * host's locale.
+ */
 export const MEANINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FROM pg_catalog.pg_file_settings AS file
     WHERE lower(file.name) = lower(known.name) AND applied ORDER BY seqno DESC LIMIT 1), boot_val) AS value
   FROM pg_catalog.pg_settings AS known WHERE name IN ('DateStyle', 'IntervalStyle', 'TimeZone', 'lc_monetary', 'lc_numeric', 'lc_time',
@@ -194,7 +198,7 @@ export const MEANINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FR
 const PARAMETER_RIGHTS = `UNION ALL SELECT format('parameter %s: %s granted to %s%s', parname, privilege_type, ${roleName('grantee')},
     CASE WHEN is_grantable THEN ' with grant option' END) FROM pg_parameter_acl, aclexplode(paracl)`
 
-/** Roles, their settings, and databases. Passwords and values of settings cannot be read in the result. */
+/** Selects the roles, their settings, and the databases. Passwords and the values of settings appear only as digests. */
 export function clusterDefinitions(agents: readonly string[], version: number): string {
   return `SELECT format('role %I (%s, password %s)', rolname,
       (SELECT string_agg(concat_ws(' ', substr(key, 4), nullif(value, 'true')), ', ' ORDER BY key COLLATE "C")

@@ -99,7 +99,7 @@ test('the password of the subscriptions is not in the statistics', async () => {
   assert.deepEqual(await old.rows('postgres', "SELECT query FROM public.pg_stat_statements WHERE query ~ 'sesame'"), [])
 })
 
-test('sequences go along whatever their names are, and also when they were set and not used since', async () => {
+test('sequences are copied whatever their names are, and also when they were set and not used since', async () => {
   const odd = `public."o\\'dd"`
   await onBoth('shop', `CREATE SEQUENCE ${odd}; CREATE SEQUENCE public.imported`)
   await old.rows('shop', `SELECT setval($$${odd}$$, 7), setval('public.imported', 500, false)`)
@@ -109,12 +109,12 @@ test('sequences go along whatever their names are, and also when they were set a
   assert.deepEqual(await next.rows('shop', `SELECT nextval($$${odd}$$), nextval('public.imported')`), [['8', '500']])
 })
 
-test('a client is ended on the side that closes, whatever it calls itself', async () => {
+test('a client is disconnected from the side that closes, whatever its application_name is', async () => {
   const client = await connect(0, { user: 'app', application_name: 'matriarch-shop' })
   await whileClosed(old, () => assert.rejects(client.query('SELECT'))).finally(() => void client.end())
 })
 
-test('a client that is logging in while the side closes does not stay', { timeout: 120_000 }, async (t) => {
+test('a client that is logging in while the side closes is disconnected too', { timeout: 120_000 }, async (t) => {
   let isIn = false
   const login = connect(0, { user: 'app', options: '-c post_auth_delay=2' })
     .catch(() => null)
@@ -141,7 +141,7 @@ test('an event trigger that audits DDL sees no statement of the upgrade', async 
   await old.rows('shop', 'DROP FUNCTION public.audit CASCADE')
 })
 
-test('clients do not leave a prepared transaction behind', { timeout: 120_000 }, async (t) => {
+test('a closed side reports no last position while a prepared transaction waits', { timeout: 120_000 }, async (t) => {
   await old.rows('shop', "BEGIN; PREPARE TRANSACTION 'promised'")
   await whileClosed(old, async () => {
     assert.equal(await lastPosition(old, 1), null)
@@ -151,7 +151,7 @@ test('clients do not leave a prepared transaction behind', { timeout: 120_000 },
   })
 })
 
-test('a database that was read-only stays so, and one that was made meanwhile is named', async () => {
+test('a read-only database stays read-only, and a database that was created during the upgrade is reported', async () => {
   await onBoth('postgres', 'CREATE DATABASE frozen', 'ALTER DATABASE frozen SET default_transaction_read_only = on')
   await whileClosed(old, async () => {})
   const found = await compareSides(old, next, { databases: ['postgres', 'shop'], agents: ['postgres'] })
@@ -162,7 +162,7 @@ test('a database that was read-only stays so, and one that was made meanwhile is
   )
 })
 
-test('rights, owners and settings that only one side has are found', async () => {
+test('privileges, owners and settings that only one side has are found', async () => {
   await onBoth(
     'shop',
     "CREATE SCHEMA s; CREATE TABLE s.t (a int); CREATE FUNCTION s.f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
@@ -245,7 +245,7 @@ test('whole definitions are compared: an object that keeps its name and changes 
   assert.equal(await compare(), alike)
 })
 
-test('a side opens with the rights to connect that the other one had', async () => {
+test('a side opens with the CONNECT privileges that the other one had', async () => {
   await whileClosed(next, async () => {
     await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; ALTER DATABASE frozen RESET ALL')
     await carryRights(old, next)

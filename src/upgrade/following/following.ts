@@ -6,10 +6,10 @@ import { type Server } from '../server.ts'
 import { GUARD, NO_GUARD } from './guard.ts'
 import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
 
-/** Publication and subscription have the same name everywhere. */
+/** The publication and the subscription have this name in every database. */
 const NAME = UPGRADE_ROLE
 
-/** Values travel as text: settings of a database must not change how they are written or read. */
+/** Values are replicated as text, so the settings of a database must not change how they are printed or parsed. */
 const TEXT_SETTINGS = [
   'array_nulls = on',
   'xmloption = content',
@@ -20,7 +20,7 @@ const TEXT_SETTINGS = [
 
 type Slots = Readonly<Record<string, string>>
 
-/** Where the members of the other side are reached. */
+/** The addresses and the login for the members of the other side. */
 export interface Hosts {
   readonly hosts: readonly { readonly host: string; readonly port: string }[]
   readonly password: string
@@ -35,16 +35,19 @@ export function serversOf({ members }: ClusterView): Hosts['hosts'] {
   })
 }
 
-/** How far the follower of one database is. */
+/** The state of the subscription of one database, as the publisher sees it. */
 export interface Follower {
   readonly database: string
-  /** The other side sends to it now. */
+  /** The subscription is connected to its slot. */
   readonly isActive: boolean
-  /** `null`: there is no slot for it. */
+  /** It is `null` if the database has no slot. */
   readonly lagBytes: number | null
 }
 
-/** Role, publications and guard: all that the copy takes along. May be run again. @throws {ServerRefused} */
+/**
+ * Creates the role, the publications and the guard, which the copy then inherits. It is idempotent.
+ * @throws {ServerRefused}
+ */
 export async function prepareSource(server: Server, databases: readonly string[]): Promise<void> {
   await server.rows(
     MAINTENANCE_DATABASE,
@@ -67,25 +70,31 @@ END $publication$`,
     )
 }
 
-/** @returns the databases of which the slot is not there yet */
+/** @returns the databases whose slot does not exist yet */
 export async function missingSlots(server: Server, slots: Slots): Promise<readonly string[]> {
   const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT slot_name FROM pg_catalog.pg_replication_slots')
   const there = new Set(rows.map(([name]) => name))
   return Object.entries(slots).flatMap(([database, slot]) => (there.has(slot) ? [] : [database]))
 }
 
-/** All slots go on from one position, so that one copy fits all of them. @throws {ServerRefused} */
+/**
+ * Advances all slots to the same LSN, so that one copy fits all of them.
+ * @throws {ServerRefused}
+ */
 export async function alignSlots(server: Server, slots: Slots): Promise<string> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, 'SELECT pg_catalog.pg_current_wal_flush_lsn()')
   const position = String(row?.[0])
   for (const [database, slot] of Object.entries(slots))
     await server.rows(database, `SELECT pg_catalog.pg_replication_slot_advance('${slot}', '${position}')`)
-  // The recovery of the copy ends when it sees something behind the position.
+  // The recovery of the copy ends only when it sees a record after that LSN, so one is written.
   await server.rows(MAINTENANCE_DATABASE, 'SELECT pg_catalog.pg_switch_wal()')
   return position
 }
 
-/** The slots as a copy of that position needs them. @returns the databases where something was skipped since */
+/**
+ * Checks that the slots still fit a copy of that LSN.
+ * @returns the databases whose slot has been advanced beyond it
+ */
 export async function movedSlots(server: Server, slots: Slots, position: string): Promise<readonly string[]> {
   const sql = `SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE confirmed_flush_lsn > '${position}'`
   const moved = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
@@ -115,7 +124,10 @@ export async function unsubscribed(server: Server, slots: Slots): Promise<readon
   return Object.keys(slots).filter((database) => !there.has(database))
 }
 
-/** Makes the subscriptions, which do not follow yet, or gives them another address. @throws {ServerRefused} */
+/**
+ * Creates the subscriptions in the disabled state, or changes the address of existing ones.
+ * @throws {ServerRefused}
+ */
 export async function subscribe(server: Server, slots: Slots, from: Hosts): Promise<void> {
   const missing = await unsubscribed(server, slots)
   for (const [database, slot] of Object.entries(slots)) {
@@ -124,7 +136,7 @@ export async function subscribe(server: Server, slots: Slots, from: Hosts): Prom
       ? `CREATE SUBSCRIPTION ${NAME} CONNECTION ${connection} PUBLICATION ${NAME}
          WITH (create_slot = false, slot_name = '${slot}', copy_data = false, enabled = false)`
       : `ALTER SUBSCRIPTION ${NAME} CONNECTION ${connection}`
-    // Its owner may write to a side that is closed.
+    // The subscription must be owned by this role, which may write to a closed side.
     await server.rows(database, `SET SESSION AUTHORIZATION ${NAME}`)
     try {
       await server.rows(database, change)
@@ -135,8 +147,8 @@ export async function subscribe(server: Server, slots: Slots, from: Hosts): Prom
 }
 
 /**
- * Lets the subscriptions of a side follow, or keeps them from it. A side that has been told of another step refuses: an order that was on its
- * way for long would have both sides follow each other.
+ * Enables or disables the subscriptions of a side. A side that is at another step refuses, because a delayed request could make both sides
+ * replicate from each other.
  * @throws {ServerRefused}
  */
 export async function setFollowing(
@@ -153,20 +165,23 @@ END $following$`
 }
 
 /**
- * Tells the subscriptions, which do not follow now, where on the other side they go on: what lies before came from here. The slots there
- * cannot be trusted with this: after a restart, and on a standby, they are further back.
+ * Sets the LSN of the other side from which the disabled subscriptions continue. Everything before it came from this side. The slots on the
+ * other side cannot be trusted with this, because they are further back after a restart and on a standby.
  * @throws {ServerRefused}
  */
 export async function followFrom(server: Server, step: number, position: string): Promise<void> {
-  // Only a transaction with a number waits until its WAL is on disk.
+  // txid_current() assigns a transaction ID, without which the commit would not wait until its WAL is on disk.
   const sql = `SELECT pg_catalog.pg_replication_origin_advance('pg_' || oid, '${position}'), pg_catalog.txid_current()
     FROM pg_catalog.pg_subscription WHERE subname = '${NAME}'`
   await server.rows(MAINTENANCE_DATABASE, `${unlessOver(step)}; ${sql}`)
 }
 
-/** Tells the subscriptions where the members of the other side are now: one that has joined later may come to lead. @throws {ServerRefused} */
+/**
+ * Gives the subscriptions the present addresses of the other side's members, because one that has joined later may become the leader.
+ * @throws {ServerRefused}
+ */
 export async function setHosts(server: Server, slots: Slots, hosts: Hosts['hosts']): Promise<void> {
-  // The password stays in the server.
+  // The server edits the connection string itself, so that the password never leaves it.
   const body = `DECLARE known text; wanted text; BEGIN
   SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
     WHERE subname = '${NAME}' AND datname = current_database();
@@ -176,7 +191,7 @@ END`
   for (const database of Object.keys(slots)) await server.rows(database, `DO ${quoteLiteral(body)}`)
 }
 
-/** @returns the followers and standbys that do not have all up to that position; `null`: none */
+/** @returns the subscriptions and standbys that have not reached that LSN, or `null` if all have */
 export async function laggards(server: Server, slots: Slots, position: string): Promise<string | null> {
   const sql = `SELECT string_agg(name, ', ') FROM (
     SELECT name FROM unnest(ARRAY[${Object.values(slots).map(quoteLiteral).join(', ')}]) AS name
@@ -187,7 +202,7 @@ export async function laggards(server: Server, slots: Slots, position: string): 
 }
 
 /**
- * Has a subscription that does not follow now learn of tables that were made since. PostgreSQL refreshes only those that follow, so it is made anew.
+ * Makes a disabled subscription learn of new tables. PostgreSQL refreshes only enabled subscriptions, so this one is recreated.
  * @throws {ServerRefused}
  */
 export async function resubscribe(server: Server, database: string): Promise<void> {
@@ -203,7 +218,7 @@ END $anew$`
   await server.rows(database, sql)
 }
 
-/** Asked of the side that sends. */
+/** Must be called on the publishing side. */
 export async function followers(server: Server, slots: Slots): Promise<readonly Follower[]> {
   const sql = `SELECT slot_name, active::text, pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_flush_lsn(), confirmed_flush_lsn)::text AS lag
     FROM pg_catalog.pg_replication_slots`
@@ -214,7 +229,10 @@ export async function followers(server: Server, slots: Slots): Promise<readonly 
   })
 }
 
-/** Ends the subscriptions. The slots are on the other side, where they belong to the configuration. @throws {ServerRefused} */
+/**
+ * Drops the subscriptions but not their slots, which are on the other side and belong to its configuration.
+ * @throws {ServerRefused}
+ */
 export async function unsubscribe(server: Server, databases: readonly string[]): Promise<void> {
   const missing = await unsubscribed(server, Object.fromEntries(databases.map((database) => [database, ''])))
   for (const database of databases.filter((one) => !missing.includes(one)))
@@ -225,7 +243,10 @@ export async function unsubscribe(server: Server, databases: readonly string[]):
       )
 }
 
-/** Takes everything away that an upgrade has made, but no data. May be run again. @throws {ServerRefused} */
+/**
+ * Removes everything that an upgrade has created, but no data. It is idempotent.
+ * @throws {ServerRefused}
+ */
 export async function removeTraces(server: Server): Promise<void> {
   // Databases may have been dropped, renamed or copied since the upgrade began. -2 marks one whose DROP was interrupted.
   const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2'
@@ -235,9 +256,9 @@ export async function removeTraces(server: Server): Promise<void> {
   await server.rows(MAINTENANCE_DATABASE, `DROP ROLE IF EXISTS ${NAME}`)
 }
 
-/** All members are named: the subscription finds the primary by itself after a failover. */
+/** The string names all members, so that the subscription finds the primary by itself after a failover. */
 function connectionString(database: string, { hosts, password, security = {} }: Hosts): string {
-  // The client certificate names another user.
+  // The client certificate is left out, because it names another user.
   const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...demands } = security
   return keywords({
     ...addressWords(hosts),

@@ -1,10 +1,13 @@
 import { UPGRADE_ROLE } from './side.ts'
 
-/** Commands without which no rows are lost. Rights are compared before clients move, as are roles, of which no event trigger is told. */
+/**
+ * These commands are allowed, because no rows are lost if only one side runs them. Privileges are compared before clients move. So are roles,
+ * for which no event trigger fires.
+ */
 const HARMLESS = ['CREATE INDEX', 'ALTER INDEX', 'REINDEX', 'REFRESH MATERIALIZED VIEW', 'GRANT', 'REVOKE']
 const ALLOWED = HARMLESS.map((tag) => `'${tag}'`).join(', ')
 
-/** By this setting a session says that it knows what it does; ours do. */
+/** A session that turns this setting on bypasses the guard. The sessions of the upgrade do so. */
 export const DDL_SETTING = `${UPGRADE_ROLE}.ddl`
 
 export const NO_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
@@ -13,9 +16,9 @@ DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_index;
 DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
 
 /**
- * Refuses changes of definitions while one side follows the other: rows of a table that only one of them has are lost without a word.
- * Temporary tables and indexes go through, but a replica identity stays: without it a published table takes no UPDATE or DELETE.
- * The guard is always made anew: a function that was there before would keep its owner.
+ * Refuses DDL while one side replicates from the other, because the rows of a table that only one side has would be lost silently. Temporary
+ * tables and indexes are allowed, but a replica identity cannot be dropped, because a published table without one accepts no UPDATE or DELETE.
+ * The guard is always recreated, because a function that existed before would keep its owner.
  */
 export const GUARD = `${NO_GUARD};
 CREATE SCHEMA ${UPGRADE_ROLE};

@@ -3,25 +3,25 @@ import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'
 
-// A superuser can write to the closed side, and no subscription carries that. The slots for the way back show it: such a transaction has
-// no replication origin.
+// A superuser can write to the closed side, and no subscription carries that write to the other side. The slots for the rollback reveal it,
+// because such a transaction has no replication origin.
 
 type Slots = Readonly<Record<string, string>>
-/** Tables as `database: table`, each with the position of its last local commit. */
+/** Maps each table, as `database: table`, to the LSN of its last local commit. */
 type Writes = Readonly<Record<string, string>>
 
 const TABLES_MAX = 20
-/** A slot has one reader at a time: agent and tool take turns. */
+/** A slot allows one reader at a time, so the agent and the tool take turns. */
 const IN_TURN = `${LIFT_TIMEOUTS}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
   SELECT pg_catalog.pg_advisory_xact_lock(5527, 2)`
 const SLOT_IN_USE = '55006'
-/** The session was refused or ended, or did not get its turn: a later attempt can succeed. */
+/** These errors mean that the session was refused, was ended, or did not get its turn. A later attempt can succeed. */
 const PASSING = /^(08|28|53300|55P03|57P)/
 const NOTED = `coalesce(${SIDE_COMMENT}::jsonb->'local_writes', '{}')`
 
 /**
- * What the other side has sent must not be sent back: the slots of a closed side skip what it has written until now. Local writes among
- * that are noted first.
+ * Advances the slots of a closed side past everything that it has written so far, because what the other side has sent must not be sent back.
+ * Any local writes in that WAL are recorded first.
  * @throws {ServerRefused}
  */
 export async function skipOwnWal(server: Server, slots: Slots, step: number): Promise<void> {
@@ -47,8 +47,8 @@ export async function skipOwnWal(server: Server, slots: Slots, step: number): Pr
 }
 
 /**
- * The tables that were written to on this side while it was closed, since both sides were last found equal. Changes nothing.
- * @param slots none for the side that has the clients
+ * Returns the tables that were written to on this side while it was closed, since both sides were last found equal. It changes nothing.
+ * @param slots empty for the side that has the clients
  * @throws {ServerRefused}
  */
 export async function localWrites(server: Server, slots: Slots, step: number): Promise<readonly string[]> {
@@ -57,13 +57,16 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
   if (position !== null)
     for (const [database, slot] of await slotsBehind(server, slots, position))
       tables.push(...Object.keys((await decode(server, database, slot, position)) ?? {}))
-  // Read last: the agent may have moved a slot on meanwhile.
+  // The recorded writes are read last, because the agent may have advanced a slot in the meantime.
   const sql = `SELECT key FROM jsonb_each_text(${NOTED}) WHERE value::pg_lsn > ${notedLsn('verified_lsn')}`
   const noted = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([table]) => String(table))
   return [...new Set([...tables, ...noted])].sort()
 }
 
-/** Both sides had the same rows after that position of this one. @throws {ServerRefused} */
+/**
+ * Records that both sides were found equal after this side had passed that LSN.
+ * @throws {ServerRefused}
+ */
 export async function clearLocalWrites(server: Server, position: string): Promise<void> {
   await note(server, 'verified_lsn', quoteLiteral(position))
 }
@@ -78,10 +81,11 @@ async function slotsBehind(
   return Object.entries(slots).filter(([, slot]) => behind.includes(slot))
 }
 
-/** @returns `null`: the other side still reads the slot */
+/** @returns `null` if the other side still reads the slot */
 async function decode(server: Server, database: string, slot: string, position: string): Promise<Writes | null> {
   const onlyLocal = (await versionOf(server)) < 160_000 ? '' : `, 'origin', 'none'`
-  // Messages of pgoutput: Origin, Commit, Insert, Update, Delete, Truncate. After a restart a slot can be back in the time when the side was open.
+  // The letters are pgoutput's messages Origin, Commit, Insert, Update, Delete and Truncate. Commits before `closed_lsn` are ignored, because
+  // after a restart a slot can be back in the time when the side was open.
   const sql = `WITH messages AS (
       SELECT xid, lsn, chr(get_byte(data, 0)) AS kind, substr(data, CASE chr(get_byte(data, 0)) WHEN 'T' THEN 7 ELSE 2 END, 4) AS relation
       FROM pg_logical_slot_peek_binary_changes('${slot}', '${position}', NULL, 'proto_version', '1', 'publication_names', '${UPGRADE_ROLE}'${onlyLocal})),
@@ -91,7 +95,7 @@ async function decode(server: Server, database: string, slot: string, position: 
       FROM commits JOIN messages USING (xid) WHERE kind IN ('I', 'U', 'D', 'T') ORDER BY relation, commits.lsn DESC) AS tables
     ORDER BY lsn DESC LIMIT ${TABLES_MAX}`
   try {
-    // The planner takes millions of messages for a few.
+    // The planner would choose a nested loop, because it expects a few messages where there can be millions.
     const rows = await inTurn(server, database, `SET LOCAL enable_nestloop = off; ${sql}`)
     return Object.fromEntries(rows.map(([table, lsn]) => [`${database}: ${table}`, String(lsn)]))
   } catch (error) {

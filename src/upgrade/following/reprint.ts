@@ -6,10 +6,10 @@ import { digest } from './definitions.ts'
 const PAIRS_AT_ONCE = 25
 
 /**
- * Two versions print one definition differently, and so does one version after a dump and a restore. So one server parses both texts and
+ * Two versions print the same definition differently, and so does one version after a dump and a restore. So one server parses both texts and
  * prints them again. The temporary objects are rolled back, and no query or function body in them is run.
- * @param pairs statements that make a temporary view, rule or function
- * @returns for each pair whether both define the same; false also if the server refuses one
+ * @param pairs statements that create a temporary view, rule or function
+ * @returns for each pair whether both define the same. It is also false if the server refuses one
  * @throws {ServerRefused}
  */
 export async function defineTheSame(

@@ -2,11 +2,11 @@ import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Server } from '../server.ts'
 import { unlessOver } from './side.ts'
 
-/** Sequences by their names in SQL, with their values as arguments of `setval`. No replication carries them. */
+/** Maps the SQL name of each sequence to its value, as arguments of `setval`. Logical replication does not carry sequences. */
 export type Sequences = ReadonlyMap<string, string>
 
 const VALUES = `SELECT format('%I.%I', schemaname, sequencename), last_value::text FROM pg_catalog.pg_sequences`
-/** Each one takes a lock until its transaction ends. */
+/** Sequences are set in batches, because each one holds a lock until the transaction ends. */
 const AT_ONCE = 1000
 /** The time to plan a UNION grows faster than its length. */
 const UNION_MAX = 100
@@ -27,7 +27,7 @@ export async function readSequences(server: Server, database: string): Promise<S
   return values
 }
 
-/** @throws {ServerRefused} also when that step is over: clients may have drawn later numbers */
+/** @throws {ServerRefused} also if the side is past that step, because clients may have drawn later numbers by then */
 export async function setSequences(server: Server, database: string, values: Sequences, step: number): Promise<void> {
   const calls = [...values].map(([name, value]) => `pg_catalog.setval(${quoteLiteral(name)}, ${value})`)
   for (let at = 0; at < calls.length; at += AT_ONCE)

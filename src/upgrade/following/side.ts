@@ -3,31 +3,34 @@ import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Server } from '../server.ts'
 
-/** Role of the subscriptions on both sides. What its comment says about the side is in every standby too, and no subscription carries it. */
+/**
+ * The role of the subscriptions on both sides. Its comment holds the state of the side, because a comment reaches every standby and no
+ * subscription carries it.
+ */
 export const UPGRADE_ROLE = 'matriarch_upgrade'
 
 /** What a server knows about itself. */
 export interface SideState {
-  /** Of the record that it was last told of. */
+  /** The step of the last record that was applied to this side. */
   readonly step: number
   readonly isOpen: boolean
 }
 
-/** As found. */
+/** The state that was read from a server. */
 export interface SideFound extends SideState {
-  /** Its subscriptions follow the other side; `null`: it has none. */
+  /** Whether its subscriptions are enabled, or `null` if it has none. */
   readonly follows: boolean | null
 }
 
 /**
- * The timeline of a primary, which the name of its WAL file shows from the moment of a promotion. It is needed inside DO blocks, so SQL has to
- * read the eight hexadecimal digits: they are taken as the low half of an LSN.
+ * Selects the timeline of a primary, which the name of its WAL file shows from the moment of a promotion. It is needed inside DO blocks, so
+ * SQL has to parse the eight hexadecimal digits. It does so by reading them as the low half of an LSN.
  */
 export const TIMELINE = `pg_catalog.pg_wal_lsn_diff(
   pg_catalog.format('0/%s', pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8))::pg_lsn, '0/0')::int`
 
 export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authid') FROM pg_catalog.pg_roles WHERE rolname = '${UPGRADE_ROLE}')`
-/** Whoever changes the side, and whoever relies on it for a moment, takes this lock; each database has its own. */
+/** A transaction takes this lock if it changes the state of the side or relies on it. Each database has its own lock. */
 export const SIDE_LOCK = 'pg_catalog.pg_advisory_xact_lock(5527, 1)'
 
 /** A statement that ends its transaction with an error if the side has gone beyond that step. */
@@ -38,7 +41,7 @@ export function unlessOver(step: number): string {
 END $step$`
 }
 
-/** @returns `null`: this cluster is not prepared */
+/** @returns `null` if this cluster is not prepared for an upgrade */
 export async function sideState(server: Server): Promise<SideFound | null> {
   const follows = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${follows} AS follows`)
@@ -50,8 +53,8 @@ export async function sideState(server: Server): Promise<SideFound | null> {
 }
 
 /**
- * Whether another server leads this side than the one that was accepted. The one that was promoted may lack what its predecessor had got from
- * the other side and confirmed: nobody sends that again.
+ * Whether this side has another primary than the accepted one. The promoted server may lack rows that its predecessor had received from the
+ * other side and confirmed, and those rows are never sent again.
  */
 export async function hasNewLeader(server: Server): Promise<boolean> {
   const sql = `SELECT ((${SIDE_COMMENT})::jsonb->>'timeline')::int <> ${TIMELINE} AS changed`
@@ -59,12 +62,18 @@ export async function hasNewLeader(server: Server): Promise<boolean> {
   return row?.[0]?.startsWith('t') === true
 }
 
-/** This leader lacks no rows: it is the first one of a copy, or it came by a planned switchover. @throws {ServerRefused} */
+/**
+ * Records that this primary lacks no rows, because it is the first one of a copy or came by a planned switchover.
+ * @throws {ServerRefused}
+ */
 export async function acceptLeader(server: Server): Promise<void> {
   await note(server, 'timeline', TIMELINE)
 }
 
-/** Keeps a value in the comment. @param value in SQL */
+/**
+ * Stores a value in the comment of the role.
+ * @param value an SQL expression
+ */
 export async function note(server: Server, key: string, value: string): Promise<void> {
   await server.rows(MAINTENANCE_DATABASE, noteSql(key, value))
 }
@@ -76,29 +85,30 @@ function noteSql(key: string, value: string): string {
 END`)}`
 }
 
-/** In SQL: where the clients of this side last stopped writing, or where it was last found equal to the other side. */
+/** Builds SQL for the LSN at which the clients of this side last stopped writing, or at which the side was last found equal to the other. */
 export function notedLsn(key: 'closed_lsn' | 'verified_lsn'): string {
   return `coalesce(${SIDE_COMMENT}::jsonb->>'${key}', '0/0')::pg_lsn`
 }
 
 /**
- * Lets clients in, or keeps them out. Who was told of a later step refuses an earlier one, so that an order that was on its way for long
- * does no harm. Clients are kept out by the right to connect; superusers get in, and may not write unless they insist.
+ * Opens or closes the side for clients. A side that has seen a later step refuses an earlier one, so that a delayed request does no harm. A
+ * closed side keeps clients out by the CONNECT privilege. Superusers still get in, but their transactions are read-only by default.
  * @throws {ServerRefused}
  */
 export async function setSide(server: Server, { step, isOpen }: SideState): Promise<void> {
   await server.rows(MAINTENANCE_DATABASE, sideSql({ step, isOpen }))
 }
 
-/** A role that may read any file is the agents' user for pg_rewind: standbys need it on a side that is closed, too. */
+/** A role that may read any file is the agents' user for pg_rewind, which standbys also need on a closed side. */
 const READS_FILES = `pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')`
 const AGENTS = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
   WHERE NOT rolsuper AND ${READS_FILES}`
 
 /**
- * All sessions but those of the upgrade and of agents. Any client can choose its name, so its role counts too.
- * The launcher of pg_cron is one: it would go on writing cron.job_run_details, where the rows of the other side arrive. It is started again
- * each second, and fails at its first write until the side opens.
+ * Selects all sessions but those of the upgrade and of agents. Any client can choose its application_name, so its role is checked too.
+ *
+ * The launcher of pg_cron counts as a client, because it would go on writing to cron.job_run_details, where the rows of the other side arrive.
+ * It is restarted each second, and fails at its first write until the side opens.
  */
 const CLIENTS = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalog.pg_backend_pid()
   AND NOT (application_name ~ '^(Patroni |matriarch)' AND usesysid IN (SELECT oid FROM pg_catalog.pg_roles WHERE ${READS_FILES}))`
@@ -107,7 +117,10 @@ const CLIENTS = `backend_type ~ '^(client backend|pg_cron)' AND pid <> pg_catalo
 const READ_ONLY = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database ON oid = setdatabase
   WHERE setrole = 0 AND EXISTS (SELECT FROM unnest(setconfig) AS setting WHERE setting ~* '^default_transaction_read_only=(on|[ty1])')`
 
-/** The closed side will open with the rights on databases that the open one has now: they cannot be changed there. @throws {ServerRefused} */
+/**
+ * Makes the closed side open later with the database privileges that the open side has now. Users cannot change them on the closed side.
+ * @throws {ServerRefused}
+ */
 export async function carryRights(open: Server, closed: Server): Promise<void> {
   const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex'), (${READ_ONLY}) FROM pg_catalog.pg_database
     WHERE datallowconn AND (${SIDE_COMMENT}::jsonb->>'open')::boolean`
@@ -117,13 +130,17 @@ export async function carryRights(open: Server, closed: Server): Promise<void> {
   await note(closed, 'read_only', `${quoteLiteral(row[1] ?? '[]')}::jsonb`)
 }
 
-/** Tells upgrades of one cluster apart: each makes the role anew, and pg_upgrade keeps its number. @throws {ServerRefused} */
+/**
+ * Returns the OID of the upgrade's role, which tells the upgrades of one cluster apart. Each upgrade creates the role anew, and pg_upgrade
+ * keeps its OID.
+ * @throws {ServerRefused}
+ */
 export async function attemptOf(server: Server): Promise<string | null> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_catalog.to_regrole('${UPGRADE_ROLE}')::oid::text`)
   return row?.[0] ?? null
 }
 
-/** Rights are exchanged as a whole, so that they come back just as they were. */
+/** The ACL of each database is swapped as a whole, so that it comes back exactly as it was. */
 function sideSql({ step, isOpen }: SideState): string {
   return `DO $upgrade$
 DECLARE
@@ -158,24 +175,27 @@ BEGIN
 END $upgrade$`
 }
 
-/** Notes in a copy up to where it has everything. @throws {ServerRefused} */
+/**
+ * Records in a copy the LSN up to which it has everything.
+ * @throws {ServerRefused}
+ */
 export async function notePosition(server: Server, position: string): Promise<void> {
   await note(server, 'position', `'${position}'`)
 }
 
-/** @returns what `notePosition` has left; `null`: it is no copy */
+/** @returns the LSN that `notePosition` has recorded, or `null` if the server is not a copy */
 export async function notedPosition(server: Server): Promise<string | null> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
   return row?.[0] ?? null
 }
 
 /**
- * Makes sure that a side has seen the last of its clients: ends those that came in at the last moment.
- * @returns a position behind all that they have written; it is on disk. `null`: some have not ended yet, a prepared transaction waits,
- * or the side is not closed by this step
+ * Makes sure that a closed side has no more clients, and terminates those that connected at the last moment.
+ * @returns a flushed LSN after everything that they have written. It is `null` if some sessions have not ended yet, if a prepared transaction
+ * waits, or if the side is not closed at this step
  */
 export async function lastPosition(server: Server, step: number): Promise<string | null> {
-  // In this order: a session that logs in has a lock on its database until it shows in pg_stat_activity.
+  // The order of the checks matters. A session that is logging in holds a lock on its database until it appears in pg_stat_activity.
   const sql = `SELECT CASE
     WHEN EXISTS (SELECT FROM pg_catalog.pg_locks WHERE classid = 'pg_database'::regclass AND locktype = 'object' AND mode = 'RowExclusiveLock') THEN NULL
     WHEN (SELECT count(pg_catalog.pg_terminate_backend(pid)) FROM pg_catalog.pg_stat_activity WHERE ${CLIENTS}) > 0 THEN NULL
@@ -184,18 +204,19 @@ export async function lastPosition(server: Server, step: number): Promise<string
     THEN pg_catalog.pg_logical_emit_message(true, '${UPGRADE_ROLE}', '')::text END AS position`
   const position = (await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? null
   if (position === null) return null
-  // Later commits are local writes. Clients do not wait for the disk here: the next step of the move flushes this too.
+  // Later commits count as local writes. This commit is asynchronous so that clients do not wait for it, and the next step of the move flushes
+  // it.
   const noted = noteSql('closed_lsn', `greatest('${position}', ${notedLsn('closed_lsn')})`)
   await server.rows(MAINTENANCE_DATABASE, `SET LOCAL synchronous_commit = off; ${noted}`)
   return position
 }
 
 /**
- * A position before which a closed side has written nothing but what it got from the other one.
- * @returns `null`: it is open, or at another step: what it has written since may be the work of clients
+ * Returns an LSN before which a closed side has written only what it received from the other side.
+ * @returns `null` if the side is open or at another step, because clients may then have written to it
  */
 export async function closedPosition(server: Server, step: number): Promise<string | null> {
-  // Both in one transaction: nobody opens it between the question and the answer.
+  // The lock and the query are in one transaction, so that the side cannot be opened between the check and the reading of the LSN.
   const sql = `SELECT ${SIDE_LOCK};
     SELECT CASE WHEN (${SIDE_COMMENT}::jsonb->>'open')::boolean OR (${SIDE_COMMENT}::jsonb->>'step')::bigint <> ${step}
       THEN NULL ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS position`

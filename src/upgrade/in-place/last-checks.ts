@@ -1,4 +1,5 @@
-// What the leader checks before it stops the primary. The command has checked on another host, perhaps long ago; the operator not at all.
+// The checks that the leader makes before it stops the primary. The command has checked on another host, perhaps long ago, and the operator
+// does not check at all.
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { inspectSource } from '../check/inspect.ts'
 import type { Login } from '../check/schema-trial.ts'
@@ -11,9 +12,9 @@ import type { Server } from '../server.ts'
 import type { Prepared } from './pg-upgrade.ts'
 
 /**
- * As `upgrade check --in-place`.
- * @param login `null`: the schema was tried already
- * @returns why the schema could not be tried; `null`: it was, or did not have to be
+ * Makes the checks of `upgrade check --in-place`.
+ * @param login `null` if the schema was tried already
+ * @returns the reason why the schema could not be tried, or `null` if it was tried or did not have to be
  * @throws {Error} with the first issue that blocks the upgrade
  */
 export async function checkCluster(
@@ -29,12 +30,18 @@ export async function checkCluster(
   return facts.kind === 'installed' && facts.trial?.kind === 'impossible' ? facts.trial.reason : null
 }
 
-/** For the last moment: a consumer may have left since, or a client may have written. @throws {Error} */
+/**
+ * Checks the slots again at the last moment, because a consumer may have disconnected or a client may have written since.
+ * @throws {Error}
+ */
 export async function checkSlots(server: Server): Promise<void> {
   refuseBlockers(ofCarriedSlots(await carriedSlots(withDedicatedSession(server))))
 }
 
-/** Large catalogs take longer than the agent's usual limit, and no session stays open in each database. */
+/**
+ * Each query gets its own session, because large catalogs take longer than the agent's usual limit, and no session should stay open in each
+ * database.
+ */
 function withDedicatedSession(server: Server): Server {
   return { rows: (database, sql) => server.rowsApart?.(database, sql) ?? server.rows(database, sql) }
 }

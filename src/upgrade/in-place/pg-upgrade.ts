@@ -13,7 +13,7 @@ import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade, type Watch } fro
 import { logFiles, withKeptLogs } from '../copy/logs.ts'
 import type { Server } from '../server.ts'
 
-/** Where the data of a leader are converted. */
+/** The folders in which the data of a leader is converted. */
 export interface WorkPlace {
   readonly path: string
   readonly oldData: string
@@ -26,19 +26,19 @@ export interface Prepared {
   readonly old: Installation
   readonly target: Installation
   readonly superuser: string
-  /** Gets the logs if pg_upgrade fails: the work place is removed then. */
+  /** Receives the logs if pg_upgrade fails, because the work place is then removed. */
   readonly logDir: string
 }
 
 const LIMIT_MS = 60_000
-/** What operators wrote themselves. From its own file the agent leaves out what a version does not know. */
+/** Selects the settings that users wrote themselves. In its own file, the agent already leaves out what a version does not know. */
 const FOREIGN_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file|hosts_file)$' ORDER BY seqno`
 const NO_LOGIN = /^pg_upgrade: (?:connection to (?:server|database)|could not connect)/
 
 /**
- * Does all that can be done while clients work.
- * @throws {Error} with the reason why the new version cannot take these data
+ * Does all that can be done while clients are still served.
+ * @throws {Error} with the reason why the new version cannot take this data
  */
 export async function prepareNewCluster(
   server: Server,
@@ -68,8 +68,9 @@ export async function prepareNewCluster(
 }
 
 /**
- * Runs the checks of pg_upgrade while clients work.
- * @returns why it could not: it logs in by the socket only, which pg_hba.conf need not allow. `null`: they have passed
+ * Runs the checks of pg_upgrade while clients are still served.
+ * @returns `null` if they have passed, or the reason why they could not run. pg_upgrade logs in only by the socket, which pg_hba.conf need not
+ * allow
  * @throws {Error} with the first reason for which the upgrade would fail
  */
 export async function checkRunning(
@@ -83,14 +84,14 @@ export async function checkRunning(
   if (problem === null) return null
   const logs = await logsOf(prepared)
   if (!NO_LOGIN.test(problem)) throw new Error(await withKeptLogs(problem, logs, prepared.logDir))
-  // They would be taken for the cause of a later failure.
+  // These logs would be mistaken for the cause of a later failure.
   for (const file of logs) await rm(file)
   return problem
 }
 
 /**
- * Links the files of the stopped server into the new cluster. The old data stay usable until the new server has run.
- * @returns why it failed; `null`: it is done, and on disk
+ * Links the files of the stopped server into the new cluster. The old data stays usable until the new server has run.
+ * @returns the reason why it failed, or `null` once the result is on disk
  */
 export async function convertInPlace(prepared: Prepared, signal: AbortSignal, watch?: Watch): Promise<string | null> {
   const problem = await pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)

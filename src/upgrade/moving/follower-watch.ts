@@ -1,16 +1,16 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Follower } from '../following/following.ts'
 
-/** A follower is away for less than this after a move, a restart or a failover. */
+/** After a move, a restart or a failover, a subscription reconnects within this time. */
 const AWAY_MS = 60_000
-/** During the first copy no database follows: that is a problem only when it keeps so much WAL. */
+/** No subscription exists during the first copy. That is a problem only once a slot retains this much WAL. */
 const COPY_BYTES = 1e9
 
-/** Notices that the other side has stopped following. Its slots then fill the disk of the side that has the clients. */
+/** Notices that the other side has stopped replicating. Its slots then fill the disk of the side that has the clients. */
 export class FollowerWatch {
   #awaySince: Instant | null = null
 
-  /** @returns what the operator has to mend; `null`: nothing */
+  /** @returns the problem that the user has to fix, or `null` if there is none */
   see(followers: readonly Follower[], isSubscribed: boolean, now: Instant): string | null {
     const away = followers.filter(
       ({ isActive, lagBytes }) => !isActive && (isSubscribed || (lagBytes ?? 0) > COPY_BYTES),

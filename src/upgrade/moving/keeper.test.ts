@@ -20,7 +20,7 @@ const RECORD: UpgradeRecord = {
   isFinished: false,
 }
 
-/** The agent of one leader, with a server that keeps what it was told. */
+/** Sets up the keeper of one leader, with a fake server that remembers its state. */
 function agent(section: JsonObject, scope: string) {
   const time = { ms: 0 }
   const clock: Clock = {
@@ -85,7 +85,7 @@ function agent(section: JsonObject, scope: string) {
   return { keeper, world, time, done }
 }
 
-test('clients wait before the side that they leave is closed, and it follows when they have gone', async () => {
+test('clients are held before their side is closed, and that side subscribes once they have moved', async () => {
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   assert.deepEqual(await keeper.follow(signal), { ok: true, text: 'step 2: this cluster is closed' })
@@ -107,7 +107,7 @@ test('the new side opens when the record of the old cluster says so, under the n
   assert.deepEqual([keeper.routed?.scope, keeper.routed?.isOpen], ['orders', true])
 })
 
-test('a move that nobody ends is called off after 10 s, and not before', async () => {
+test('an abandoned move is called off after 10 s, and not before', async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   await keeper.follow(signal)
@@ -120,7 +120,7 @@ test('a move that nobody ends is called off after 10 s, and not before', async (
   assert.equal(world.isOpen, true)
 })
 
-test('who cannot read the record changes nothing, nor does a member that does not lead', async () => {
+test('a keeper changes nothing if it cannot read the record or is not on the leader', async () => {
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   world.storeAnswers = false
@@ -138,14 +138,14 @@ test('in its second upgrade a cluster keeps the name that routers know', async (
   assert.equal(keeper.routed?.scope, 'orders')
 })
 
-test('an agent that starts when there is no record any more draws no clients to a closed side', async () => {
+test('an agent that starts after the record is gone routes no clients to a closed side', async () => {
   const { keeper, world } = agent({ of: 'orders' }, 'orders-17')
   world.record = { ...RECORD, peer: '' }
   await keeper.follow(signal)
   assert.equal(keeper.routed?.isOpen, false)
 })
 
-test('an open transaction keeps the side open, unless the move was told to end it', async () => {
+test('an open transaction keeps the side open, unless the move is forced', async () => {
   for (const endsThem of [false, true]) {
     const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
     world.record = { ...moveBegun(RECORD), patience: { waitMs: 500, endsThem } }
@@ -184,7 +184,7 @@ test('a promotion on the side that clients are leaving calls the move off first'
   assert.equal(world.record.isMoving, false)
 })
 
-test('clients do not wait before the tool asks for it', async () => {
+test('clients are not held before the tool asks for it', async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   await keeper.follow(signal)
   world.record = moveBegun(RECORD)
@@ -194,7 +194,7 @@ test('clients do not wait before the tool asks for it', async () => {
   assert.deepEqual([done.includes('hold'), keeper.routed?.isOpen], [false, true])
 })
 
-test('a follower that is away for a minute is a problem of the leader that keeps its WAL', async () => {
+test('the leader reports a problem when a subscription has been disconnected for a minute', async () => {
   const { keeper, world, time } = agent(printUpgradeRecord(RECORD), 'orders')
   for (const ms of [0, 59_000, 60_000]) {
     time.ms = ms

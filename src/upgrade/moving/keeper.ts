@@ -25,7 +25,7 @@ export interface KeeperFacts {
   readonly scope: string
   /** `upgrade` in the dynamic configuration of this cluster. */
   readonly section: Json | undefined
-  /** It is the leader, and its server can be written to. */
+  /** This member is the leader, and its server accepts writes. */
   readonly leads: boolean
 }
 
@@ -33,11 +33,11 @@ export interface KeeperParts {
   readonly clock: Clock
   readonly log: Log
   readonly facts: () => KeeperFacts
-  /** The tree of any cluster in the same store. */
+  /** Opens the keys of any cluster in the same DCS. */
   readonly tree: (scope: string, budget: Budget) => Promise<Tree>
   readonly server: SideServer
   readonly routers: Pick<Routers, 'hold' | 'release'>
-  /** What routers are told has changed. */
+  /** Is called when the state for the routers has changed. */
   readonly onChange: () => void
 }
 
@@ -47,26 +47,30 @@ export interface Routed {
   readonly scope: string
   readonly step: number
   readonly isOpen: boolean
-  /** REST addresses of the members of the other side. */
+  /** The REST addresses of the members of the other side. */
   readonly members: Readonly<Record<string, string>>
 }
 
-/** Why the keeper looks. */
+/** What has triggered a check of the record. */
 type Cause = 'cycle' | 'tool'
 
-/** So long after a request of the tool the cycle does not look: the next request would queue behind it while clients wait. */
+/**
+ * The cycle does not check for this long after a request of the tool, because the tool's next request would queue behind the check while
+ * clients wait.
+ */
 const TOOL_AT_WORK_MS = 500
-/** A move that nobody brings to its end is called off after so long: its tool has died, or its host. */
+/** An unfinished move is called off after this time, because its tool or the tool's host must have died. */
 const ABANDONED_MS = 10_000
-/** For a record that names none. */
+/** The default for a record that names no patience. */
 const PATIENCE: Patience = { waitMs: 1000, endsThem: false }
 const LOOK_LIMIT_MS = 5000
-/** A slot that nobody reads keeps all WAL. */
+/** The slots of a closed side are advanced this often, because a slot without a reader retains all WAL. */
 const SKIP_EVERY_MS = 60_000
 
 /**
- * Keeps one side of an upgrade as the record wants it: open or closed, following or not. Each member has one, and that of the leader is at
- * work. It looks in each cycle, so whatever died in the middle of a move, one side is open again soon, and never both.
+ * Keeps one side of an upgrade in the state that the record demands, which is open or closed, and subscribing or not. Each member has a
+ * keeper, but only the leader's changes the server. It checks in each cycle, so whatever dies in the middle of a move, one side is soon open
+ * again, and never both.
  */
 export class UpgradeKeeper {
   readonly #parts: KeeperParts
@@ -82,24 +86,24 @@ export class UpgradeKeeper {
   #isSkipping = false
   #told = ''
   #isSubscribed = false
-  /** Servers of the other side of which the subscriptions were told by this leader. */
+  /** The servers of the other side that this leader has written into the subscriptions. */
   #hosts: readonly string[] = []
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
   }
 
-  /** `null`: this cluster is not being upgraded. */
+  /** It is `null` if this cluster is not being upgraded. */
   get routed(): Routed | null {
     return this.#routed
   }
 
-  /** What the operator has to mend. */
+  /** The problem that the user has to fix. */
   get problem(): string | null {
     return this.hasOtherSide && this.#parts.facts().leads ? this.#problem : null
   }
 
-  /** To be called in each cycle. Never waits. */
+  /** Must be called in each cycle. It never waits. */
   notice(): void {
     const { section } = this.#parts.facts()
     if (section === undefined || section === null) {
@@ -110,7 +114,7 @@ export class UpgradeKeeper {
     if (this.#looks === 0 && !isToolAtWork) void this.#lookInTurn('cycle', new AbortController().signal)
   }
 
-  /** Makes this side what the record says now, and ends when it is so. */
+  /** Applies the present record to this side, and resolves when that is done. */
   follow(signal: AbortSignal): Promise<RequestAnswer> {
     this.#askedAt = this.#parts.clock.now()
     return this.#lookInTurn('tool', signal)
@@ -137,7 +141,7 @@ export class UpgradeKeeper {
     return parseUpgradeRecord(section) !== null || parseUpgradePointer(section)?.finishedAt === null
   }
 
-  /** A standby that was away while the clients left still lets them in: promoted, it would be a second open side. */
+  /** A standby that was down while the clients moved away still accepts them. If it were promoted, it would be a second open side. */
   async allowsPromotion(signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#parts
     const objection = await withBudget(clock, LOOK_LIMIT_MS, signal, (budget) => this.#objection(budget)).catch(String)
@@ -156,7 +160,7 @@ export class UpgradeKeeper {
     const { record } = read.value
     if (record.clients !== (pointer ? 'new' : 'old')) return this.#unlessClosedSince(closedSince(record))
     if (!record.isMoving) return null
-    // Either this write wins, or the move does.
+    // The compare-and-set lets either this write or the move succeed, never both.
     await writeRecord(home, read.value, moveCalledOff(record), budget)
     return this.#objection(budget)
   }
@@ -169,7 +173,7 @@ export class UpgradeKeeper {
     return abortedAt === null ? null : this.#unlessClosedSince(abortedAt - 1)
   }
 
-  /** Closed at an earlier step is not enough: a promotion replays the rest of the WAL, which may open the side. */
+  /** It is not enough that the side was closed at an earlier step, because a promotion replays the rest of the WAL, which may open it. */
   async #unlessClosedSince(step: number): Promise<string | null> {
     const found = await this.#parts.server.state()
     if (found && !found.isOpen && found.step >= step) return null
@@ -199,7 +203,7 @@ export class UpgradeKeeper {
     const side: Side = pointer ? 'new' : 'old'
     const home = await tree(pointer?.of ?? scope, budget)
     const read = await readRecord(home, budget)
-    // Who does not know changes nothing.
+    // Without the record, the keeper changes nothing.
     if (read.kind !== 'done') return { ok: false, text: `the DCS does not answer: ${read.reason}` }
     if (!read.value) return this.#withoutRecord(pointer?.of ?? scope)
     const { record, view } = read.value
@@ -217,28 +221,29 @@ export class UpgradeKeeper {
       return { ok: true, text: 'this member does not lead' }
     }
     if (await this.#callOff(home, read.value, budget)) return this.#look(cause, budget)
-    // The tool says when clients begin to wait. It goes on only when it has seen this side closed.
+    // The cycle leaves the side open, because the tool decides when clients begin to wait. The tool goes on only when it has seen this side
+    // closed.
     if (record.isMoving && cause === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
     const problem = await this.#settle(record, side, budget.signal)
     if (problem !== null) return { ok: false, text: problem }
     this.#route(routed(this.#routed?.members ?? {}))
     if (!record.isMoving) {
       this.#parts.routers.release()
-      // Clients do not wait for this.
+      // This is not awaited, so that clients do not wait for it.
       void this.#otherSide(side, record, view, budget).then((other) => other && this.#learnMembers(record, other))
     }
     if (cause === 'cycle') await this.#watchFollowers(record, isHere)
     return { ok: true, text: `step ${record.step}: this cluster is ${isHere ? 'open' : 'closed'}` }
   }
 
-  /** The upgrade was aborted, or the old cluster removed: this side stays as its server last was. */
+  /** The upgrade was aborted, or the old cluster was removed. This side stays as its server last was. */
   async #withoutRecord(scope: string): Promise<RequestAnswer> {
     const found = this.#routed ? null : await this.#parts.server.state()
     if (found) this.#route({ scope, step: found.step, isOpen: found.isOpen, members: {} })
     return { ok: false, text: `${scope} has no record of the upgrade` }
   }
 
-  /** @returns `null`: it cannot be read now */
+  /** @returns `null` if the other cluster cannot be read now */
   async #otherSide(
     side: Side,
     { peer }: UpgradeRecord,
@@ -254,13 +259,16 @@ export class UpgradeKeeper {
     }
   }
 
-  /** Routers hear the members of both sides, and subscriptions look for the primary among those of the other one. */
+  /**
+   * Passes on the addresses of the other side's members. Routers listen to the members of both sides, and subscriptions search for the primary
+   * among those of the other side.
+   */
   async #learnMembers(record: UpgradeRecord, other: ClusterView): Promise<void> {
-    // A later look may have ended meanwhile: only the addresses are changed.
+    // A later check may have finished in the meantime, so only the addresses are changed.
     this.#route(this.#routed && { ...this.#routed, members: addressesOf(other) })
     const servers = serversOf(other)
     const hosts = servers.map(({ host, port }) => `${host}:${port}`)
-    // Each change interrupts the following: a member that has left is no reason for one.
+    // Each change interrupts replication, so a member that has left does not cause one.
     if (!this.#isSubscribed || hosts.every((host) => this.#hosts.includes(host))) return
     this.#hosts = hosts
     await this.#parts.server.setHosts(record, servers).catch((error: unknown) => {
@@ -271,7 +279,7 @@ export class UpgradeKeeper {
     })
   }
 
-  /** @returns why the server is not as it should be; `null`: it is */
+  /** @returns the reason why the server is not in the demanded state, or `null` if it is */
   async #settle(record: UpgradeRecord, side: Side, signal: AbortSignal): Promise<string | null> {
     const { server } = this.#parts
     const wanted = { step: record.step, isOpen: isOpen(record, side) }
@@ -279,20 +287,21 @@ export class UpgradeKeeper {
     if (!found) return 'this cluster is not prepared yet'
     this.#isSubscribed = found.follows !== null
     if (!this.#isSubscribed) this.#hosts = []
-    // Routers first: clients that wait see no error when their sessions end.
+    // The routers hold the clients first, so that the clients see no error when their server sessions end.
     if (found.isOpen && record.isMoving) {
       const problem = await this.#hold(record, signal)
       if (problem !== null) return problem
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
-    // An open side still follows if its last leader was lost in the middle of a move: each row would go round for ever.
+    // An open side still subscribes if its last leader was lost in the middle of a move. Each row would then circle between the sides for
+    // ever.
     if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
     if (!wanted.isOpen) void this.#skipOwnWal(record)
     return null
   }
 
-  /** Beside the looks: it decodes the WAL that it skips, and a move must not queue behind that. */
+  /** Runs outside the queue of checks, because it decodes the WAL that it skips and a move must not wait for that. */
   async #skipOwnWal(record: UpgradeRecord): Promise<void> {
     const { server, clock, log } = this.#parts
     if (this.#isSkipping || (this.#skippedAt !== null && elapsedMs(this.#skippedAt, clock.now()) < SKIP_EVERY_MS))
@@ -305,7 +314,10 @@ export class UpgradeKeeper {
     this.#isSkipping = false
   }
 
-  /** Asks the routers once in each move. @returns why this side stays open */
+  /**
+   * Asks the routers to hold the clients, once in each move.
+   * @returns the reason why this side stays open, or `null` if it may close
+   */
   async #hold({ step, patience = PATIENCE }: UpgradeRecord, signal: AbortSignal): Promise<string | null> {
     if (this.#held?.step !== step) {
       const { open } = await this.#parts.routers.hold('upgrade', patience.waitMs, signal)
@@ -326,7 +338,7 @@ export class UpgradeKeeper {
     if (this.#moving?.step !== record.step) this.#moving = { step: record.step, since: clock.now() }
     if (elapsedMs(this.#moving.since, clock.now()) < ABANDONED_MS) return false
     log.warning('Upgrade: the cutover was abandoned: clients continue where they were')
-    // Whoever else changes it at the same time wins, or we do: never both.
+    // If another writer changes the record at the same time, the compare-and-set lets only one of the writes succeed.
     await writeRecord(home, stored, moveCalledOff(record), budget)
     return true
   }

@@ -8,18 +8,21 @@ import type { SideServer } from './side-server.ts'
 /** One side as the tool sees it. */
 export interface MovingSide {
   readonly primary: SideServer
-  /** Has the agent of its leader do what the record says now. @returns why it is not done; `null`: it is */
+  /**
+   * Makes the agent of the side's leader apply the present record.
+   * @returns the reason why it has not, or `null` if it has
+   */
   readonly follow: () => Promise<string | null>
 }
 
 export interface Move {
   readonly clock: Clock
-  /** Of the old cluster, where the record is. */
+  /** The keys of the old cluster, which hold the record. */
   readonly tree: Tree
   readonly sides: Readonly<Record<Side, MovingSide>>
-  /** Clients wait so long at most. Then they go on where they were. */
+  /** Clients wait at most this long. Then they continue where they were. */
   readonly limitMs: number
-  /** Transactions that are still open after half of that time are ended. Otherwise the move is called off. */
+  /** Transactions that are still open after half of `limitMs` are terminated. Otherwise the move is called off. */
   readonly endsTransactions: boolean
   readonly signal: AbortSignal
 }
@@ -35,24 +38,27 @@ export type Moved =
   | { readonly kind: 'not open yet'; readonly reason: string }
 
 const POLL_MS = 2
-/** Keeps other work away from the hold: both sides often share their hosts. */
+/** This pause keeps other work away from the time in which clients are held, because both sides often share their hosts. */
 const CALM_MS = 200
 const STORE_LIMIT_MS = 5000
-/** The agents call a move off that nobody ends; so the tool has to know before that what became of it. */
+/**
+ * How long the tool tries to learn the outcome of a failed move. After that, it leaves the move to the agents, which call off an abandoned
+ * one.
+ */
 const OUTCOME_LIMIT_MS = 20_000
 
 /** Why a move does not go on. */
 class Obstacle extends Error {}
 
 /**
- * Has clients wait, lets the other side get all that they have written, and lets them go on there. Whatever fails before the record says
- * that they have moved, they go on where they were; what fails afterwards is done by the agents.
+ * Holds the clients, waits until the other side has all that they have written, and lets them continue there. If anything fails before the
+ * record says that they have moved, they continue where they were. If anything fails afterwards, the agents complete the move.
  */
 export async function moveClients(move: Move, stored: StoredRecord): Promise<Moved> {
   const { clock, tree, sides, limitMs } = move
   const { record } = stored
   const [from, to] = [sides[record.clients], sides[otherSide(record.clients)]]
-  // What takes long is done while clients still work; only the rest is left for the time in which they wait.
+  // The slow work is done while clients are still served, so that little is left for the time in which they wait.
   const unready = await bothFollow(from, to)
   if (unready !== null) return { kind: 'called off', reason: unready }
   await copySequences(from.primary, to.primary, record)
@@ -104,18 +110,21 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   }
   const problem = await step('open', to.follow())
   const heldMs = elapsedMs(held, clock.now())
-  // The side that clients have left begins to follow once they have logged in.
+  // The side that clients have left begins to subscribe only after they have had time to log in.
   await clock.sleep(CALM_MS, move.signal)
   await from.follow()
   if (problem !== null) return { kind: 'not open yet', reason: problem }
   return { kind: 'moved', heldMs, steps }
 }
 
-/** The last things before clients wait. @returns the record of this move, with its version */
+/**
+ * Takes the last steps before clients are held.
+ * @returns the record of this move, with its version
+ */
 async function ready(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<StoredRecord> {
   const problem = await to.follow()
   if (problem !== null) throw new Obstacle(problem)
-  // The new record has woken the agents of the old cluster.
+  // The new record has woken the agents of the old cluster, and their work should end before clients are held.
   await move.clock.sleep(CALM_MS, move.signal)
   const own = await inStore(move, (budget) => readRecord(move.tree, budget))
   if (own.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${own.reason}`)
@@ -123,13 +132,13 @@ async function ready(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<
   return own.value
 }
 
-/** @returns why an agent does not; `null`: both do */
+/** @returns the reason why an agent has not applied the record, or `null` if both have */
 async function bothFollow(from: MovingSide, to: MovingSide): Promise<string | null> {
   const problems = await Promise.all([from.follow(), to.follow()])
   return problems.find((one) => one !== null) ?? null
 }
 
-/** @returns the position behind the last thing that a client has written */
+/** @returns an LSN after the last write of a client */
 async function closed({ clock, signal }: Move, server: SideServer, step: number, deadline: Instant): Promise<string> {
   const polling = { everyMs: POLL_MS, limitMs: deadline - clock.now(), signal }
   const position = await pollUntil(clock, polling, () => server.lastPosition(step))
@@ -137,7 +146,7 @@ async function closed({ clock, signal }: Move, server: SideServer, step: number,
   return position
 }
 
-/** Until the other side has everything, and every standby that could be promoted knows that this side is closed. */
+/** Waits until the other side has everything, and until every standby that could be promoted knows that this side is closed. */
 async function drained(
   { clock, signal }: Move,
   server: SideServer,
@@ -156,8 +165,8 @@ async function drained(
 }
 
 /**
- * The side that clients come to follows no more, and does not send back what it has got. Nobody else writes to it before the record says that
- * clients have moved.
+ * Reverses the replication. The side that clients move to stops subscribing, and will not send back what it has received. Nothing else writes
+ * to it before the record says that clients have moved.
  */
 async function turned(from: SideServer, to: SideServer, begun: UpgradeRecord): Promise<void> {
   const position = await to.closedPosition(begun.step)
@@ -170,7 +179,7 @@ async function sameLeaders(...sides: readonly SideServer[]): Promise<void> {
   if (changed.includes(true)) throw new Obstacle('one cluster has a new leader, and rows may be missing')
 }
 
-/** Counts only when the other side has applied everything: a TRUNCATE that is still on its way restarts sequences there. */
+/** The copy is final only once the other side has applied everything, because a TRUNCATE that is still on its way restarts sequences there. */
 async function copySequences(from: SideServer, to: SideServer, { slots, step }: UpgradeRecord): Promise<void> {
   const copy = async (database: string): Promise<void> => {
     const [wanted, found] = await Promise.all([from.sequences(database), to.sequences(database)])
@@ -179,7 +188,7 @@ async function copySequences(from: SideServer, to: SideServer, { slots, step }: 
   await Promise.all(Object.keys(slots).map(copy))
 }
 
-/** Finds out what became of a move, and calls it off if nothing has. */
+/** Finds out the outcome of a move, and calls the move off if it is still unfinished. */
 async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'called off'> {
   const { clock, tree } = move
   const deadline = later(clock.now(), OUTCOME_LIMIT_MS)
@@ -190,7 +199,7 @@ async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'call
       const { record } = seen
       if (record.step < begun.step) return 'called off'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
-      // Only one of the two can win: this, or an answer that was lost.
+      // Only one write can succeed, either this one or an earlier one whose answer was lost.
       if ((await inStore(move, (budget) => writeRecord(tree, seen, moveCalledOff(record), budget))).kind === 'done')
         return 'called off'
     }
@@ -201,7 +210,7 @@ async function settle(move: Move, begun: UpgradeRecord): Promise<'moved' | 'call
   )
 }
 
-/** Also for a tool that was told to end: it has to bring to an end what it has begun. */
+/** Ignores the abort signal, because a tool that was interrupted must still finish what it has begun. */
 function inStore<T>({ clock }: Move, work: (budget: Budget) => Promise<T>): Promise<T> {
   return withBudget(clock, STORE_LIMIT_MS, new AbortController().signal, work)
 }

@@ -3,7 +3,7 @@ import type { Budget } from '../../ports/clock.ts'
 import type { Dcs, StoreOutcome } from '../../ports/dcs.ts'
 import { parseUpgradeRecord, printUpgradeRecord, type UpgradeRecord } from '../core/record.ts'
 
-/** The tree of one cluster, read anew each time. */
+/** The keys of one cluster in the DCS. They are read anew each time. */
 export type Tree = Pick<Dcs, 'load' | 'writeConfig'>
 
 export interface StoredRecord {
@@ -12,7 +12,7 @@ export interface StoredRecord {
   readonly view: ClusterView
 }
 
-/** @returns `value: null`: the cluster is not being upgraded */
+/** @returns `value: null` if the cluster is not being upgraded */
 export async function readRecord(tree: Tree, budget: Budget): Promise<StoreOutcome<StoredRecord | null>> {
   const loaded = await tree.load(budget)
   if (loaded.kind !== 'done') return loaded
@@ -21,7 +21,7 @@ export async function readRecord(tree: Tree, budget: Budget): Promise<StoreOutco
   return { kind: 'done', value: record && view.config ? { record, config: view.config, view } : null }
 }
 
-/** Changes the record if nobody else has changed the configuration since it was read. */
+/** Changes the record only if the configuration has not changed since it was read. */
 export function writeRecord(
   tree: Tree,
   { config }: Pick<StoredRecord, 'config'>,

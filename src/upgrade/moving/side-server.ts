@@ -22,8 +22,8 @@ import {
 import type { Server } from '../server.ts'
 
 /**
- * What keeper and tool ask of the primary of one side. Each change names its step, and a side that has gone on refuses it: an order may have
- * been on its way for any length of time. Each method rejects with `ServerRefused`.
+ * What the keeper and the tool need from the primary of one side. A request can be delayed for any length of time, so each change names its
+ * step, and a side that is past that step refuses it. Each method rejects with `ServerRefused`.
  */
 export interface SideServer {
   state(): Promise<SideFound | null>
@@ -41,7 +41,7 @@ export interface SideServer {
   setSequences(database: string, values: Sequences, step: number): Promise<void>
 }
 
-/** By SQL; the functions behind it say what each method means. */
+/** Implements the interface with SQL. The functions that it calls document the methods. */
 export function sideServer(server: Server): SideServer {
   return {
     state: () => sideState(server),

@@ -5,14 +5,17 @@ import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 
 export interface Index {
   readonly name: string
-  /** What its check reads: the index and its table. */
+  /** The size of what the check reads, which is the index and its table. */
   readonly bytes: number
 }
 
-/** data_corrupted, index_corrupted */
+/** These are the codes data_corrupted and index_corrupted. */
 const CORRUPTED = ['XX001', 'XX002']
 
-/** The B-tree indexes of users. @throws {ServerRefused} */
+/**
+ * Lists the B-tree indexes outside the system schemas.
+ * @throws {ServerRefused}
+ */
 export async function indexesOf(server: Server, database: string): Promise<readonly Index[]> {
   const sql = `SELECT indexrelid::regclass::text, pg_relation_size(indexrelid) + pg_relation_size(indrelid)
     FROM pg_index JOIN pg_class AS class ON class.oid = indexrelid JOIN pg_namespace AS schema ON schema.oid = relnamespace
@@ -24,8 +27,8 @@ export async function indexesOf(server: Server, database: string): Promise<reado
 }
 
 /**
- * Gives this session the function of amcheck. CREATE EXTENSION would change the definitions of one side, and outlast a killed command.
- * @returns why it is not there; `null`: it is
+ * Defines amcheck's function for this session only. CREATE EXTENSION would change the schema of one side, and would outlast a killed command.
+ * @returns the reason why the function is not available, or `null` if it is
  */
 export async function loadAmcheck(server: Server, database: string): Promise<string | null> {
   const sql = `SET lock_timeout = '60s'; SET LOCAL synchronous_commit = off;
@@ -39,7 +42,7 @@ export async function loadAmcheck(server: Server, database: string): Promise<str
   }
 }
 
-/** Whether the index is in order and has every row of its table. Writers do not wait. */
+/** Checks that the index is in order and has every row of its table. The check does not block writers. */
 export async function checkIndex(server: Server, database: string, { name }: Index): Promise<Verdict> {
   try {
     await server.rows(database, `SELECT pg_temp.bt_index_check(${quoteLiteral(name)}, true)`)

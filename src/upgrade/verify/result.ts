@@ -13,7 +13,10 @@ export interface Start {
   readonly timeline: number
 }
 
-/** On both sides, so that it outlasts the loss of one. It ends with the role of the upgrade. @throws {ServerRefused} */
+/**
+ * Stores the result on both sides, so that it survives the loss of one. It disappears with the role of the upgrade.
+ * @throws {ServerRefused}
+ */
 export async function saveVerification(servers: readonly Server[], verification: Verification): Promise<void> {
   await Promise.all(
     servers.map((server) => note(server, 'verification', `${quoteLiteral(JSON.stringify(verification))}::jsonb`)),
@@ -50,7 +53,10 @@ export async function isFollowerAhead(source: Server, follower: Server): Promise
   return (await source.rows(MAINTENANCE_DATABASE, sql)).length > 0
 }
 
-/** All rows are equal: neither a local write nor a failover before the start has left a difference. @throws {ServerRefused} */
+/**
+ * Must be called only if all rows are equal. It records that neither a local write nor a failover before the start has left a difference.
+ * @throws {ServerRefused}
+ */
 export async function clearDoubts({ server, position, timeline }: Start): Promise<void> {
   await clearLocalWrites(server, position)
   await note(server, 'timeline', String(timeline))

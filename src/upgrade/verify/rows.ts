@@ -6,19 +6,19 @@ import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
 
 export interface Table {
-  /** For people. */
+  /** The name for messages. */
   readonly name: string
   readonly bytes: number
-  /** The name, the columns and the key in SQL; all in quotes, because each version has its own keywords. */
+  /** The name, the columns and the key for SQL. All are quoted, because each version has its own keywords. */
   readonly quoted: string
   readonly columns: string
   readonly key: string
 }
 
 export interface RowReport {
-  /** How the clusters are called. */
+  /** The names of the clusters. */
   readonly names: { readonly source: string; readonly follower: string }
-  /** @param part of the table that is read, from 0 to 1 */
+  /** @param part the share of the table that has been read, from 0 to 1 */
   readonly onProgress: (part: number) => void
 }
 
@@ -33,7 +33,10 @@ const UNDEFINED = ['3F000', '42P01', '42703']
 const quoted = (name: string): string => `'"' || replace(${name}, '"', '""') || '"'`
 const COLUMNS = `SELECT string_agg(${quoted('attname')}, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped`
 
-/** All that logical replication carries; each partition by itself. @throws {ServerRefused} */
+/**
+ * Lists all tables that logical replication carries, with each partition as a table of its own.
+ * @throws {ServerRefused}
+ */
 export async function tablesOf(server: Server, database: string): Promise<readonly Table[]> {
   const sql = `SELECT class.oid::regclass::text, pg_table_size(class.oid), ${quoted('nspname')} || '.' || ${quoted('relname')}, (${COLUMNS}),
       (${COLUMNS} AND attnum IN (SELECT unnest(indkey) FROM pg_index WHERE indrelid = class.oid AND (indisprimary OR indisreplident)))
@@ -47,7 +50,10 @@ export async function tablesOf(server: Server, database: string): Promise<readon
   }))
 }
 
-/** Equal checksums count whenever they were taken, so most tables need no lock. Different ones count only at a consistent point. */
+/**
+ * Equal checksums are valid whenever they were taken, so most tables need no lock. Different checksums prove a difference only at a consistent
+ * point.
+ */
 export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<Verdict> {
   let reason = ''
   for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
@@ -77,13 +83,16 @@ export async function compareRows(pair: DatabasePair, table: Table, report: RowR
   return { kind: 'unchecked', reason }
 }
 
-/** Waits for both also if one fails: the other would go on in the next transaction of its session. */
+/** Waits for both promises even if one fails, because the other would go on in the next transaction of its session. */
 async function both<T>(one: Promise<T>, other: Promise<T>): Promise<readonly [T, T]> {
   await Promise.allSettled([one, other])
   return [await one, await other]
 }
 
-/** Text tells 1.0 from 1.00, and every type has it. Hash partitions rely on this function, so no version changes it. */
+/**
+ * Rows are hashed as text, because text tells 1.0 from 1.00 and every type has a text form. Hash partitions rely on this hash function, so no
+ * version changes it.
+ */
 function hashOf({ columns }: Table): string {
   return `hashtextextended(ROW(${columns})::text COLLATE "C", 0)`
 }
@@ -111,7 +120,7 @@ async function checksumOf(
   return checksum
 }
 
-/** How many rows one side has, and the keys of some that the other side does not have like that. */
+/** Describes how many rows one side has, with the keys of some rows that are missing or different on the other side. */
 async function describe(
   server: Server,
   database: string,
@@ -121,7 +130,7 @@ async function describe(
   const hashes = extraHashes(own, other)
   const sql = `SELECT left(ROW(${table.key})::text, 100) FROM ONLY ${table.quoted} WHERE ${hashOf(table)} = ANY ('{${hashes.join()}}')
     LIMIT ${Math.min(hashes.length, EXAMPLES_MAX)}`
-  // The difference is certain also without examples.
+  // An error is ignored, because the difference is certain even without examples.
   const keys = (await server.rows(database, sql).catch(() => [])).map(([key]) => key)
   const rows = `${rowCount(own)} ${rowCount(own) === 1 ? 'row' : 'rows'}`
   return keys.length === 0

@@ -3,17 +3,17 @@ import type { Clock } from '../../ports/clock.ts'
 import { SIDE_COMMENT, UPGRADE_ROLE } from '../following/side.ts'
 import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
 
-/** One database on both sides. Each server is one session that is kept. */
+/** One database on both sides. Each server stands for one session that stays open. */
 export interface DatabasePair {
   readonly database: string
-  /** `null`: it is a template, which no subscription follows. */
+  /** It is `null` for a template database, which is not replicated. */
   readonly slot: string | null
   /** The side that has the clients. */
   readonly source: Server
   readonly follower: Server
   /** A second session on the source. */
   readonly locker: Server
-  /** The writers of a table wait so long at most. */
+  /** The writers of a table wait at most this long. */
   readonly limitMs: number
   readonly clock: Clock
   readonly signal: AbortSignal
@@ -24,7 +24,10 @@ const FIRST_PAUSE_MS = 250
 export const CATCH_UP_MS = 60_000
 const POLL_MAX_MS = 100
 
-/** Begins a transaction on each side, at about the same time. The lock comes first: TRUNCATE ignores snapshots. @throws {ServerRefused} */
+/**
+ * Begins a transaction on each side, at about the same time. The table is locked first, because TRUNCATE ignores snapshots.
+ * @throws {ServerRefused}
+ */
 export async function beginSnapshots({ database, source, follower }: DatabasePair, table: string): Promise<void> {
   const sql = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${SAME_TEXT}; SET LOCAL enable_sort = off;
     SET LOCAL max_parallel_workers_per_gather = 0; LOCK ONLY ${table} IN ACCESS SHARE MODE; SELECT 1`
@@ -62,7 +65,7 @@ async function underLock(pair: DatabasePair, table: string): Promise<void> {
   const { database, locker, limitMs } = pair
   const halfMs = Math.ceil(limitMs / 2)
   try {
-    // The server keeps both limits, also if this program freezes. Autovacuum gives way after deadlock_timeout.
+    // The server enforces both limits, even if this program freezes. Autovacuum gives way after deadlock_timeout.
     await locker.rows(
       database,
       `BEGIN; SET LOCAL lock_timeout = ${halfMs}; SET LOCAL deadlock_timeout = ${Math.ceil(halfMs / 10)};
@@ -70,7 +73,7 @@ async function underLock(pair: DatabasePair, table: string): Promise<void> {
     )
     await awaitFollower(pair, halfMs)
     await beginSnapshots(pair, table)
-    // Fails if the lock was lost before.
+    // The commit fails if the lock was lost in the meantime.
     await locker.rows(database, 'COMMIT')
   } catch (error) {
     await rollBack(locker, database)
@@ -101,7 +104,7 @@ export async function awaitFollower(
   }
 }
 
-/** A session that is lost has no transaction either. */
+/** Errors are ignored, because a lost session has no transaction either. */
 async function rollBack(server: Server, database: string): Promise<void> {
   await server.rows(database, 'ROLLBACK').catch(() => [])
 }

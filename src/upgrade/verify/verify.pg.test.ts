@@ -88,7 +88,7 @@ after(async () => {
   await Promise.all(clusters.map((cluster) => cluster.remove()))
 })
 
-test('a table that is written to all the time is equal, and what replication writes is no local write', async () => {
+test('a table that is written to all the time is found equal, and replicated writes do not count as local writes', async () => {
   const done = new AbortController()
   const writers = [1, 2, 3].map(async (id) => {
     const writer = await session(0)
@@ -140,7 +140,7 @@ test('rows without a key differ in the scale of a number, in NULL, and in how of
   }
 })
 
-test('a table that is read in several parts is read once and whole', async () => {
+test('a table that is read in several parts has each row read exactly once', async () => {
   assert.deepEqual(await compare('public.long'), { kind: 'equal', rows: 4100 })
   await pair.follower.rows(DB, 'DELETE FROM public.long WHERE id = 4100')
   const reason = 'old has 4100 rows, with a difference at (id) = (4100); new has 4099 rows'
@@ -163,7 +163,7 @@ test('an index that lacks rows is found, and no extension is installed for that'
   assert.deepEqual(await follower.rows(DB, 'SELECT extname FROM pg_extension'), [['plpgsql']])
 })
 
-test('what clients wrote before their side closed is no local write, also if its slot is still there', {
+test('what clients wrote before their side closed is no local write, even if its slot has not skipped it yet', {
   timeout: 120_000,
 }, async (t) => {
   const { source, follower } = pair

@@ -52,11 +52,11 @@ const CASES: readonly (readonly [InPlacePhase, string, Partial<DutyFacts>, Duty[
 ]
 
 for (const [phase, name, facts, expected] of CASES)
-  test(`${phase}, ${name} with ${JSON.stringify(facts)}: ${expected}`, () => {
+  test(`the duty of ${name} in the phase ${phase} with ${JSON.stringify(facts)} is "${expected}"`, () => {
     assert.equal(dutyOf({ ...FACTS, name, record: { ...RECORD, phase }, ...facts }).kind, expected)
   })
 
-test('a record is read as it was written; one that cannot tell the two versions apart is none', () => {
+test('a record is read as it was written, and is ignored if it cannot tell the two versions apart', () => {
   assert.deepEqual(inPlaceRecordOf(withInPlaceRecord({}, RECORD)), RECORD)
   for (const system of [null, 'old'])
     assert.equal(inPlaceRecordOf(withInPlaceRecord({}, { ...RECORD, new: { ...RECORD.new, system } })), null)

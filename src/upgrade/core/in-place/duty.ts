@@ -8,26 +8,26 @@ export interface DutyFacts {
   /** The owner of the lock says that its primary runs. */
   readonly leaderRuns: boolean
   readonly isPaused: boolean
-  /** The system identifier in the store. */
+  /** The system identifier in the DCS. */
   readonly clusterSystem: string | null
-  /** That of the data directory; `null`: it is empty. */
+  /** The system identifier of the data directory, or `null` if it is empty. */
   readonly ownSystem: string | null
   /** This run of the agent has made the new cluster that the record names, and has not begun to convert. */
   readonly isPrepared: boolean
-  /** The folder in which data are converted is there. */
+  /** The folder in which the data is converted exists. */
   readonly hasWorkFolder: boolean
 }
 
 export type Duty =
-  /** The usual cycle decides. With `prepare` too; with each other duty it only keeps the lock. */
+  /** With these two duties, the usual HA cycle runs. With any other duty, the cycle only keeps the lock. */
   | { readonly kind: 'serve' | 'prepare' }
   | { readonly kind: 'abort'; readonly reason: string }
   | { readonly kind: 'promise' | 'wait' | 'convert' | 'settle files' }
-  /** Takes the lock, and has the store describe the data of this member. */
+  /** The member takes the lock, and makes the DCS describe its data. */
   | { readonly kind: 'lead' }
-  /** Has no server and no lock. */
+  /** The member runs no server and holds no lock. */
   | { readonly kind: 'stay down' | 'keep the way back' }
-  /** Gives up data of the version that does not count; the usual cycle then copies the leader. */
+  /** The member gives up its data, which is of the version that is no longer in force. The usual cycle then copies the leader. */
   | { readonly kind: 'delete data' | 'put data aside' }
 
 /** What a member has to do for an upgrade in place now. Each duty can be begun again after a crash. */
@@ -57,7 +57,7 @@ function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecor
   return { kind: ready.includes(name) ? 'wait' : 'promise' }
 }
 
-/** Data are given up only when the record names them, the store agrees with the record, and a primary with the other data runs. */
+/** A member gives up its data only if the record names that data, the DCS agrees with the record, and a primary runs with the other data. */
 function afterDecision(facts: DutyFacts, record: InPlaceRecord): Duty {
   const { name, ownSystem, clusterSystem, leaderRuns, lockOwner, isPaused } = facts
   const isReturn = record.phase === 'returned'

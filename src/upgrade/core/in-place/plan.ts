@@ -16,7 +16,10 @@ export type InPlacePlan =
 
 export const SUSPENDS_STRICT_MODE = [5, 3]
 
-/** Gives each member its part. @param keep the replica that the operator wants as the way back */
+/**
+ * Assigns each member its part in the upgrade.
+ * @param keep the replica that the user wants to keep for a rollback
+ */
 export function planInPlace(view: ClusterView, settings: ClusterSettings, keep: string | null): InPlacePlan {
   const leader = lockOwner(view)
   if (leader === null) return { kind: 'refused', reason: 'The cluster has no leader' }

@@ -4,16 +4,16 @@ import { isObject, type Json, type JsonObject } from '../../../cluster/text/json
 export const IN_PLACE_SECTION = 'upgrade_in_place'
 
 const PHASES = [
-  /** The leader makes an empty cluster of the new version and checks both. Clients work. */
+  /** The leader creates an empty cluster of the new version and checks both clusters. Clients are still served. */
   'preparing',
   /** The replicas promise not to take over. Then clients wait, and the leader runs pg_upgrade. */
   'converting',
-  /** The new version counts from here on: the leader exchanges the directories, and tells the store. */
+  /** From here on, the new version is in force. The leader swaps the directories and updates the DCS. */
   'starting',
-  /** One replica keeps the old data; the others are copied anew. */
+  /** One replica keeps the old data, and the others are reinitialized. */
   'upgraded',
   'finished',
-  /** From `preparing` or `converting`: the old version goes on with all its data. */
+  /** This follows `preparing` or `converting`. The old version goes on with all its data. */
   'called off',
   /** The new version stops, and the replica with the old data takes the lock. */
   'returning',
@@ -24,31 +24,34 @@ export type InPlacePhase = (typeof PHASES)[number]
 /** The cluster under one major version. */
 export interface Generation {
   readonly major: number
-  /** Where its programs are on the host of the leader; `null`: in the usual places. */
+  /** The folder of its programs on the leader's host, or `null` for the usual places. */
   readonly binDir: string | null
-  /** Its system identifier; `null`: it is not made yet. */
+  /** Its system identifier, or `null` if the cluster has not been created yet. */
   readonly system: string | null
 }
 
-/** The only place that says which version counts. It is changed by compare-and-set only, and each change counts `step` up. */
+/** This record alone says which version is in force. It is changed only by compare-and-set, and each change increments `step`. */
 export interface InPlaceRecord {
   readonly step: number
   readonly phase: InPlacePhase
   readonly old: Generation
   readonly new: Generation
-  /** The member that converts its data; from `returning` on the last leader of the new version. */
+  /** The member that converts its data. From `returning` on, it is the last leader of the new version. */
   readonly leader: string
-  /** The replica that keeps the old data; `null`: there is no way back. */
+  /** The replica that keeps the old data, or `null` if no rollback is possible. */
   readonly kept: string | null
   /** Replicas that have the new programs, and do not take over while the phase is `converting`. */
   readonly ready: readonly string[]
-  /** Why it was called off. */
+  /** The reason why the upgrade was called off. */
   readonly reason: string | null
-  /** It was begun without `upgrade check`, so the leader also tries the schema while it prepares. */
+  /** The upgrade was begun without `upgrade check`, so the leader also runs the schema trial while it prepares. */
   readonly unchecked?: true
 }
 
-/** @param dynamic the dynamic configuration. @returns `null`: it has no record, or none that can be read */
+/**
+ * @param dynamic the dynamic configuration
+ * @returns `null` if it has no record, or none that can be read
+ */
 export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord | null {
   const section = dynamic?.[IN_PLACE_SECTION]
   if (!isObject(section)) return null
@@ -86,7 +89,7 @@ function textOrNull(value: Json | undefined): string | null {
   return typeof value === 'string' ? value : null
 }
 
-/** The dynamic configuration with this record. */
+/** Returns the dynamic configuration with this record in it. */
 export function withInPlaceRecord(dynamic: JsonObject, record: InPlaceRecord): JsonObject {
   const print = ({ major, binDir, system }: Generation): JsonObject => withoutNulls({ major, bin_dir: binDir, system })
   return { ...dynamic, [IN_PLACE_SECTION]: withoutNulls({ ...record, old: print(record.old), new: print(record.new) }) }
@@ -100,22 +103,22 @@ export function nextStep(record: InPlaceRecord, changes: Partial<InPlaceRecord>)
   return { ...record, ...changes, step: record.step + 1 }
 }
 
-/** The version whose data count. */
+/** Returns the version whose data the cluster uses in the record's phase. */
 export function generationInForce(record: InPlaceRecord): Generation {
   return ['starting', 'upgraded', 'finished'].includes(record.phase) ? record.new : record.old
 }
 
-/** No command is left to give: another upgrade may begin. */
+/** Whether the upgrade needs no further command, so that another one may begin. */
 export function isOver({ phase }: InPlaceRecord): boolean {
   return phase === 'finished' || phase === 'called off' || phase === 'returned'
 }
 
-/** The new version has never counted, so the old one can go on without any loss. */
+/** Whether the new version has never been in force, so that the old one can go on without any loss. */
 export function canBeCalledOff({ phase }: InPlaceRecord): boolean {
   return phase === 'preparing' || phase === 'converting'
 }
 
-/** The system identifier that the cluster had under the other version; `null`: the record is not about these data. */
+/** Returns the system identifier that the cluster had under the other version, or `null` if the record is not about this data. */
 export function otherSystem(record: InPlaceRecord | null, own: string | null): string | null {
   if (!record || own === null || own !== generationInForce(record).system) return null
   return own === record.new.system ? record.old.system : record.new.system
