@@ -8,7 +8,7 @@ import { testStore } from './store.ts'
 import { withLogs } from './story.ts'
 
 export const LIMIT_MS = 90_000
-/** Part of `restore_command`. */
+/** A secret in `restore_command`. */
 export const SECRET = 'bucket-password'
 
 /** Three members in strict quorum mode with fast failover, and a directory as their archive. */
@@ -41,7 +41,7 @@ export class ArchiveCluster {
     for (const { config } of cluster.members) {
       const section = config['postgresql'] as { parameters: ConfigDocument; recovery_conf: ConfigDocument }
       section.recovery_conf = { restore_command: `KEY='${SECRET}' sh ${archive}/restore.sh && cp ${archive}/%f "%p"` }
-      // It overwrites nothing, as PostgreSQL's manual demands.
+      // The command overwrites nothing, as PostgreSQL's manual demands.
       const copy = `test ! -e ${archive}/%f && cp %p ${archive}/%f.$$ && mv ${archive}/%f.$$ ${archive}/%f`
       Object.assign(section.parameters, { archive_mode: 'on', archive_command: `sh ${archive}/archive.sh && ${copy}` })
     }
@@ -53,12 +53,12 @@ export class ArchiveCluster {
     return made
   }
 
-  /** From now on each call of that command first runs this line of shell, and fails with it. */
+  /** From now on each call of that command first runs this shell line, and fails if the line fails. */
   before(command: 'restore' | 'archive', line: string): void {
     writeFileSync(join(this.archive, `${command}.sh`), line)
   }
 
-  /** @returns the primary and its standbys, once both vote */
+  /** Waits until both standbys are in the quorum. @returns the primary, then its standbys */
   async whole(): Promise<readonly [Member, Member, Member]> {
     const { cluster } = this
     await cluster.revive()

@@ -36,7 +36,7 @@ export interface SiteOptions {
 /** A cluster whose members share one repository, and whose archive_command can be made to fail. */
 export class BackupSite {
   readonly cluster: Cluster
-  /** Unless it is in S3. */
+  /** The directory of the repository, unless it is in S3. */
   readonly repository: string
   #options: Readonly<Record<string, string | number>> = {}
   #s3: S3Server | null = null
@@ -94,7 +94,7 @@ export class BackupSite {
     for (const member of cluster.members) member.writeConfig()
   }
 
-  /** @returns the command that starts it */
+  /** @returns the command that runs WAL-G */
   #configureWalG(segmentMegabytes: number): string {
     const file = join(this.cluster.folder, 'walg.json')
     const place = this.#s3
@@ -144,7 +144,7 @@ export class BackupSite {
     }
   }
 
-  /** Writes each member's pgbackrest.conf, with these options instead of the first ones. */
+  /** Writes each member's pgbackrest.conf, with these changes to the initial options. */
   configure(changes: Readonly<Record<string, string>>): void {
     for (const { folder, dataDir } of this.cluster.members) {
       const all = { ...this.#options, 'lock-path': `${folder}.lock`, ...changes }
@@ -154,12 +154,12 @@ export class BackupSite {
     }
   }
 
-  /** From now on archive_command first runs this line of shell, and fails with it. */
+  /** From now on archive_command first runs this shell line, and fails if the line fails. */
   beforeArchiving(line: string): void {
     writeFileSync(join(this.cluster.folder, 'archive.sh'), line)
   }
 
-  /** On the host of the first member. */
+  /** Runs matriarchctl as on the host of the first member. */
   ctl(...args: readonly string[]): Promise<CtlResult> {
     const [{ configFile, folder }] = this.cluster.members as [Member]
     const options = { env: { PGBACKREST_CONFIG: backupFile(folder) }, limitMs: 2 * LIMIT_MS }
@@ -180,7 +180,7 @@ export class BackupSite {
     })
   }
 
-  /** Makes a clone, reads it and removes it. @returns `values`: the first column of the query; `null`: no copy runs */
+  /** Makes a clone, queries it and removes it. `values` is the first column of the result, or `null` if no clone runs. */
   async clone(
     atMs: number | null,
     query: string,

@@ -18,13 +18,13 @@ const STORY_MS = 300_000
 
 /** What differs between the backup tools. */
 export interface ToolSetup {
-  /** For the section `backup`. */
+  /** The keys of the section `backup`. */
   readonly section: ConfigDocument
-  /** Tells the tool on the host of a member where the repository is: in `repository`, in the folder of the cluster. */
+  /** The environment that points a member's tool to the repository, which is `repository` in the folder of the cluster. */
   readonly env: (memberFolder: string) => Readonly<Record<string, string>>
   /** Makes the members archive, before they start. The archive refuses at first. */
   readonly share: (cluster: Cluster) => void
-  /** Makes the archive accept WAL, where the agent does not do that. */
+  /** Makes the archive accept WAL, unless the agent does that itself. */
   readonly open?: (cluster: Cluster) => void
   /** The row of `matriarchctl backups` for an incremental backup that was ordered after a failover. */
   readonly afterFailover: RegExp
@@ -32,12 +32,15 @@ export interface ToolSetup {
 
 let setup: ToolSetup
 let cluster: Cluster
-/** Between the first row and the second. */
+/** A time between the first row and the second. */
 let moment = ''
-/** After the second row, on the timeline that the restore leaves behind. */
+/** A time after the second row, on the timeline that the restore abandons. */
 let abandoned = ''
 
-/** The tests that every backup tool has to pass, on one cluster. Afterwards n2 leads alone, with the tablespace `more`. Once in a file. */
+/**
+ * Declares the tests that every backup tool must pass, on one cluster. Call it once per file.
+ * Afterwards n2 leads alone and has the tablespace `more`.
+ */
 export function backupStories(tool: ToolSetup): void {
   setup = tool
   before(async () => {
@@ -65,13 +68,13 @@ export function backupStories(tool: ToolSetup): void {
 }
 
 function making(): void {
-  told('an archive that refuses is told by list, until the leader has made the first backup', async () => {
+  told('list reports an archive that refuses WAL, until the leader has made the first backup', async () => {
     await until('list tells of it', LIMIT_MS, async () =>
       (await matriarchctl('n1', 'list')).stdout.includes('WAL is not archived: archive_command fails for 0000000100'),
     )
     const leader = cluster.member('n1')
     assert.match(await metrics(leader), /^matriarch_archive_failing\{.*\} 1$/m)
-    // These go into the backups, and count more than the main file of a copy.
+    // These settings go into the backups, and would override postgresql.conf in a clone.
     await leader.sql(`ALTER SYSTEM SET port = ${leader.pgPort}`)
     await leader.sql("ALTER SYSTEM SET shared_preload_libraries = 'only_on_that_host', 'auto_explain'")
     setup.open?.(cluster)
@@ -89,12 +92,12 @@ function making(): void {
     await until('it is good', LIMIT_MS, async () => /\| full .*\| good, /.test(await shown()))
     await until('all is well', LIMIT_MS, async () => !(await matriarchctl('n1', 'list')).stdout.includes('Problem'))
     assert.match(await metrics(leader), /^matriarch_full_backup_age_seconds\{.*\} \d+$/m)
-    // The planned test may have been the good one, and the ordered one may still run.
+    // The scheduled test restore may have been the successful one, so the requested one may still run.
     const folder = `${cluster.member('n2').dataDir}.restore-test`
     await until('nothing is left of it', LIMIT_MS, async () => !existsSync(folder))
   })
 
-  told('the next leader goes on with what the repository has', async () => {
+  told('the next leader continues with the backups that the repository has', async () => {
     const old = cluster.member('n1')
     await old.sql('CREATE TABLE kept AS SELECT 1 AS id')
     const [row] = await old.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS now")
@@ -163,7 +166,7 @@ function restoring(): void {
 }
 
 function refusing(): void {
-  told('WAL that the repository cannot give is not taken for the end of the archive', async () => {
+  told('WAL that the repository cannot deliver is not mistaken for the end of the archive', async () => {
     const leader = cluster.member('n2')
     await backUp('incremental')
     await leader.sql('UPDATE kept SET id = id')
@@ -226,7 +229,7 @@ export function told(title: string, tell: (cluster: Cluster) => Promise<void>): 
   story(title, () => cluster, tell, STORY_MS)
 }
 
-/** On the host of a member. */
+/** Runs matriarchctl as on the host of a member. */
 function matriarchctl(name: string, ...args: readonly string[]): Promise<CtlResult> {
   const member = cluster.member(name)
   return run(cluster, cluster.programs.ctl, ['-c', member.configFile, ...args], {

@@ -11,13 +11,13 @@ export interface Certificate {
 }
 
 interface Wish {
-  /** Negative: it has expired. */
+  /** A negative value makes an expired certificate. */
   readonly days?: number
   /** A line of openssl's configuration, such as `subjectAltName=DNS:localhost`. */
   readonly extensions?: string
 }
 
-/** An authority and what it signs, in a directory of its own; made with the openssl program. */
+/** A CA and the certificates that it signs, in a directory of its own. They are made with the openssl program. */
 export class Authority {
   readonly dir = mkdtempSync(join(tmpdir(), 'matriarch-tls-'))
   readonly own: Certificate = this.selfSigned('authority')
@@ -39,12 +39,12 @@ export class Authority {
     return this.#read(name)
   }
 
-  /** Certificate and key in one file. */
+  /** Writes the certificate and the key into one file. */
   combined({ cert, key }: Certificate, name: string): string {
     return this.write(`${name}.both`, cert + key)
   }
 
-  /** The key once more, under a password. */
+  /** Writes a copy of the key that is encrypted with a password. */
   encryptedKey({ keyfile }: Certificate, password: string): string {
     const path = join(this.dir, 'encrypted.key')
     this.#openssl('pkey', '-in', keyfile, '-aes256', '-passout', `pass:${password}`, '-out', path)
@@ -75,15 +75,15 @@ export class Authority {
   }
 }
 
-/** Elliptic keys are made in no time. */
+/** Elliptic-curve keys are much quicker to generate than RSA keys. */
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1']
 
 /** Paths of what servers and clients of most tests need. */
 export interface Certificates {
   readonly ca: string
-  /** For 127.0.0.1 and localhost. */
+  /** A certificate for 127.0.0.1 and localhost. */
   readonly server: { readonly cert: string; readonly key: string }
-  /** Of the same authority, for a host called `elsewhere`. */
+  /** A certificate of the same CA for a host called `elsewhere`. */
   readonly misnamed: { readonly cert: string; readonly key: string }
   readonly client: { readonly cert: string; readonly key: string; readonly both: string }
   /** The client's key, encrypted. */

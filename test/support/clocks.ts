@@ -5,8 +5,8 @@ import { systemClock } from '../../src/system/clock.ts'
 export { ManualClock } from '../../src/api/testing/clocks.ts'
 
 /**
- * For code that waits for real servers: how long it chose to wait, whatever the load of the machine.
- * @returns the sum of the limits that have run out so far; of limits that overlap, the overlap counts once
+ * Measures how long the code under test chose to wait for real servers, independently of the machine's load.
+ * @returns a function that sums the time limits that have expired so far, counting overlaps once
  */
 export function expiredLimitsMs(t: TestContext): () => number {
   const deadline = systemClock.deadline.bind(systemClock)

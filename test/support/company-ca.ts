@@ -24,7 +24,7 @@ export class CompanyCa {
     return this.#issue('/CN=server', 'ec', [`subjectAltName=${names}`, `extendedKeyUsage=${usages}`], this.signer)
   }
 
-  /** For `--ca`, with both CAs in `ca.crt`. @param pairs by file name; the key of `ca` becomes `ca.key` */
+  /** Makes a directory for `--ca`, with both CAs in `ca.crt`. @param pairs by file name; the key of `ca` becomes `ca.key` */
   directory(
     pairs: Readonly<Record<string, KeyPair>>,
     authorities = this.root.certificate + this.signer.certificate,

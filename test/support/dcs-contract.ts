@@ -13,22 +13,22 @@ import type { RevocableLock } from '../../src/ports/peer-lease.ts'
 /** What a suite needs of an adapter: fresh trees, members in them, and their clock. */
 export interface StoreUnderTest {
   readonly clock: Clock
-  /** Connects a member to the tree of that name; the same name again is the same tree. Closed by the suite. */
+  /** Connects a member to the tree of that name. The same name means the same tree. The suite closes the connection. */
   readonly open: (tree: string, member: string, ttlMs: number) => Promise<Dcs & RevocableLock>
-  /** Lets so much time pass for the store and the members. */
+  /** Lets this much time pass for the DCS and the members. */
   readonly pass: (ms: number) => Promise<void>
-  /** For the rules about expiry: short, because they wait for it. */
+  /** The TTL for the rules about expiry. It should be short, because they wait for it. */
   readonly ttlMs: number
-  /** Rules of the suite, by title, that this store cannot keep, each with the reason. */
+  /** The rules that this DCS cannot keep, by title, each with the reason. */
   readonly exceptions?: Readonly<Record<string, string>>
 }
 
-/** For rules that renew nothing: their keys must not expire on a slow machine. */
+/** The TTL for rules that renew nothing. Their keys must not expire on a slow machine. */
 export const LASTING_TTL_MS = 30_000
 
 /**
- * What every store adapter must do, whatever it speaks (spec dcs.md 1). Each rule uses a tree of its own.
- * @param name of the adapter, for titles
+ * Declares the tests that every DCS adapter must pass (spec dcs.md 1). Each rule uses a tree of its own.
+ * @param name the name of the adapter, for the titles
  */
 export function storeContract(name: string, make: () => Promise<StoreUnderTest>): void {
   for (const [title, run] of RULES) {
@@ -122,7 +122,7 @@ async function viewOf(dcs: Dcs, budget: Budget): Promise<ClusterView> {
   return value(await dcs.load(budget))
 }
 
-/** What others wrote arrives by a watch, soon but not at once. */
+/** Polls the view, because the writes of other members arrive through a watch, with some delay. */
 async function eventually(world: World, dcs: Dcs, what: string, holds: (view: ClusterView) => boolean): Promise<void> {
   for (let i = 0; i < 200; i += 1) {
     if (holds(await viewOf(dcs, world.budget()))) return
@@ -145,7 +145,7 @@ async function acquireOnce(w: World): Promise<void> {
   assert.equal((await viewOf(b, w.budget())).leader?.name, 'a')
 }
 
-/** Many rounds, because a watch often reports the winner before the refusal arrives. */
+/** Runs many rounds, because a watch often reports the winner before the refusal arrives. */
 async function loserSeesWinner(w: World): Promise<void> {
   const members = [await w.member('a'), await w.member('b')] as const
   let sync = null as Version | null
@@ -302,7 +302,7 @@ async function renewRefused(w: World): Promise<void> {
   value(await a.acquire(w.budget()))
   const view = await viewOf(a, w.budget())
   value(await b.take(w.budget()))
-  // A store that tells of changes by a watch may answer from what it has heard, for the moment that this takes.
+  // An adapter with a watch may answer from its cache until the event arrives.
   await eventually(w, a, 'a sees b as leader', (now) => now.leader?.name === 'b')
   assert.equal((await a.renew(view, w.budget())).kind, 'refused', 'also by the view from before')
 }
@@ -352,7 +352,7 @@ async function memberExpiry(w: World): Promise<void> {
   while (await isThere()) {
     assert.ok(w.store.clock.now() < end, 'the member key never expires')
     await w.store.pass(100)
-    // B stays.
+    // This keeps the key of b alive.
     await b.touchMember({ state: 'running' }, w.budget())
   }
 }
@@ -507,7 +507,7 @@ async function events(w: World): Promise<void> {
   }
   await w.store.pass(200)
   assert.equal(atA.length, 0, `a heard of its own writes: ${atA.join()}`)
-  // A request that somebody else's REST server has taken wakes the leader at once.
+  // A failover request that another member has written wakes the leader at once.
   value(await b.writeFailover({ leader: 'a', candidate: null, scheduledAt: null }, null, w.budget()))
   await soon(w, 'a hears of failover', () => atA.includes('failover'))
   value(await a.release(w.budget()))
@@ -625,7 +625,7 @@ async function revocationOrRewrite(world: World): Promise<void> {
   }
 }
 
-/** Nothing at all under the cluster's prefix. */
+/** Whether there is no key at all under the cluster's prefix. */
 function isEmptyView(view: ClusterView): boolean {
   return (
     view.initialize === null &&

@@ -80,13 +80,13 @@ export class EtcdProcess {
     this.restart()
   }
 
-  /** Again, on the same data. */
+  /** Starts the server again on the same data. */
   restart(): void {
     const program = this.#arguments.includes('--enable-v2') ? etcdWithV2('etcd') : 'etcd'
     this.#child = spawn(program, this.#arguments, { stdio: 'ignore' })
   }
 
-  /** Ends when it does nothing any more. */
+  /** Resolves when all threads of the server have stopped. */
   async freeze(): Promise<void> {
     const pid = this.#child?.pid
     if (pid === undefined) throw new Error(`etcd ${this.url} does not run`)
@@ -116,7 +116,7 @@ export class EtcdProcess {
     rmSync(join(this.#folder, 'data'), { recursive: true, force: true })
   }
 
-  /** Answers read requests that need the quorum. Plain servers only. */
+  /** Whether the server answers a read that needs the quorum. This works only without TLS. */
   async isHealthy(): Promise<boolean> {
     const body = JSON.stringify({ key: Buffer.from('health').toString('base64') })
     return (await post(`${this.url}/v3/kv/range`, body)) === 200
@@ -144,7 +144,7 @@ export async function startCluster(size: number, extra: readonly string[] = []):
   try {
     for (const server of servers) await whenHealthy(server)
   } catch (error) {
-    // The caller never gets them, and a child that runs keeps the test file from ending.
+    // The caller never gets these servers, and a running child would keep the test file from ending.
     await Promise.all(servers.map((server) => server.remove()))
     throw error
   }

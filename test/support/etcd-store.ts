@@ -14,7 +14,7 @@ export interface MadeStore {
 }
 
 export interface StoreWish {
-  /** By the name of its section; `etcd3` where absent. */
+  /** The name of the configuration section. The default is `etcd3`. */
   readonly kind?: 'etcd' | 'etcd3'
   readonly section: Readonly<Record<string, string | boolean | readonly string[]>>
   readonly name?: string
@@ -24,7 +24,7 @@ export interface StoreWish {
   readonly clock?: Clock
 }
 
-/** An adapter on the real clock unless another is given, not started. */
+/** Makes an adapter without starting it. It uses the real clock unless another is given. */
 export function makeStore(wish: StoreWish): MadeStore {
   const parsed = parseEtcdOptions(wish.section, wish.kind ?? 'etcd3')
   if (parsed.kind === 'problems') throw new Error(parsed.problems.map(({ message }) => message).join())

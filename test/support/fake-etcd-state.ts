@@ -9,7 +9,7 @@ interface StoredKey {
 
 export type FakeEvent = { readonly type?: 'DELETE'; readonly kv: JsonObject }
 
-/** The data of a pretended etcd cluster: enough of its key-value, lease and transaction semantics for an adapter. */
+/** The data of a fake etcd cluster, with enough of the key-value, lease and transaction semantics for an adapter. */
 export class FakeEtcdState {
   readonly keys = new Map<string, StoredKey>()
   readonly leases = new Map<string, number>()
@@ -47,7 +47,7 @@ export class FakeEtcdState {
     this.#change(() => [...this.keys].filter(([, key]) => key.lease === id).map(([name]) => this.#remove(name)))
   }
 
-  /** As somebody else would write. Plain texts. */
+  /** Writes a key as another client would. The key and the value are not base64-encoded. */
   put(key: string, value: string, lease = '0'): void {
     this.#change(() => [this.#set(base64(key), base64(value), lease)])
   }

@@ -3,7 +3,7 @@ import type { AddressInfo, Socket } from 'node:net'
 import type { JsonObject } from '../../src/cluster/text/json.ts'
 import { FakeEtcdState, type FakeEvent, text, within } from './fake-etcd-state.ts'
 
-/** What a pretended server does instead of answering as it should. `applies`: it carries the request out all the same. */
+/** What a fake server does instead of answering correctly. With `applies` it still carries the request out. */
 export type Fault =
   | { readonly kind: 'status'; readonly status: number; readonly body: string; readonly applies?: boolean }
   | { readonly kind: 'hang'; readonly applies?: boolean }
@@ -18,22 +18,22 @@ export interface Call {
   readonly token: string | undefined
 }
 
-/** Decides about a call; `null`: all is well. */
+/** Chooses the fault for a call, or `null` for none. */
 export type FaultPlan = (call: Call) => Fault | null
 
-/** A pretended cluster of etcd servers behind their JSON gateway, which fails in every way one asks for. */
+/** A fake cluster of etcd servers behind their JSON gateway, with faults that the test injects. */
 export class FakeEtcd {
   readonly state = new FakeEtcdState()
   readonly calls: Call[] = []
-  /** `GET /version`. */
+  /** The answer to `GET /version`. */
   version: JsonObject = { etcdserver: '3.4.23', etcdcluster: '3.4.0' }
-  /** User names with passwords; none: authentication is off. */
+  /** User names with passwords. Authentication is off if there are none. */
   users: Readonly<Record<string, string>> = {}
   readonly tokens = new Set<string>()
   fault: FaultPlan = () => null
   /** A raft term that a single server reports instead of the common one. */
   readonly terms = new Map<number, number>()
-  /** Servers whose watches say nothing. */
+  /** Servers whose watches deliver no events. */
   readonly deaf = new Set<number>()
   /** Watch messages leave in pieces of so many bytes. */
   pieceBytes = Number.POSITIVE_INFINITY
@@ -73,7 +73,7 @@ export class FakeEtcd {
     return this.calls.filter((call) => call.path.endsWith(path))
   }
 
-  /** Everything is gone: another cluster, or one made from a backup. */
+  /** Erases all data, as when the cluster is replaced or restored from a backup. */
   wipe(past: { readonly clusterId?: string; readonly revision: number; readonly term: number }): void {
     this.#history.splice(0)
     this.state.keys.clear()
@@ -178,7 +178,7 @@ export class FakeEtcd {
     }
   }
 
-  /** The header after the change, or that the lease is missing. */
+  /** Answers with the header after the change, or with the error for a missing lease. */
   #stamped(server: number, answer: JsonObject | null): { readonly status: number; readonly body: string } {
     if (answer === null) return { status: 404, body: errorBody('etcdserver: requested lease not found', 5) }
     return { status: 200, body: JSON.stringify({ header: this.#header(server), ...answer }) }

@@ -3,13 +3,13 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 
-/** What befalls one request; `undefined`: nothing. `lost`: it is carried out, and the connection breaks before the answer. */
+/** The fault of one request, or `undefined` for none. With `lost` it is carried out, and the connection breaks before the answer. */
 export type Fault =
   | 'lost'
   | {
       readonly status: number
       readonly headers?: Readonly<Record<string, string>>
-      /** It is carried out all the same. */
+      /** The request is still carried out. */
       readonly applies?: boolean
     }
   | undefined
@@ -32,11 +32,11 @@ interface Watcher {
 }
 
 /**
- * As much of the API of Kubernetes as the store uses, with faults that a real server has only now and then: objects in
- * collections with one counter of versions, strategic merge, watches.
+ * The part of the Kubernetes API that the DCS adapter uses: collections with one version counter, strategic merge, and
+ * watches. Tests inject faults that a real server has only now and then.
  */
 export class FakeKubernetes {
-  /** Asked before each request is answered. */
+  /** Is called before each request is answered. */
   fault: (request: { readonly method: string; readonly path: string; readonly token: string }) => Fault = () =>
     undefined
   readonly requests: string[] = []
@@ -61,7 +61,7 @@ export class FakeKubernetes {
     return address?.port ?? 0
   }
 
-  /** A file by which clients find it, written anew. @param port of who passes on to it */
+  /** Writes a kubeconfig file for this server. @param port the port of a relay in front of it */
   kubeconfig(folder: string, token = 'secret', port = this.port): string {
     const path = join(folder, 'kubeconfig')
     const document = {
@@ -83,7 +83,7 @@ export class FakeKubernetes {
     return this.#find(path) ?? null
   }
 
-  /** Puts an object there, or changes it, as somebody else does. */
+  /** Creates or changes an object, as another client would. */
   patch(path: string, change: Readonly<Record<string, unknown>>): void {
     const [collection, name] = split(path)
     const known = this.#find(path)
@@ -91,7 +91,7 @@ export class FakeKubernetes {
     else this.#create(collection, merged({ metadata: { name } }, change) as Item)
   }
 
-  /** All watches end, as they do every now and then. @param last an event that says why */
+  /** Ends all watches, as a real server does now and then. @param last an event that says why */
   endWatches(last?: object): void {
     for (const { response } of this.#watchers) response.end(last ? `${JSON.stringify(last)}\n` : undefined)
     this.#watchers.clear()
@@ -202,7 +202,7 @@ export class FakeKubernetes {
   }
 }
 
-/** Of all annotations of one object. */
+/** The size limit for all annotations of one object. */
 const LARGEST = 262_144
 const TOO_LARGE = status(422, `metadata.annotations: Too long: must have at most ${LARGEST} bytes`)
 

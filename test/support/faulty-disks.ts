@@ -23,7 +23,7 @@ type Entry = { readonly name: string; readonly inode: number; readonly kind: Kin
 /** What a disk has written although it was not synced. */
 type Luck = 'nothing' | 'names' | 'all'
 
-/** All run without the thread pool, which on a busy machine takes most of the time. */
+/** These calls run synchronously, because on a busy machine the thread pool would take most of the time. */
 const READS = ['access', 'lstat', 'readdir', 'readlink', 'realpath', 'stat'] as const
 const CHANGES = ['chmod', 'copyFile', 'mkdir', 'rename', 'rmdir', 'symlink', 'unlink', 'utimes'] as const
 const { constants: _constants, ...real } = promises
@@ -85,7 +85,7 @@ export class FaultyDisks {
     rmSync(this.#root, { recursive: true })
   }
 
-  /** What a power loss now may leave: the same luck on all disks, or one disk alone that has written all or nothing. */
+  /** Lists the states that a power loss may leave now: all disks with the same luck, or one disk with the opposite of the others. */
   afterPowerLoss(): readonly Image[] {
     const disks = readdirSync(this.#root)
     const of = (luck: Luck): Image[] =>

@@ -8,7 +8,7 @@ import { withLogs } from './story.ts'
 
 export const LIMIT_MS = 100_000
 
-/** Starts it, and makes the table in which clients count. */
+/** Starts the formation, and creates the distributed table that the clients write to. */
 export async function open(formation: Formation): Promise<void> {
   try {
     await formation.bootstrap(LIMIT_MS)
@@ -36,7 +36,7 @@ export function formationStory(
   })
 }
 
-/** Clients of the coordinator commit rows on all workers during some work, and go on after it. None of the rows is lost. */
+/** Clients of the coordinator commit rows on all workers during and after `work`. Asserts that no row is lost. */
 export async function withClients(
   formation: Formation,
   work: (clients: CountingClients) => Promise<void>,

@@ -5,12 +5,12 @@ import type { Store } from '../../src/dcs/tree/store.ts'
 import { LASTING_TTL_MS } from './dcs-contract.ts'
 import { budget } from './real.ts'
 
-/** What the members of a Citus formation need of a store whose keys lie in folders (spec stores.md 8). */
+/** Tests what the members of a Citus formation need from a DCS with hierarchical keys (spec stores.md 8). */
 export function groupsContract(
   name: string,
   open: (tree: string, member: string, ttlMs: number) => Promise<Store>,
 ): void {
-  test(`${name}: 8 the groups of a formation are apart, and are read together from above`, async () => {
+  test(`${name}: 8 the groups of a formation have separate keys, and can be read together from the parent path`, async () => {
     const tree = `formation-${Date.now()}`
     const stores: Store[] = []
     const opened = async (path: string, member: string): Promise<Store> => {

@@ -5,7 +5,7 @@ import type { TcpRelay } from '../harness/tcp-relay.ts'
 import { until } from '../harness/wait.ts'
 import { budget } from './real.ts'
 
-/** What a server that is ill, behind a broken proxy or too busy has been seen to answer. */
+/** Answers that have been seen from servers that are sick, overloaded or behind a broken proxy. */
 const LIES: Readonly<Record<string, Lie>> = {
   'a page for people': { status: 200, body: '<html>Please log in</html>', headers: { 'content-type': 'text/html' } },
   'JSON that means nothing here': { status: 200, body: '[{"unknown": [1, null]}]' },
@@ -20,13 +20,13 @@ const LIES: Readonly<Record<string, Lie>> = {
   'an error after it has done it': { status: 500, body: 'leadership lost while committing log', isCarriedOut: true },
 }
 
-/** By a relay for HTTP. */
+/** The false answers that an HTTP relay can give. */
 export function httpLies(relay: HttpRelay): Lies {
   const told = Object.entries(LIES).map(([name, lie]) => [name, () => (relay.lieAbout = () => lie)] as const)
   return { told: Object.fromEntries(told), end: () => (relay.lieAbout = () => null) }
 }
 
-/** By a relay for any protocol. */
+/** The false answers that a TCP relay can give, for any protocol. */
 export function rawLies(relay: TcpRelay): Lies {
   const truth = relay.answerWith
   const half = (chunk: Buffer): Buffer => chunk.subarray(0, chunk.length / 2)
@@ -42,14 +42,14 @@ export function rawLies(relay: TcpRelay): Lies {
 }
 
 interface Lies {
-  /** Begins one of them, by its name. */
+  /** For each false answer by name, a function that turns it on. */
   readonly told: Readonly<Record<string, () => void>>
   readonly end: () => void
 }
 
 /**
- * A leader and a member that wants to be one speak to a server that answers whatever it likes: nobody's lock is given away, and when
- * the server is well again the leader has its own. Nor does a value that is too large cost it the lock.
+ * A leader and a candidate talk to a server that gives false answers. Asserts that the lock never changes hands, and that
+ * the leader can renew it when the server is well again. A value that is too large must not cost it the lock either.
  */
 export async function keepsItsLock({ told, end }: Lies, leader: Store, other: Store): Promise<void> {
   assert.equal((await leader.acquire(budget(3000))).kind, 'done')

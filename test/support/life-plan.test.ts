@@ -24,7 +24,7 @@ test('a plan creates the second site once, before its first use, and upgrades no
   }
 })
 
-test('a list of steps is refused with the reason', () => {
+test('an invalid list of steps is refused with the reason', () => {
   assert.throws(() => parsePlan('pitr,restore'), /"restore": expected one of passwords, /)
   assert.throws(() => parsePlan('pitr,swap'), /swap cannot be step 2: it needs second-site before it/)
   assert.throws(() => parsePlan('upgrade,upgrade-back'), /no later version/)

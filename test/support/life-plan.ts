@@ -12,7 +12,7 @@ export const TASKS = [
   'swap',
   'lost-site',
 ] as const
-/** These two come between the tasks, and do not count. */
+/** The last two steps come between the tasks, and do not count as tasks. */
 const STEPS = [...TASKS, 'second-site', 'failover'] as const
 export type Step = (typeof STEPS)[number]
 
@@ -22,7 +22,7 @@ const WITH_TWO_SITES: readonly Step[] = ['swap', 'lost-site']
 
 const count = (steps: readonly Step[], step: Step): number => steps.filter((one) => one === step).length
 
-/** @returns why the step cannot follow those; `null`: it can */
+/** Returns why `step` cannot follow the steps in `before`, or `null` if it can. */
 function obstacle(before: readonly Step[], step: Step): string | null {
   const hasSecondSite = before.includes('second-site')
   if (WITH_TWO_SITES.includes(step) && !hasSecondSite) return 'it needs second-site before it'

@@ -4,13 +4,13 @@ import type { Account } from '../harness/ledger.ts'
 import type { Member } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 
-/** Every acknowledged row is there. */
+/** Asserts that every acknowledged row is there. */
 export function assertNothingLost(account: Account): void {
   assert.ok(account.acknowledged > 20, `the writer wrote (${account.acknowledged} rows)`)
   assert.deepEqual(account.lost, [])
 }
 
-/** The store and the health checks of all members agree that this member leads and the others follow. */
+/** Asserts that the DCS and the health checks of all members agree that this member leads and the others follow. */
 export async function assertLeads(cluster: Cluster, leader: Member): Promise<void> {
   await until(`store and REST servers agree on ${leader.name}`, 20_000, async () => {
     assert.equal(await cluster.store.get(cluster.key('leader')), leader.name)
@@ -48,7 +48,7 @@ export function timeline(member: Member): Promise<number> {
   return until(`${member.name} reports its timeline`, 20_000, async () => (await member.report())?.timeline)
 }
 
-/** No line of the log may be louder than what happened; this one never. */
+/** Asserts that no log has a bug report or a stack trace, which no fault justifies. */
 export function assertNoBug(cluster: Cluster): void {
   for (const member of cluster.members) {
     const log = member.logSince()

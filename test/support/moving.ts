@@ -15,7 +15,7 @@ export function replicasOf(cluster: Cluster, primary: Member): readonly Member[]
   return cluster.members.filter((member) => member !== primary)
 }
 
-/** During a change of the DCS no client is interrupted, no server restarts, the primary stays, and no row is lost. */
+/** Asserts that a change of the DCS interrupts no client, restarts no server, keeps the primary, and loses no row. */
 export async function unnoticed(
   cluster: Cluster,
   move: (primary: Member, writes: () => Promise<unknown>) => Promise<void>,
@@ -42,7 +42,7 @@ export async function unnoticed(
   }
 }
 
-/** The primary's agent first. @param steps `quorum`: the step that gives a Raft group its majority beforehand */
+/** Starts the agents, the primary's first. @param steps `quorum` is the step that gives a Raft group its majority beforehand */
 export async function startInOrder(
   cluster: Cluster,
   runbook: Runbook,

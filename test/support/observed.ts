@@ -7,17 +7,17 @@ export const PATIENCE_MS = 120_000
 /** Observers read the DCS once a second, and a busy machine adds to that. */
 const LATE_SECONDS = 5
 const PAUSE_MS = 1500
-/** So long that Patroni's delay in noticing a crash is more than the observers' own. */
+/** This is long enough that Patroni's delay in noticing a crash exceeds that of the observers. */
 const LOOP_WAIT = 10
 
 export interface ObservedCluster {
   readonly names: readonly string[]
   /** Waits for one primary, from which all other running members stream. */
   healthy(): Promise<string>
-  /** As etcd says. */
+  /** The lock owner according to etcd. */
   lockOwner(): Promise<string | null>
   patroni(member: string, method: string, path: string, body?: unknown): Promise<unknown>
-  /** The output of `matriarch observe --report` there. */
+  /** The output of `matriarch observe --report` on that member. */
   report(member: string, ...options: string[]): Promise<string>
   signalObserver(member: string, signal: 'SIGSTOP' | 'SIGCONT'): Promise<unknown>
   killPostmaster(member: string): Promise<unknown>
@@ -28,7 +28,7 @@ export async function reportAt(cluster: ObservedCluster, member: string): Promis
   return JSON.parse(await cluster.report(member, '--json')) as Report
 }
 
-/** Calls of etcd's gateway that make a user who may write the cluster's keys and one who may only read them, and turn authentication on. */
+/** Returns the etcd gateway calls that create a read-write and a read-only user for the cluster's keys, and enable authentication. */
 export function etcdUsers(prefix: string, password: string): readonly (readonly [path: string, body: unknown])[] {
   const [key, end] = [prefix, `${prefix.slice(0, -1)}0`].map((text) => Buffer.from(text).toString('base64'))
   return [

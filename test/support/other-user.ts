@@ -1,17 +1,17 @@
-/** Who plants files in tests: `nobody`, on every Linux. */
+/** The user who plants files in tests. This is `nobody` on every Linux. */
 const STRANGER = 65534
-/** Another one; whom the code under test runs as, where root's rights would hide what is tested. */
+/** The user that the code under test runs as, when root's rights would hide what is tested. */
 const SERVER_USER = 65533
 
 /** Only root can make files of other users. */
 export const needsRoot = process.geteuid?.() === 0 ? false : 'only root can make files of other users'
 
-/** What is made meanwhile belongs to another user. */
+/** Runs `work` as another user, who then owns the files that it creates. */
 export function asStranger<T>(work: () => Promise<T>): Promise<T> {
   return as(STRANGER, work)
 }
 
-/** Without root's rights, which pass over the sticky bit and over modes. */
+/** Runs `work` without root's rights, which override the sticky bit and file modes. */
 export function asServerUser<T>(work: () => Promise<T>): Promise<T> {
   return as(SERVER_USER, work)
 }

@@ -3,7 +3,7 @@ import { type MemberChanges, newMember, type TestMember } from './member.ts'
 
 const never = new AbortController().signal
 
-/** Members of one test file; `removeAll` belongs into its `after`. */
+/** The members of one test file. Call `removeAll` in its `after` hook. */
 export class Herd {
   readonly members: TestMember[] = []
 
@@ -23,7 +23,7 @@ export class Herd {
     return made
   }
 
-  /** A copy that streams. */
+  /** Makes a replica and waits until it streams. */
   async replicaOf(source: TestMember, name: string, changes: MemberChanges = {}): Promise<TestMember> {
     const made = await this.member(name, changes)
     await made.adopt()

@@ -3,23 +3,23 @@ import { join } from 'node:path'
 
 export { backupFile, shareRepository } from '../harness/backup-repository.ts'
 
-/** From which pgBackRest on a major version of PostgreSQL is known to it. */
+/** The first pgBackRest version that supports each major version of PostgreSQL. */
 const KNOWS = [
   [19, 2.59],
   [18, 2.56],
   [17, 2.54],
   [16, 2.48],
 ] as const
-/** Results of test restores are kept in annotations. */
+/** The first pgBackRest version with annotations, which hold the results of test restores. */
 const ANNOTATES = 2.41
 
-/** 0: it is not installed. */
+/** Returns 0 if pgBackRest is not installed. */
 export function pgBackRestVersion(): number {
   const told = spawnSync('pgbackrest', ['version'], { encoding: 'utf8' }).stdout ?? ''
   return Number(/(\d+\.\d+)/.exec(told)?.[1] ?? 0)
 }
 
-/** @returns why nothing can be tested with it; `false`: it can */
+/** Returns the reason to skip tests that need pgBackRest, or `false`. */
 export function withoutPgBackRest(postgresBin: string | undefined): string | false {
   const version = pgBackRestVersion()
   if (version === 0) return 'pgBackRest is not installed'

@@ -11,7 +11,7 @@ export { ask } from '../harness/http.ts'
 export { freePorts } from '../harness/ports.ts'
 export { until } from '../harness/wait.ts'
 
-/** On the real clock. The timer keeps no test waiting. */
+/** A budget on the real clock. Its timer does not keep the test process alive. */
 export function budget(ms: number): Budget {
   return { deadline: later(systemClock.now(), ms), signal: AbortSignal.timeout(ms) }
 }
@@ -31,7 +31,7 @@ export async function startUntilLogged<Outcome>(
   return started
 }
 
-/** Keeps every line, so that a test can look for what an operator would see. */
+/** Keeps every line, so that a test can look for what a user would see. */
 export class LogBook implements Log {
   readonly lines: string[] = []
 

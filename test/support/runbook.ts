@@ -27,7 +27,7 @@ export class Runbook {
     this.#patroni = patroni
   }
 
-  /** Every command has to succeed. @param own pairs of an example in the page and what this cluster has instead */
+  /** Runs a step and asserts that it succeeds. @param own maps each example value of the page to this cluster's value */
   async do(step: string, on: Member, own: Readonly<Record<string, string>> = {}): Promise<string> {
     const script = this.#script(step, on, own)
     const service = SERVICE.exec(script)
@@ -37,13 +37,13 @@ export class Runbook {
     return stdout
   }
 
-  /** For a command whose exit code is an answer. @returns what it printed, in one line */
+  /** Runs a step whose exit code is an answer and may be nonzero. @returns its output in one line */
   async ask(step: string, on: Member): Promise<string> {
     const { stdout, stderr } = await this.#bash(this.#script(step, on), on)
     return (stdout + stderr).replace(/\s+/g, ' ')
   }
 
-  /** For a command that is left running. */
+  /** Starts a step whose command keeps running. */
   begin(step: string, on: Member): Promise<Program> {
     const script = `exec ${this.#script(step, on)}`
     const options = { logFile: join(on.folder, 'runbook.log'), cwd: on.folder, user: serverUser() }

@@ -12,7 +12,7 @@ export const withoutS3 = WEED === undefined && 'SeaweedFS is not there: ./check 
 export const S3_KEYS = { id: 'tester', secret: 'a-secret-for-s3' }
 export const BUCKET = 'backups'
 const START_MS = 120_000
-/** Each has a default that another server may have taken. */
+/** All these ports are set, because another server may have taken a default. */
 const PORTS = ['master', 'volume', 'filer', 's3'].flatMap((part) => [`${part}.port`, `${part}.port.grpc`])
 
 /** SeaweedFS on 127.0.0.1, with one bucket and one pair of keys. */

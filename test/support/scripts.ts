@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import type { Cluster } from '../harness/cluster.ts'
 import { asUser, serverUser } from '../harness/server-user.ts'
 
-/** A shell script of the user that leaves behind how it was called. */
+/** A user's shell script that records how it was called. */
 export interface Script {
   readonly path: string
-  /** Each call so far: its arguments. */
+  /** The arguments of each call so far. */
   readonly calls: () => readonly (readonly string[])[]
   /** Environment of the last call. */
   readonly environment: () => Readonly<Record<string, string>>

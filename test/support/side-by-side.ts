@@ -14,7 +14,7 @@ import { withLogs } from './story.ts'
 import { backElsewhere, whileWriting } from './writing.ts'
 
 export const HEAL_MS = 100_000
-/** The shortest that Patroni permits. */
+/** The shortest timers that Patroni permits. */
 export const SHORT_LEASE = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const NAMES = ['n1', 'n2', 'n3']
 const KINDS: Readonly<Record<string, Kind>> = { m: 'matriarch', p: 'patroni' }
@@ -22,7 +22,7 @@ const KINDS: Readonly<Record<string, Kind>> = { m: 'matriarch', p: 'patroni' }
 export const BOTH_KINDS = ['matriarch', 'patroni'] as const
 
 interface Options extends Partial<ClusterOptions> {
-  /** Of Patroni. */
+  /** The version of Patroni. */
   readonly version?: string
   /** Starts the members; default: the first one, then the others. */
   readonly begin?: (cluster: Cluster) => Promise<unknown>
@@ -72,7 +72,7 @@ export class SideBySide {
     }
   }
 
-  /** Hands members over until they are of these kinds. The first letter is for the leader. */
+  /** Exchanges agents until the members are of these kinds. The first letter is for the leader. */
   async become(kinds: string): Promise<{ readonly leader: Member; readonly replicas: readonly Member[] }> {
     await this.cluster.revive()
     // A switchover is quicker than two exchanges.
@@ -93,7 +93,7 @@ export class SideBySide {
     return { leader, replicas }
   }
 
-  /** In pause: the agent of a member ends, and the other one comes in its place. Its server stays as it is. */
+  /** Replaces the agent of a member in maintenance mode, and asserts that its server keeps running. */
   async exchange(member: Member, kind: Kind): Promise<void> {
     const server = member.postmasterPid()
     const exit = await member.stop(HEAL_MS)
@@ -104,14 +104,14 @@ export class SideBySide {
     assert.equal(member.postmasterPid(), server, `PostgreSQL of ${member.name} goes on`)
   }
 
-  /** Who answers there; `null`: nobody yet, or its server is not up. */
+  /** Returns which kind of agent answers, or `null` if none does or its server is not running. */
   async runningKind(member: Member): Promise<Kind | null> {
     const report = await member.report()
     const version = report?.state === 'running' ? report.patroni?.version : undefined
     return version === undefined ? null : Number.parseInt(version, 10) < 5 ? 'patroni' : 'matriarch'
   }
 
-  /** Every member knows of it afterwards, however long its cycle takes. */
+  /** Turns on maintenance mode, and waits until every member has seen it. */
   async pause(): Promise<void> {
     await this.configure({ pause: true })
     await this.#allSay(true)
@@ -131,7 +131,7 @@ export class SideBySide {
       )
   }
 
-  /** A key of the store that holds JSON; empty when it is not there. */
+  /** Reads a JSON key of the DCS. A missing key gives an empty object. */
   async document(key: string): Promise<ConfigDocument> {
     return JSON.parse((await this.cluster.store.get(this.cluster.key(key))) ?? '{}') as ConfigDocument
   }
@@ -196,7 +196,7 @@ export class SideBySide {
     await until('the lease ends', HEAL_MS, async () => (await cluster.store.get(cluster.key('leader'))) === null)
   }
 
-  /** Clients write during some work and after it. No row is lost, and only this member takes writes. */
+  /** Clients write during and after `work`. Asserts that no row is lost, and that only this member takes writes. */
   async keepsLead(leader: Member, work: () => Promise<unknown>): Promise<void> {
     const { writer, gap } = await whileWriting(this.cluster, work, (writing) => {
       const now = performance.now()

@@ -49,7 +49,7 @@ export async function healed(cluster: Cluster): Promise<readonly [Member, Member
   })
   const leader = await cluster.healthy(FAULT_MS)
   await until('a commit succeeds', FAULT_MS, () => leader.sql('SELECT txid_current()'))
-  // The first member is the one that `status` asks, so faults go to the last.
+  // `status` asks the first member, so faults should go to the last.
   const [replica, ...others] = cluster.members.filter((one) => one !== leader && one.isRunning).toReversed()
   assert.ok(replica)
   return [leader, replica, ...others]

@@ -81,10 +81,10 @@ export function freeMb({ dataDir }: Member): number {
 }
 
 export const STEP_MB = 4
-/** Each ends with its server. */
+/** Each session lasts until its server stops. */
 const sessions = new WeakMap<Member, Session>()
 
-/** One commit with `STEP_MB` of WAL that takes no room in tables. @throws where it fails */
+/** Commits `STEP_MB` of WAL that takes no room in tables. @throws if the commit fails */
 export async function writeStep(primary: Member, pauseMs = 100): Promise<void> {
   const known = sessions.get(primary)
   const session = known?.isOpen ? known : await Session.open(primary.server, DISK_LIMIT_MS)
@@ -94,7 +94,7 @@ export async function writeStep(primary: Member, pauseMs = 100): Promise<void> {
   await sleep(pauseMs)
 }
 
-/** Writes so much WAL; no write may fail, and no running member may run out of space. @returns the least free MB seen */
+/** Writes this much WAL. No write may fail, and no running member may run out of space. @returns the least free MB seen */
 export async function writeWal(cluster: Cluster, primary: Member, mb: number): Promise<number> {
   const running = cluster.members.filter(({ isRunning }) => isRunning)
   let least = DISK_MB

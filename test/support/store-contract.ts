@@ -1,2 +1,2 @@
-/** For the tests of rooms that may not see the adapters' one. */
+/** Re-exported for the tests of modules outside the adapters. */
 export { storeContract } from './dcs-contract.ts'

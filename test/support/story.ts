@@ -16,7 +16,7 @@ export function story(
   limitMs = LIMIT_MS,
 ): void {
   test(title, { timeout: limitMs + STOP_MS }, async () => {
-    // Not the test's own signal: that also aborts when the case passes, and a writer that it started may serve the next one.
+    // The test's own signal would also abort when the case passes, but a writer that the case started may serve the next one.
     const late = new AbortController()
     const timer = setTimeout(() => late.abort(`the case took more than ${limitMs / 1000} s`), limitMs).unref()
     try {

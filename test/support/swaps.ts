@@ -13,7 +13,7 @@ import { story, withLogs } from './story.ts'
 
 const WRITES_MS = 60_000
 
-/** Gives the tests of a file two sites. @returns what declares such a test: a failure shows the logs of both */
+/** Gives the tests of a file two sites. @returns a function that declares such a test, whose failure shows the logs of both */
 export function onTwoSites(dcs: ConfigDocument): (title: string, tell: (sites: TwoSites) => Promise<void>) => void {
   const clusters: Cluster[] = []
   let sites: TwoSites
@@ -42,7 +42,7 @@ export function assertSucceeded({ code, stdout, stderr }: CtlResult): void {
 
 /**
  * Clients try to write at all members of both sites while something happens; no acknowledged row may be missing afterwards.
- * @returns the sites that acknowledged writes, in their order: two writable sites would alternate
+ * @returns the sites that acknowledged writes, in order. Two writable sites would alternate in this list.
  */
 export async function sitesWritten(
   sites: TwoSites,

@@ -20,7 +20,7 @@ export function onWalDisk(member: Member): string[] {
     .sort()
 }
 
-/** Where `pg_wal` of these data leads. It must be on the member's WAL disk, and have segments. */
+/** Returns the target of the `pg_wal` symlink, and asserts that it is on the member's WAL disk and has segments. */
 export function walOf(member: Member, dataDir = member.dataDir): string {
   const place = readlinkSync(join(dataDir, 'pg_wal'))
   assert.equal(dirname(place), diskOf(member))

@@ -21,7 +21,7 @@ const KINDS = ['lost', 'gap', 'switchover', 'crash', 'lost', 'switchover', 'cras
 const FAILS_AT_RANDOM = '[ "$(od -An -N1 -tu1 /dev/urandom)" -ge 26 ]'
 const BALLAST = "SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 1000000))"
 const LEDGER = 'SELECT seq::int FROM ledger'
-/** Between the writer's clock and the server's. */
+/** The tolerance between the writer's clock and the server's. */
 const SLACK_MS = 5
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`)
@@ -30,7 +30,7 @@ class Campaign {
   readonly #site: BackupSite
   readonly #writer: Writer
   #state = SEED
-  /** Wall time and monotonic time, noted together: they drift apart over an hour. */
+  /** Pairs of wall time and monotonic time. Many are needed, because the two drift apart over an hour. */
   readonly #clocks: (readonly [wallMs: number, ownMs: number])[] = []
   #isWriting = true
   gaps = 0
@@ -105,7 +105,7 @@ class Campaign {
       })
   }
 
-  /** The copy has each row that was acknowledged by then, and none that was sent later or that the cluster does not have. */
+  /** Asserts that a clone has each row that was acknowledged by `atMs`, and none that was sent later or that the cluster lacks. */
   async restores(atMs: number, ledger: ReadonlySet<unknown>): Promise<void> {
     const made = await this.#site.clone(atMs, LEDGER)
     const what = `${new Date(atMs).toISOString()}: ${made.stdout}${made.stderr}`
@@ -127,7 +127,7 @@ class Campaign {
   }
 }
 
-/** A function from a share of the window's time to the moment there. */
+/** Returns a function that maps a fraction from 0 to 1 to a moment in the recovery window. */
 function momentsIn({ intervals }: RecoveryWindow, sinceMs: number, endMs: number): (share: number) => number {
   const parts = intervals
     .map(({ fromMs, untilMs }) => [Math.max(fromMs, sinceMs), untilMs ?? endMs] as const)

@@ -4,7 +4,7 @@ import type { Member } from '../harness/member.ts'
 import { sleep, until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
 
-/** Writes before and after an event, so that its effect shows. */
+/** The writer writes this long before and after an event, so that its effect shows. */
 const AROUND_MS = 700
 const WRITES_MS = 20_000
 
@@ -37,13 +37,13 @@ export async function whileWriting<T>(
   }
 }
 
-/** A write that is sent from now on is acknowledged: commits do not wait for something that lasts. */
+/** Waits until a new write is acknowledged, which shows that commits are not blocked. */
 export async function writesGoOn(writer: Writer, limitMs: number): Promise<void> {
   const since = performance.now()
   await until('writes go on', limitMs, () => writer.firstWrite(null, since))
 }
 
-/** Somebody else takes writes. */
+/** Returns a function that waits until a member other than `than` takes writes. */
 export function backElsewhere(than: string, limitMs: number) {
   return (writer: Writer, since: number): Promise<unknown> =>
     until('another member takes writes', limitMs, () =>

@@ -1,2 +1,2 @@
-/** For the tests of rooms that may not see the lab. */
+/** Re-exported for the tests of modules that may not import the harness. */
 export { ZooKeeperServer, zooKeeperJars } from '../harness/zookeeper.ts'
