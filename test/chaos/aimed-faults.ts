@@ -17,10 +17,10 @@ import {
 import { delaySyncs, stopBeforeSync } from './syncs.ts'
 import { CHANGE_COLD_TABLES, DIRTY_MANY_FILES } from './tables.ts'
 
-/** For a failover or the start of a tool. Another fault may prevent both; the fault then goes on without its aim. */
+/** The longest wait for a failover or the start of a tool. If another fault prevents it, this one goes on without its aim. */
 const AIM_LIMIT_MS = 60_000
 const SQL_LIMIT_MS = 5000
-/** Parts of paths. The tools sync the tablespace last, when the data directory already looks complete. */
+/** Substrings of the paths to aim at. The tools sync the tablespace last, when the data directory already looks complete. */
 const SYNCED_FILES = ['/base/', '/global/pg_control', '/pg_wal', '/tablespace/', '/tablespace/', '/tablespace/']
 
 /** The primary loses power with changes that no standby has, and again while it is rewound. */
@@ -130,7 +130,7 @@ async function happens(condition: () => boolean): Promise<boolean> {
   return false
 }
 
-/** The server may be under another fault. */
+/** A failure is only logged, because the server may be under another fault. */
 async function attempt({ say }: Stage, { name, server }: Member, sql: string): Promise<void> {
   await query({ ...server, settings: { synchronous_commit: 'local' } }, sql, [], SQL_LIMIT_MS).catch((error: unknown) =>
     say(`${name} could not prepare the fault: ${String(error)}`),

@@ -23,7 +23,7 @@ export interface CampaignOptions {
 
 export interface BlowResult {
   readonly blow: Blow
-  /** The longest time without an acknowledged write after it. */
+  /** The longest time without an acknowledged write after the blow. */
   readonly gapMs: number
   /** For how long the old and the new primary both accepted writes. */
   readonly dualMs: number
@@ -33,11 +33,11 @@ export interface BlowResult {
 const LIMIT_MS = 600_000
 
 /**
- * Kills or freezes the agent of the primary while clients write, waits until another member takes the writes, and gives
- * the agent back.
+ * Kills or freezes the agent of the primary while clients write, waits until another member takes the writes, and then
+ * restarts or thaws the agent.
  */
 export async function runCampaign(options: CampaignOptions): Promise<readonly BlowResult[]> {
-  // Each promotion leaves WAL behind until the next checkpoints: dozens of them fill a small disk.
+  // Each promotion leaves WAL behind until the next checkpoints, and dozens of them would fill a small disk.
   const machine: Machine = { ...options.machine, disk: 'nobody fills it here' }
   const world = await World.create({ ...options, machine })
   const results: BlowResult[] = []
@@ -72,7 +72,7 @@ async function strike(world: World, clients: Clients, blow: Blow): Promise<Omit<
   const from = clients.now()
   old.signalAgent(blow === 'kill' ? 'SIGKILL' : 'SIGSTOP')
   await until('another member takes writes', LIMIT_MS, () => clients.lastWriter !== old.name)
-  // Long enough to see the old one go on, if it did.
+  // This is long enough to notice if the old primary still takes writes.
   const seenAt = clients.now()
   await until('a second has passed', LIMIT_MS, () => clients.now() - seenAt > 1000)
   await giveBack(old, blow)

@@ -7,8 +7,8 @@ const SILENT = /has not answered/
 const NO_STORE = /heard nothing from the DCS/
 
 /**
- * What a person has to read about the member under a fault. The faults that are left out have no lasting cause: the cluster works
- * on with one store server less or a slow link, and a killed postmaster is back before the next look.
+ * What the dashboard must say about the member under each fault. The faults that are left out have no lasting cause: the
+ * cluster keeps working with one DCS server less or a slow link, and a killed postmaster is back before the next poll.
  */
 export const CAUSES: Readonly<Partial<Record<FaultName, RegExp>>> = {
   'cut-off': SILENT,
@@ -32,11 +32,11 @@ export const CAUSES: Readonly<Partial<Record<FaultName, RegExp>>> = {
 
 export interface Naming {
   readonly kind: string
-  /** Until the pages of all other members had named the cause; `null`: one did not while the fault lasted. */
+  /** The time until all other members had named the cause, or `null` if one did not while the fault lasted. */
   readonly afterMs: number | null
 }
 
-/** How soon each fault was named. Only faults count that lasted long enough, and had no other one beside them. */
+/** Measures how soon each fault was named. A fault counts only if it lasted long enough and overlapped with no other. */
 export function namings(faults: readonly FaultRecord[], claims: readonly Claim[]): readonly Naming[] {
   const tellers = [...new Set(claims.map(({ teller }) => teller))]
   return faults.flatMap(({ number, kind, on, from, to, stores }) => {
@@ -58,7 +58,7 @@ export function namings(faults: readonly FaultRecord[], claims: readonly Claim[]
   })
 }
 
-/** The count of all, then a line for each kind with the seconds of each fault. */
+/** Prints the total, then a line for each kind of fault with the seconds that each took to be named. */
 export function namingReport(all: readonly Naming[]): string {
   const count = (some: readonly Naming[]): string =>
     `${some.filter(({ afterMs }) => afterMs !== null && afterMs <= NAMED_WITHIN_MS).length} of ${some.length}`

@@ -83,7 +83,7 @@ const append = (id: number, sentAt: number, change: Partial<Append> = {}): Appen
   ...change,
 })
 
-test('a history in which nothing went wrong is without violations', () => {
+test('a history in which nothing went wrong has no violations', () => {
   const verdict = judge({
     rows: [...rows(0, 5000), ...rows(9000, 12_000, { node: 'n2', timeline: 2 })],
     appends: [append(1, 0), append(2, 100), append(3, 200)],
@@ -94,7 +94,7 @@ test('a history in which nothing went wrong is without violations', () => {
   assert.equal(verdict.reigns.length, 2)
 })
 
-test('two members that took writes at the same time are found, with the time from the one to the other', () => {
+test('two members that took writes at the same time are found, with the length of the overlap', () => {
   const verdict = judge({
     rows: [...rows(0, 5000), ...rows(4500, 6000, { node: 'n2', timeline: 2 }).map((w) => ({ ...w, id: w.id + 1 }))],
   })
@@ -124,7 +124,7 @@ test('a lost row, transfer or append is found in the synchronous modes', () => {
   }
 })
 
-test('what never was acknowledged may be missing', () => {
+test('a write that was never acknowledged may be missing', () => {
   const verdict = judge({ rows: rows(0, 1000, { at: null, position: null, timeline: null }) }, { rows: new Set() })
   assert.deepEqual(verdict.violations, [])
 })
@@ -145,13 +145,13 @@ test('asynchronous replication may lose the end of a reign: its last bytes, or w
   assert.deepEqual(rules(judge({ rows: written }, without(47_000, 60_000), [], 'async')), ['lost'], 'too much')
 })
 
-test('a hole in what a member took is found also with asynchronous replication', () => {
+test("a hole in the middle of a primary's writes is a violation even with asynchronous replication", () => {
   const written = rows(0, 60_000)
   const final = { rows: new Set(written.map(({ id }) => id).filter((id) => id < 59_000 || id >= 59_500)) }
   assert.deepEqual(rules(judge({ rows: written }, final, [], 'async')), ['lost'])
 })
 
-test('a broken sum is found, whoever read it, and a balance that its transfers do not explain', () => {
+test('a wrong sum on any member is found, and so is a balance that its transfers do not explain', () => {
   const seen = { rows: rows(0, 1000), totals: [{ node: 'n3', at: 10, sum: 190 }] }
   assert.deepEqual(rules(judge(seen)), ['total'])
   const poorer = new Map([
@@ -177,7 +177,7 @@ test('a list is in the order of its appends', () => {
   assert.deepEqual(rules(judge({ appends }, list(2, 3))), ['lost', 'list'], 'lost, and the others moved up')
 })
 
-test('appends that were under way together may stand in either order, and one without an answer anywhere after it was sent', () => {
+test('concurrent appends may be in either order, and an unanswered one may be anywhere after it was sent', () => {
   const together = [append(1, 0, { at: 50, length: null }), append(2, 10, { length: null })]
   const list = (...ids: number[]): Partial<FinalState> => ({ lists: new Map([[0, ids]]) })
   assert.deepEqual(judge({ appends: together }, list(2, 1), [], 'async').violations, [])

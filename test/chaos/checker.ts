@@ -51,9 +51,9 @@ export interface Violation {
 export interface Verdict {
   readonly violations: readonly Violation[]
   readonly acknowledged: number
-  /** Acknowledged and not there in the end: a violation, or what asynchronous replication may lose. */
+  /** The acknowledged writes that are missing in the end. With asynchronous replication that need not be a violation. */
   readonly lost: number
-  /** Of these, with every disk that held them. */
+  /** The lost writes for which every disk that held them was destroyed. */
   readonly destroyed: number
   readonly reads: Omit<ReadVerdict, 'violations'>
   readonly reigns: readonly Reign[]
@@ -63,13 +63,13 @@ export interface Verdict {
   readonly outageLimitMs: number
 }
 
-/** An outage may last for the lease and this much more. */
+/** An outage may last for the TTL of the lease plus this margin. */
 const BEYOND_LEASE_MS = 5000
 
-/** Examples of each kind that a verdict shows. */
+/** The number of examples of each kind that a verdict shows. */
 const SHOWN = 5
 
-/** Decides what the clients saw against what the primary holds in the end. */
+/** Checks what the clients saw against what the primary holds in the end. */
 export function check(
   history: History,
   final: FinalState,
@@ -159,9 +159,9 @@ function lostWrites(history: History, final: FinalState): ReadonlySet<Acknowledg
 }
 
 /**
- * With synchronous replication nothing acknowledged may be missing. Without it a failover may lose the end of what the
- * old primary took, and nothing in the middle: as much as `maximum_lag_on_failover`, behind a position that the primary
- * published at the latest one lease and one cycle before.
+ * With synchronous replication no acknowledged write may be missing. Without it a failover may lose the last writes of the
+ * old primary, but none in the middle. The limit is `maximum_lag_on_failover` before the position that the primary last
+ * published, which may be one lease and one cycle old.
  */
 function unexcused(lost: ReadonlySet<Acknowledged>, reigns: readonly Reign[], expected: Expectation): Violation[] {
   if (expected.mode !== 'async')
@@ -213,8 +213,8 @@ function totals(history: History, final: FinalState, expected: Expectation): Vio
 }
 
 /**
- * Each list holds nothing that was not sent, nothing twice, and what was acknowledged before something else was sent
- * comes before it. `isStable`: where nothing may be lost an element also keeps the place that its client was told.
+ * Checks that each list holds only elements that were sent, none twice, and that an element comes before all that were
+ * sent after its acknowledgement. With `isStable`, an element must also keep the index that its client was told.
  */
 function lists(history: History, final: FinalState, isStable: boolean): Violation[] {
   const sent = new Map(history.appends.map((append) => [append.id, append]))

@@ -11,7 +11,7 @@ function written(node: string, from: number, to: number): readonly Write[] {
   })
 }
 
-/** What n2 says at these seconds; n3 has said once that all is well. @returns when it was wrong */
+/** n2 gives this verdict at these seconds, and n3 has said once that all is well. @returns the periods in which n2 was wrong */
 function wrong(rows: readonly Write[], code: string, atSeconds: readonly number[]): readonly string[] {
   const claim = (teller: string, s: number, said: string): Claim => {
     return { teller, askedAt: s * 1000, answeredAt: s * 1000 + 100, code: said, sentence: 'x', problems: [] }
@@ -21,12 +21,12 @@ function wrong(rows: readonly Write[], code: string, atSeconds: readonly number[
   return found.map(({ text }) => /from .* s(?=:)/.exec(text)?.[0] ?? text)
 }
 
-test('who says "writable" is wrong when no write has succeeded for three seconds', () => {
+test('the verdict "writable" is wrong when no write has succeeded for three seconds', () => {
   const rows = [...written('n1', 0, 10), ...written('n3', 20, 30)]
   assert.deepEqual(wrong(rows, 'writable', [5, 12, 14, 14.5, 15, 21]), ['from 14.0 s to 15.1 s'])
 })
 
-test('who says "no primary" is wrong while one member takes writes all the time', () => {
+test('the verdict "no primary" is wrong while one member takes writes all the time', () => {
   const rows = [...written('n1', 0, 10), ...written('n3', 10, 20)]
   assert.deepEqual(wrong(rows, 'no-primary', [5, 10.5, 15]), ['from 5.0 s to 5.1 s', 'from 15.0 s to 15.1 s'])
   assert.deepEqual(wrong(written('n1', 0, 10), 'no-primary', [10, 10.7, 13]), [])

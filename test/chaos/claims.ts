@@ -17,9 +17,9 @@ const ASK_EVERY_MS = 500
 const ANSWER_LIMIT_MS = 5_000
 /** "Writable" is wrong when no write has succeeded for so long. */
 const UNPROVEN_MS = 3_000
-/** An answer may be shared with somebody who asked a moment ago. */
+/** An agent may reuse the answer that it gave to another client this long ago. */
 const SHARED_MS = 1_000
-/** Clients write every few milliseconds: with longer gaps something was going on. */
+/** Clients write every few milliseconds, so a longer gap means a disturbance. */
 const STEADY_MS = 500
 
 /** Asks every member twice a second, and keeps what it says. */
@@ -91,7 +91,7 @@ function isRefuted({ askedAt, answeredAt, code }: Claim, writes: readonly Acknow
   if (code.startsWith('writable'))
     return askedAt >= UNPROVEN_MS && between(askedAt - UNPROVEN_MS, answeredAt).length === 0
   if (code !== 'no-primary') return false
-  // Writes that go on afterwards, too: a primary that ended a moment ago had just taken some.
+  // Writes must also continue after the answer, because a primary that ended a moment ago had just taken some.
   const [from, to] = [askedAt - SHARED_MS, answeredAt + STEADY_MS]
   const during = between(from, to)
   const times = [from, ...during.map(({ at }) => at), to]

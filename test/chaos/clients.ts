@@ -59,7 +59,7 @@ export class Clients implements History {
     this.#rng = rng
   }
 
-  /** Begins to write; the tables exist. @param members all of them: nobody tells a client which is the primary */
+  /** Starts the clients. The tables must exist. @param members all members, because clients are not told which is the primary */
   static start(members: readonly Member[], mode: Mode, rng: Rng, workload: Workload = 'light'): Clients {
     const clients = new Clients(members, mode, rng, workload)
     const { observeEveryMs, reconnectMs } = clients.#pace
@@ -93,7 +93,7 @@ export class Clients implements History {
     return performance.now() - this.#startedAt
   }
 
-  /** The member that acknowledged the last write; `null`: none was so far. */
+  /** The member that acknowledged the last write, or `null` before the first. */
   get lastWriter(): string | null {
     return this.#lastWriter
   }
@@ -108,7 +108,7 @@ export class Clients implements History {
       const { name, server } = next()
       return { name, server: { ...server, ...(isApplication ? APPLICATION : { settings: QUIET }) } }
     }
-    // A TLS handshake and SCRAM take several turns on a processor.
+    // A TLS handshake and SCRAM need several round trips, each of which waits for a processor.
     const connectMs = isApplication ? 3000 : 1000
     this.#running.push(new WritingClient({ ...plan, target, connectMs, patienceMs: LATE_MS }))
   }
@@ -155,7 +155,7 @@ export class Clients implements History {
     await this.#record(this.rows, write, () => this.#write(session, insert, [write.id, client]))
   }
 
-  /** Several statements, so that a server may go away in the middle. */
+  /** A transfer takes several statements, so that a server can go away in the middle of it. */
   async #transfer(session: Session, node: string, client: string): Promise<void> {
     const from = this.#rng.int(1, ACCOUNTS)
     const to = 1 + (from % ACCOUNTS)
@@ -191,7 +191,7 @@ export class Clients implements History {
     return { client, node, id: this.#id, sentAt: this.now(), at: null, position: null, timeline: null }
   }
 
-  /** What was refused did not happen and is not kept; of what got no answer nobody knows. */
+  /** A refused write did not happen and is not recorded. A write without an answer is recorded with an unknown outcome. */
   async #record<W extends Write>(kept: W[], write: W, run: () => Promise<readonly Row[]>): Promise<void> {
     try {
       const [row] = await run()

@@ -12,7 +12,7 @@ export interface Evidence {
   readonly rows: ReadonlyMap<number, Write>
   /** When the writes that survived were acknowledged, ascending. */
   readonly survivals: readonly { readonly sentAt: Moment; readonly at: Moment }[]
-  /** For how many standbys every commit waits, whatever happens. */
+  /** The minimum number of standbys that every commit waits for. */
   readonly leastStandbys: number
 }
 
@@ -39,9 +39,9 @@ function proves(read: Read, write: Write, knownAt: Moment, { rows }: Evidence): 
 }
 
 /**
- * Whether the cluster may wait for an operator after these disks were destroyed, with no time to heal in between: Raft
- * has lost its majority, or the last commits may have lost all their copies.
- * @param standbys the fewest that a commit of that time waited for
+ * Whether the cluster may wait for a DBA after these disks were destroyed with no time to heal in between. That is so if
+ * Raft has lost its majority, or if the last commits may have lost all their copies.
+ * @param standbys the fewest standbys that a commit of that time waited for
  */
 export function needsOperator(
   destroyed: readonly string[],

@@ -23,12 +23,12 @@ import { PORTS } from './quick-start.ts'
 import { delaySyncs } from './syncs.ts'
 import type { World } from './world.ts'
 
-/** Whom a fault befalls, now that it begins. */
+/** The members and DCS servers that a fault hits, chosen when it begins. */
 export interface Target {
   readonly member: Member
   readonly isPrimary: boolean
   readonly stores: readonly Etcd[]
-  /** All members that it befalls, `member` first. */
+  /** All members that the fault hits, `member` first. */
   readonly members: readonly Member[]
   /** A standby other than `member`. */
   readonly standby: Member
@@ -91,7 +91,7 @@ export function exclusiveHosts(kind: FaultName, target: Target): readonly string
   return STORE_PROCESS.has(kind) ? target.stores.map(({ name }) => name) : disk
 }
 
-/** After these nothing of a member starts it again but us. */
+/** After these faults only the nemesis restarts the agent. */
 export function endsAgent(kind: FaultName): boolean {
   return kind === 'kill-agent' || kind === 'kill-host' || kind === 'read-only-disk' || POWER.has(kind)
 }
@@ -117,7 +117,7 @@ export function effectOf(kind: FaultName, target: Target): Effect {
   return { on, members: HARMLESS.has(kind) ? [] : names, stores: [], isUnavoidable, isPause }
 }
 
-/** Begins a fault. @returns what ends it */
+/** Begins a fault. @returns a function that ends it */
 export async function begin(stage: Stage, target: Target, fault: PlannedFault): Promise<End> {
   return BEGIN[fault.kind](stage.world, target, fault, stage)
 }
@@ -202,7 +202,7 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
   'read-only-disk': (world, { member }) => readOnlyDisk(world, member),
   'block-port': (world, { member }) => blockPort(world, member),
   'crash-loop': (_, { member }) => crashLoop(member),
-  // By the Unix socket, which asks no password: 500 SCRAM logins take longer than the fault.
+  // This uses the Unix socket, which asks for no password, because 500 SCRAM logins would take longer than the fault.
   'full-connections': (_, { member }) => fillConnections({ ...member.server, host: member.folder }),
   'block-replay': async (world, { member }) => blockReplay(await world.cluster.writable(0), member),
   'stuck-consumer': async (world, target) =>
@@ -213,7 +213,7 @@ const BEGIN: Readonly<Record<FaultName, Begin>> = {
 async function switchOver(world: World, { member, isPrimary }: Target): Promise<End> {
   const leader = isPrimary ? member : await world.cluster.leader()
   const candidate = isPrimary ? {} : { candidate: member.name }
-  // Its answer comes when the switchover is over; refusals are fine, the cluster may not be well.
+  // The answer comes only after the switchover, so it is not awaited. A refusal is fine, because the cluster may be unwell.
   void leader?.rest('POST', '/switchover', { leader: leader.name, ...candidate }, 1000)
   return () => {}
 }

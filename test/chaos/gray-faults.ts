@@ -15,7 +15,7 @@ export type End = () => Promise<void> | void
 const LIMIT_MS = 10_000
 const CRASH_EVERY_MS = 3000
 
-/** Repeats a step until it is ended; the end throws what a step threw. */
+/** Repeats a step until the returned function is called. That function throws what a step threw. */
 export function repeat(pauseMs: number, step: () => Promise<unknown> | undefined): End {
   const stop = new AbortController()
   const running = (async (): Promise<void> => {
@@ -46,7 +46,7 @@ export function stutterDisk(world: World, member: Member, stallMs: number, workM
   })
 }
 
-/** It ends as on a real host, with a reboot. */
+/** The fault ends with a reboot, as on a real host. */
 export async function readOnlyDisk(world: World, member: Member): Promise<End> {
   const disk = world.diskOf(member)
   await disk.turnReadOnly()
@@ -59,7 +59,7 @@ export async function readOnlyDisk(world: World, member: Member): Promise<End> {
   }
 }
 
-/** SIGSTOP to PostgreSQL; the agent goes on. */
+/** Sends SIGSTOP to PostgreSQL, while the agent keeps running. */
 export function freezePostgres(member: Member, which: 'postmaster' | 'all processes'): End {
   const postmaster = member.postmasterPid()
   if (postmaster === null) return () => {}
@@ -107,7 +107,7 @@ export async function fillConnections(address: ServerAddress): Promise<End> {
 export async function lockAgentOut(member: Member): Promise<End> {
   const own = await Session.open(member.server, LIMIT_MS)
   const ends = [await fillConnections(member.server)]
-  // Or the agent would win the race for its own slots.
+  // Otherwise the agent would win the race for its own connection slots.
   member.signalAgent('SIGSTOP')
   try {
     await own.query(
@@ -148,7 +148,7 @@ export async function stallLogicalConsumer(world: World, primary: Member): Promi
       logFile: join(primary.folder, 'consumer.log'),
       cwd: primary.folder,
       user: serverUser(),
-      // On a host, so that it ends with the world. The password file keeps the secret out of the process list.
+      // The consumer runs on a host, so that it ends with the world. The password file keeps the secret out of the process list.
       namespace: world.namespaceOf('etcd1'),
       env: { PGPASSFILE: passwordFile(primary.folder, password) },
     },

@@ -12,12 +12,12 @@ export interface Write {
   /** Unique among the writes of its kind. */
   readonly id: number
   readonly sentAt: Moment
-  /** When the server said that it is committed; `null`: it never said so, it may or may not have happened. */
+  /** When the server acknowledged the commit. If this is `null`, it never did, and the outcome is unknown. */
   readonly at: Moment | null
-  /** Position in the WAL (in bytes) and timeline shortly before the commit; `null` for one without an answer. */
+  /** The WAL position in bytes and the timeline shortly before the commit, or `null` for a write without an answer. */
   readonly position: number | null
   readonly timeline: number | null
-  /** For how many standbys commits waited then, by `synchronous_standby_names`. */
+  /** How many standbys a commit had to wait for at that time, according to `synchronous_standby_names`. */
   readonly standbys?: number
 }
 
@@ -35,7 +35,7 @@ export interface Transfer extends Write {
 
 export interface Append extends Write {
   readonly list: number
-  /** How many elements the list had with this one; `null` without an answer. */
+  /** The length of the list after this append, or `null` if there was no answer. */
   readonly length: number | null
 }
 
@@ -51,7 +51,7 @@ export interface Read {
   readonly node: string
   readonly sentAt: Moment
   readonly at: Moment
-  /** Its transaction could have written. */
+  /** The transaction of the read could have written. */
   readonly isPrimary: boolean
   /** The highest ids of `History.rows`, at most `READ_ROWS`. */
   readonly newest: readonly number[]
@@ -61,7 +61,7 @@ export interface Read {
 export interface Destruction {
   readonly member: string
   readonly at: Moment
-  /** It holds what it held then; `null`: nothing. */
+  /** The disk was reverted to its state at this moment. If this is `null`, it was erased. */
   readonly backTo: Moment | null
 }
 
@@ -69,7 +69,7 @@ export interface Destruction {
 export interface Stream {
   readonly at: Moment
   readonly primary: string
-  /** Those that streamed; in the synchronous modes, those for which commits waited. */
+  /** The replicas that streamed. In the synchronous modes, only those that commits waited for. */
   readonly replicas: readonly string[]
 }
 
@@ -91,19 +91,19 @@ export interface FinalState {
   readonly lists: ReadonlyMap<number, readonly number[]>
 }
 
-/** A fault as it was. */
+/** A fault that was carried out. */
 export interface FaultRecord {
   readonly number: number
   readonly kind: string
   readonly on: string
   readonly from: Moment
   readonly to: Moment
-  /** Members and stores that cannot do their part while it lasts. */
+  /** The members and DCS servers that cannot do their part while the fault lasts. */
   readonly members: readonly string[]
   readonly stores: readonly string[]
-  /** The cluster cannot take writes while it lasts, whatever it does. */
+  /** No agent could keep the cluster writable while this fault lasts. */
   readonly isUnavoidable: boolean
-  /** The whole host stood still, its lease guard too. */
+  /** The whole host stood still, including its lease guard. */
   readonly isPause?: boolean
 }
 
@@ -116,7 +116,7 @@ export function isTimely({ sentAt, at }: Write): boolean {
   return at !== null && at - sentAt <= LATE_MS
 }
 
-/** Everything that was acknowledged, of all kinds, in the order in which it was. */
+/** Returns the acknowledged writes of all kinds, in the order of acknowledgement. */
 export function acknowledgedWrites(history: History): readonly Acknowledged[] {
   const all: readonly Write[] = [...history.rows, ...history.transfers, ...history.appends]
   return all.filter(isAcknowledged).sort((a, b) => a.at - b.at)

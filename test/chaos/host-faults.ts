@@ -32,7 +32,7 @@ export interface Stage {
 const LIMIT_MS = 60_000
 /** The longest wait between the boots of two hosts. */
 const STAGGER_MS = 15_000
-/** A host may boot so much later still, when the leader lock has expired. */
+/** A late host boots after this delay, when the leader lock has expired. */
 const LATE_MS = 45_000
 /** A server that is not up by then has nothing to replay, or waits for other members. */
 const START_MS = 20_000
@@ -49,7 +49,7 @@ export async function losePower(stage: Stage, members: readonly Member[], laggin
   if (lagging) say(`${lagging.name} receives no more WAL`)
   await sleep(rng.between(200, 1000))
   const hosts = await powerOff(world, members)
-  // Or it would flush what is still in its socket.
+  // Otherwise the WAL receiver would flush what is still in its socket.
   signalAll(receiver, 'SIGTERM')
   signalAll(receiver, 'SIGCONT')
   if (hosts.length === 1 || stage.bootsAtOnce || rng.chance(0.5)) return () => bootInTurn(stage, rng.shuffle(hosts))
@@ -113,7 +113,7 @@ export function pauseHost(world: World, member: Member, headStartMs: number): En
   }
 }
 
-/** @returns the processes that it stopped: one that the guard had suspended must stay so */
+/** @returns the processes that this call stopped. A process that the guard had suspended must stay suspended. */
 function stopHost(world: World, member: Member): readonly number[] {
   const namespace = world.namespaceOf(member.name)
   const suspended = new Set(processesOn(namespace).filter(isSuspended))
@@ -125,7 +125,7 @@ export function isSuspended(pid: number): boolean {
   try {
     return isStopped(pid)
   } catch {
-    // It has ended.
+    // The process has ended.
     return false
   }
 }
@@ -135,7 +135,7 @@ export interface DarkHost {
   readonly plugIn: () => Promise<void>
 }
 
-/** No connection is closed, and what was not flushed to the disk is gone. */
+/** Cuts the power: no connection is closed, and what was not flushed to the disk is lost. */
 export async function powerOff(world: World, members: readonly Member[]): Promise<readonly DarkHost[]> {
   for (const { name } of members) signalHost(world.namespaceOf(name), 'SIGSTOP')
   return Promise.all(
@@ -226,7 +226,7 @@ export async function emptyDisk(stage: Stage, member: Member): Promise<void> {
   stage.say(`the disk of ${member.name} is empty`)
 }
 
-/** In the folders of the servers' user root writes nothing: a link there would lead it elsewhere. */
+/** Runs a script as the servers' user. Root must not write in that user's folders, where a symlink could lead it elsewhere. */
 export function asServerUser(script: string, words: readonly string[]): Promise<string> {
   const user = serverUser()
   const become = user ? ['setpriv', `--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups'] : []

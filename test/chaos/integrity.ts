@@ -82,7 +82,7 @@ function hashesAt(member: Member, lsn: string, tables: readonly string[]): Promi
 }
 
 function runCheck(member: Member, program: string, options: readonly string[]): Promise<readonly Violation[]> {
-  // In the agent's mount namespace, where the links to tablespaces lead to this member's disk.
+  // This runs in the agent's mount namespace, where the links to tablespaces lead to this member's disk.
   const user = serverUser()
   const enter = user ? ['nsenter', `--target=${member.agentPid}`, '--mount', `-S${user.uid}`, `-G${user.gid}`] : []
   const [file = '', ...args] = [...enter, join(postgresBin(), program), ...options]

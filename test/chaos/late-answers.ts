@@ -6,8 +6,8 @@ import { command } from '../harness/shell.ts'
 const RELAY_PORT = 12_379
 
 /**
- * Lets every answer of a store server to its clients come later, by a relay on its host that new connections are led
- * to. What the servers tell each other is not delayed. Needs no support of the kernel for delays (`tc netem`).
+ * Delays every answer of a DCS server to its clients, by redirecting new connections to a relay on its host. Traffic
+ * between the servers is not delayed. This needs no `tc netem` in the kernel.
  * @returns the relay; the redirection ends with the host
  */
 export async function delayAnswers(server: Etcd, ms: number): Promise<ChildProcess> {

@@ -6,7 +6,7 @@ import { filterScript } from '../harness/network.ts'
 import { command } from '../harness/shell.ts'
 import { libraryOfFaketime } from '../harness/wall-clock.ts'
 
-/** What this machine lets us do. A text is the reason why not. */
+/** The capabilities of this machine. Each is `true`, or the reason why it is missing. */
 export interface Machine {
   readonly namespaces: true | string
   /** Filters that drop packets: partitions and loss. */
@@ -19,7 +19,7 @@ export interface Machine {
   readonly disk: true | string
   /** Such a disk, and a C compiler for the library that slows and stops syncs. */
   readonly syncs: true | string
-  /** The library of faketime; `null`: there is none. */
+  /** Whether libfaketime is installed. `faketime` is its path, or `null`. */
   readonly clock: true | string
   readonly faketime: string | null
 }
@@ -33,7 +33,7 @@ export async function tryMachine(): Promise<Machine> {
   }
 }
 
-/** Tries each of them in a namespace of its own. */
+/** Tries each capability in a throw-away network namespace. */
 async function lookAtMachine(scratch: string): Promise<Machine> {
   if (process.getuid?.() !== 0) return nothing('only root may make network namespaces')
   const name = `mc${process.pid}probe`

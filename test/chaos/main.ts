@@ -45,7 +45,7 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
 
 Exit code: 0 nothing was wrong, 1 something was, 2 wrong usage, 3 this machine does not permit it.
 `
-/** About: the size of the disks is chosen by it. */
+/** An estimate, from which the size of the disks is chosen. */
 const FAULTS_A_MINUTE = 4
 
 /** What a cluster can be run with; the first mode and `ttl` are the defaults. */
@@ -164,7 +164,7 @@ async function againstPatroni(
     say(`chaos: no comparison: ${missing}`)
     return 3
   }
-  // With a longer cycle its phase alone could make a difference of 5 s.
+  // With a longer `loop_wait`, the phase of the cycle alone could make a difference of 5 s.
   const timing = { ...options.timing, loopWait: 2 }
   const title = `${mode}${isDemanding ? ', demanding site' : ''}, ttl ${timing.ttl}, seed ${run.seed}`
   say(title)

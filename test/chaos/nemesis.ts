@@ -9,7 +9,7 @@ import type { Stage } from './host-faults.ts'
 import { FAULTS, FIXED_ROLE, hostsHit, type PlannedFault } from './plan.ts'
 import type { World } from './world.ts'
 
-/** What restarts an agent that ended by itself waits so long, as a service manager would. */
+/** An agent that ended by itself is restarted within this time, as by a service manager. */
 const SUPERVISE_EVERY_MS = 1000
 
 /** Carries a plan out, and writes down what it did. */
@@ -18,7 +18,7 @@ export class Nemesis {
   readonly destructions: Destruction[] = []
   /** What the faults themselves observed. */
   readonly violations: Violation[] = []
-  /** Agents that ended although nobody killed them. */
+  /** Agents that ended although no fault killed them. */
   readonly unexpectedEnds: string[] = []
   readonly #world: World
   readonly #clients: Clients
@@ -41,7 +41,7 @@ export class Nemesis {
     return this.supervising(() => this.#carryOut(plan, signal))
   }
 
-  /** Meanwhile an agent that ends is started again. */
+  /** Runs `work`, and meanwhile restarts any agent that ends. */
   async supervising<T>(work: () => Promise<T>): Promise<T> {
     const ended = new AbortController()
     const supervision = this.#supervise(ended.signal)
@@ -53,7 +53,7 @@ export class Nemesis {
     }
   }
 
-  /** Meanwhile the agents of these members are not started again. */
+  /** Runs `work`, and meanwhile does not restart the agents of these members. */
   async holding(names: readonly string[], work: () => Promise<void>): Promise<void> {
     for (const name of names) this.#killed.add(name)
     try {
@@ -63,7 +63,7 @@ export class Nemesis {
     }
   }
 
-  /** Writes down a time in which these members owe nothing. @returns what ends it */
+  /** Records a period in which these members need not take writes. @returns a function that ends it */
   record(kind: string, members: readonly string[], from: number): () => void {
     const record = { number: this.records.length + 1, kind, on: members.join(' '), members, stores: [], from }
     return () => void this.records.push({ ...record, isUnavoidable: true, to: this.#clients.now() })
@@ -71,7 +71,7 @@ export class Nemesis {
 
   async #carryOut(plan: readonly PlannedFault[], signal: AbortSignal): Promise<void> {
     const startedAt = this.#clients.now()
-    // One fault that cannot be carried out ends them all: the cluster is left in peace before anybody judges it.
+    // A fault that cannot be carried out ends all the others, so that the cluster is undisturbed when it is judged.
     const broken = new AbortController()
     const over = AbortSignal.any([signal, broken.signal])
     const inTime = async (fault: PlannedFault, previous: Promise<void> | undefined): Promise<void> => {
@@ -102,7 +102,7 @@ export class Nemesis {
     this.#say(`fault ${fault.number} ${fault.kind} on ${effect.on} for ${(fault.forMs / 1000).toFixed(1)} s`)
     const { number, kind } = fault
     const record = { number, kind, ...effect, from: this.#clients.now() }
-    // Known at once with an open end: a run that is interrupted is judged as well.
+    // The fault is recorded at once with an open end, because an interrupted run is judged too.
     const at = this.records.push({ ...record, to: Number.POSITIVE_INFINITY }) - 1
     try {
       await this.holding(ended, async () => {
@@ -169,7 +169,7 @@ export class Nemesis {
   }
 }
 
-/** The primary is who acknowledged the last write: that is what clients see. */
+/** Sorts the member that acknowledged the last write first, because clients see that one as the primary. */
 function writerFirst({ cluster }: World, { lastWriter }: Clients): readonly Member[] {
   return cluster.members.toSorted((a, b) => Number(b.name === lastWriter) - Number(a.name === lastWriter))
 }

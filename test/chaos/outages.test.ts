@@ -34,7 +34,7 @@ test('with one member gone the others owe writes from the beginning', () => {
   assert.deepEqual(outages([1, 9], [fault(2, 30, { members: ['n1'] })]), [{ s: 8, owed: 7, faults: 1 }])
 })
 
-test('without a majority of the store nothing is owed until it is back', () => {
+test('without a majority of the DCS no writes are owed until it is back', () => {
   const gone = fault(2, 20, { stores: ['etcd1', 'etcd2'] })
   assert.deepEqual(outages([1, 25], [gone]), [{ s: 24, owed: 5, faults: 1 }])
   assert.equal(outages([1, 25], [fault(1, 20, { stores: ['etcd1'] })])[0]?.owed, 24, 'one server is no majority')
@@ -51,12 +51,12 @@ test('nothing is owed while only a member that is away holds the last commits', 
   assert.equal(outages([1, 25], [away], ['n3'])[0]?.owed, 23)
 })
 
-test('a new fault begins the time anew', () => {
+test('a new fault restarts the owed time', () => {
   const faults = [fault(2, 60, { members: ['n1'] }), fault(12, 13, { kind: 'switchover' })]
   assert.equal(outages([1, 20], faults)[0]?.owed, 10)
 })
 
-test('what nobody can act against is not owed', () => {
+test('no writes are owed during a fault that no agent can act against', () => {
   assert.equal(outages([1, 22], [fault(2, 20, { members: ['n1'], isUnavoidable: true })])[0]?.owed, 2)
 })
 

@@ -8,17 +8,17 @@ export interface Outage {
   readonly ms: number
   /** Faults that were going on, or had just ended. */
   readonly faults: readonly FaultRecord[]
-  /** The longest part of it in which a majority could have acted without being disturbed again. */
+  /** The longest part of the outage in which a majority could have acted without being disturbed again. */
   readonly owedMs: number
 }
 
 /** Shorter gaps are the ordinary pace of a busy machine. */
 export const OUTAGE_MS = 1000
 
-/** What ended this long before an outage is named with it. */
+/** A fault that ended this long before an outage is listed with it. */
 const AFTERMATH_MS = 3000
 
-/** @param size of the cluster */
+/** @param size the number of members */
 export function outagesOf(history: History, faults: readonly FaultRecord[], size = 3): readonly Outage[] {
   const writes = acknowledgedWrites(history).filter(isTimely)
   return writes.flatMap((write, i): Outage[] => {
@@ -44,19 +44,22 @@ export function untilRejoined(faults: readonly FaultRecord[], streams: readonly 
   })
 }
 
-/** Who is known to hold the last acknowledged commits: the primary, and the replicas it counted on. `null`: nobody knows. */
+/**
+ * Returns the members known to hold the last acknowledged commits: the primary and the replicas that it counted on.
+ * Returns `null` if that is unknown.
+ */
 function holdersAt(moment: Moment, streams: readonly Stream[]): ReadonlySet<string> | null {
   const last = streams.findLast(({ at }) => at <= moment)
   return last ? new Set([last.primary, ...last.replicas]) : null
 }
 
 /**
- * For how long, without a new fault beginning in between, the cluster was in a state in which it has to take writes:
+ * Returns the longest time, without a new fault beginning, in which the cluster had to take writes. That requires:
  *
- * - at least two of the three store servers could do their part;
- * - a majority of the members could, and one of these holds the last acknowledged commits: it was the primary
- *   or one of the replicas that this counted on when the outage began. (Where only members that are away hold them, to wait for these is right.)
- * - no fault was going on that nobody can act against, such as a full disk of a primary that otherwise works.
+ * - At least two of the three DCS servers could do their part.
+ * - A majority of the members could, and one of them holds the last acknowledged commits: it was the primary, or a replica
+ *   that the primary counted on when the outage began. If only absent members hold them, waiting is right.
+ * - No fault was going on that no agent can act against, such as a full disk of a primary that otherwise works.
  */
 function owedMs(
   gap: { readonly from: Moment; readonly to: Moment },

@@ -17,7 +17,7 @@ import {
 const HOUR_MS = 3_600_000
 const plan = (seed: string, lengthMs = HOUR_MS) => planFaults(new Rng(seed), lengthMs, FAULT_NAMES)
 
-test('the same seed makes the same plan, another one another', () => {
+test('the same seed makes the same plan, and another seed makes a different one', () => {
   assert.deepEqual(plan('17'), plan('17'))
   assert.notDeepEqual(plan('17'), plan('18'))
 })
@@ -27,7 +27,7 @@ test('a longer run begins as the shorter one did', () => {
   assert.deepEqual(plan('17').slice(0, short.length), short)
 })
 
-test('an hour has a fault a minute and more, of every kind, on the primary and on others', () => {
+test('an hour has more than one fault a minute, of every kind, on the primary and on replicas', () => {
   const faults = plan('1')
   assert.ok(faults.length > 60, `${faults.length} faults`)
   assert.deepEqual(new Set(faults.map(({ kind }) => kind)), new Set(FAULT_NAMES))
@@ -35,7 +35,7 @@ test('an hour has a fault a minute and more, of every kind, on the primary and o
   assert.ok(onPrimary > faults.length / 3 && onPrimary < faults.length)
 })
 
-test('every fault lasts as long as its kind may, the last one ends before the run, and never three go on at once', () => {
+test('every fault lasts as long as its kind allows and ends within the run, and at most two overlap', () => {
   for (let seed = 1; seed <= 50; seed += 1) {
     const faults = plan(String(seed))
     for (const { kind, atMs, forMs } of faults) {
@@ -63,7 +63,7 @@ test('only the kinds that were asked for are planned', () => {
   assert.deepEqual(planFaults(new Rng('1'), HOUR_MS, []), [])
 })
 
-test('what the machine does not permit is left out with the reason', () => {
+test('a fault that the machine does not permit is left out with the reason', () => {
   const machine: Machine = {
     namespaces: true,
     filter: true,
@@ -90,7 +90,7 @@ test('rounds have every fault of the quick start, second faults during and after
   assert.ok(rounds.every((round) => round.filter(({ kind }) => DESTROYING.has(kind)).length <= 1))
 })
 
-test('a rebuilt minority is one, and a power loss of many hosts reaches from two to all', () => {
+test('rebuild-minority hits only a minority, and power-loss-many hits from two hosts to all', () => {
   const range = (kind: FaultName, size: number) => [0, 0.999].map((strength) => hostsHit(kind, size, strength))
   assert.deepEqual(range('rebuild-minority', 3), [1, 1])
   assert.deepEqual(range('rebuild-minority', 5), [1, 2])

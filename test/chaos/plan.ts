@@ -8,9 +8,9 @@ interface FaultKind {
   readonly needs: Need
   /** `member`: the primary or a replica; `store`: one of the etcd servers; `stores`: two of them; `hosts`: several members. */
   readonly target: 'member' | 'store' | 'stores' | 'hosts'
-  /** Seconds that it lasts, from and to. */
+  /** The shortest and the longest duration, in seconds. */
   readonly lasts: readonly [number, number]
-  /** How often it is chosen, beside the others. */
+  /** The relative frequency with which it is chosen. */
   readonly weight: number
 }
 
@@ -51,7 +51,7 @@ const ETCD_FAULTS = {
   switchover: { needs: 'nothing', target: 'member', lasts: [3, 3], weight: 2 },
 } as const satisfies Readonly<Record<string, FaultKind>>
 
-/** Only for the quick start's cluster. `lasts` is the time until the first host boots. */
+/** These faults apply only to the quick start's cluster. `lasts` is the time until the first host boots. */
 const HOST_FAULTS = {
   'power-loss': { needs: 'disk', target: 'member', lasts: [1, 25], weight: 4 },
   'power-loss-many': { needs: 'disk', target: 'hosts', lasts: [1, 15], weight: 10 },
@@ -72,7 +72,7 @@ export type FaultName = keyof typeof FAULTS
 
 export const FAULT_NAMES = Object.keys(ETCD_FAULTS) as readonly FaultName[]
 
-/** It has no etcd, no logical WAL, and no login without a password. */
+/** The quick start's cluster has no etcd, no logical WAL, and no login without a password. */
 export const QUICK_START_FAULTS = (Object.keys(FAULTS) as readonly FaultName[]).filter(
   (kind) => !FAULTS[kind].target.startsWith('store') && kind !== 'stuck-consumer' && kind !== 'full-connections',
 )
@@ -92,27 +92,27 @@ export const FIXED_ROLE: Partial<Record<FaultName, PlannedFault['on']>> = {
   'failover-in-restartpoint': 'primary',
 }
 
-/** How many members of a cluster of `size` a fault befalls. */
+/** Returns how many members of a cluster of `size` a fault hits. */
 export function hostsHit(kind: FaultName, size: number, strength: number): number {
   const between = (least: number, most: number): number => least + Math.floor(strength * (most - least + 1))
   if (kind === 'power-loss-many') return between(2, size)
   if (kind === 'rebuild-minority') return between(1, Math.floor(size / 2))
   if (kind === 'failover-in-restartpoint') return size
-  // The others lose power.
+  // With `rebuild-majority` the members that are not rebuilt lose power.
   return kind === 'rebuild-majority' ? size : 1
 }
 
-/** A fault that is going to be. Who is primary then is not known yet. */
+/** A planned fault. It names a role, because the primary at that time is not known yet. */
 export interface PlannedFault {
   readonly number: number
   readonly kind: FaultName
-  /** From the beginning of the run. */
+  /** The time from the beginning of the run. */
   readonly atMs: number
   readonly forMs: number
   readonly on: 'primary' | 'replica'
-  /** Which of several replicas or store servers: 0, 1 or 2. */
+  /** Chooses among the replicas or DCS servers: 0, 1 or 2. */
   readonly index: number
-  /** How strong, from 0 to 1. */
+  /** The strength of the fault, from 0 to 1. */
   readonly strength: number
   /** `atMs` counts from the end of the fault before it. */
   readonly isAfterPrevious?: boolean
@@ -122,9 +122,9 @@ export interface PlannedFault {
 
 /** Mean time between the end of a fault and the beginning of the next one. */
 const MEAN_PAUSE_MS = 6000
-/** So often a fault begins while another one is going on. */
+/** The probability that a fault begins while another one is going on. */
 const OVERLAP = 0.25
-/** So often there is time for everything to get well again. */
+/** The probability of a pause that lets the cluster recover fully. */
 const REST = 0.1
 const REST_MS = 20_000
 
@@ -145,7 +145,7 @@ export function planFaults(rng: Rng, lengthMs: number, kinds: readonly FaultName
     if (atMs + forMs > lengthMs) break
     plan.push({ number: plan.length + 1, atMs, ...planned })
     clearMs = Math.max(clearMs, atMs + forMs)
-    // Two at once, but never three: nobody could say what a cluster owes then.
+    // At most two faults overlap. With three it would be unclear when the cluster has to take writes.
     isSecond = !isSecond && rng.chance(OVERLAP)
     if (isSecond) atMs = rng.between(atMs, atMs + forMs)
     else atMs = clearMs + 1000 + rng.exponential(MEAN_PAUSE_MS) + (rng.chance(REST) ? REST_MS : 0)
@@ -153,7 +153,7 @@ export function planFaults(rng: Rng, lengthMs: number, kinds: readonly FaultName
   return plan
 }
 
-/** So many rounds have a second fault. */
+/** The share of rounds that have a second fault. */
 const SECOND_FAULT = 0.7
 /** A cluster is still recovering this long after a fault has ended. */
 const RECOVERY_MS = 6000

@@ -14,7 +14,7 @@ import { command } from '../harness/shell.ts'
 import type { ServerAddress } from '../harness/sql.ts'
 
 export const PORTS = { postgres: 5432, rest: 8008, raft: 2380 } as const
-/** What `init` leaves the timing at. */
+/** The timers of a cluster that `init` makes. */
 export const DEFAULT_TIMING = { ttl: 30, loopWait: 10, retryTimeout: 10 } as const
 
 const DATA_DIR = '/var/lib/postgresql/chaos'
@@ -44,12 +44,12 @@ export async function runInit(hosts: ReadonlyMap<string, Host>): Promise<Readonl
   }
 }
 
-/** Where a host has what is `/var/lib/matriarch` on a real one. */
+/** Returns the directory that stands for `/var/lib/matriarch` on this host. */
 export function stateDirOf(dataDir: string): string {
   return join(dataDir, '..', 'state')
 }
 
-/** What these runs read or change of the file. */
+/** The parts of patroni.yml that these runs read or change. */
 interface MemberFile extends ConfigDocument {
   readonly restapi: { readonly authentication: { readonly username: string; readonly password: string } }
   readonly bootstrap: { readonly dcs: ConfigDocument }
@@ -77,7 +77,7 @@ export class QuickStartMember extends Member {
       // The disks are in memory.
       max_wal_size: '320MB',
     })
-    // libpq looks for a client certificate there, and fails where it may not look.
+    // libpq looks for a client certificate in HOME, and fails if it may not read that directory.
     const env = { ...place.env, HOME: place.folder }
     super({ ...place, env, pgPort: PORTS.postgres, apiPort: PORTS.rest }, file)
     this.#file = file

@@ -156,7 +156,7 @@ test('a read may vanish with all copies of its row', () => {
   assert.deepEqual(rules({ ...story, destructions: [destroyed('n1', 4), destroyed('n2', 4)] }), [])
 })
 
-test('only a lost Raft majority, or the loss of all copies of a commit, may need an operator', () => {
+test('only a lost Raft majority, or the loss of all copies of a commit, may need manual repair', () => {
   const three = { size: 3, primaries: ['n1'], standbys: 1 }
   assert.equal(needsOperator([], { ...three, standbys: 0 }), false)
   assert.equal(needsOperator(['n1'], three), false)

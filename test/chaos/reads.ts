@@ -7,7 +7,7 @@ import { type FaultRecord, isAcknowledged, type Moment, type Read, type Write } 
 
 /** How many of the newest rows a read asks for. */
 export const READ_ROWS = 8
-/** So long after a pause its guard may take to get a processor and stop PostgreSQL. */
+/** After a pause, the guard may need this long to get a processor and stop PostgreSQL. */
 const GUARD_MS = 1000
 /** A killed backend or a PANIC: with `restart_after_crash` the postmaster recovers without the agent. */
 const CRASHING = new Set(['crash-loop', 'full-disk'])
@@ -15,7 +15,7 @@ const CRASHING = new Set(['crash-loop', 'full-disk'])
 export interface ReadVerdict {
   readonly violations: readonly Violation[]
   readonly onPrimaries: number
-  /** Stale, from a paused host whose guard had not run yet. No software on that host can prevent these. */
+  /** Stale reads from a paused host whose guard had not run yet. No software on that host can prevent these. */
   readonly staleAfterPause: number
   /** Rows that were never acknowledged, and that PostgreSQL's own recovery from a backend crash made visible. */
   readonly vanishedAfterCrash: number
@@ -77,7 +77,7 @@ function staleReads(reads: readonly Read[], facts: ReadFacts): readonly { read: 
   })
 }
 
-/** @returns the first read of each such row, by its id */
+/** @returns for each row that vanished, by its id, the first read that showed it */
 function vanishedRows(reads: readonly Read[], facts: ReadFacts): ReadonlyMap<number, Read> {
   const first = new Map<number, Read>()
   for (const read of reads)

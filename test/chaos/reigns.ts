@@ -4,7 +4,7 @@ import type { Acknowledged, Moment } from './history.ts'
 export interface Reign {
   readonly node: string
   readonly timeline: number
-  /** In the order in which they were acknowledged; at least one. */
+  /** At least one write, in the order of acknowledgement. */
   readonly writes: readonly Acknowledged[]
   /** When the first write was sent and when the last one was acknowledged. */
   readonly from: Moment
@@ -37,8 +37,8 @@ export interface DualWrite {
 }
 
 /**
- * Counted from when the first write that the one accepted was *sent* until the last one that the other accepted was
- * *acknowledged*: rather too long than too short.
+ * Finds overlapping reigns. An overlap counts from when the later primary's first write was *sent* until the earlier
+ * primary's last write was *acknowledged*, so it errs on the long side.
  */
 export function dualWrites(reigns: readonly Reign[]): readonly DualWrite[] {
   return reigns.flatMap((a, i) =>

@@ -2,7 +2,7 @@ import type { FaultRecord } from './history.ts'
 import type { Outage } from './outages.ts'
 import type { RunResult } from './run.ts'
 
-/** What a run was and what came of it, for people. */
+/** Formats the result of a run for the user. */
 export function reportOf(result: RunResult): string {
   const { verdict, faults, healedMs, unexpectedEnds } = result
   const { violations, outages, dualWrites, reads } = verdict

@@ -24,7 +24,7 @@ export interface Rounds {
 }
 
 const HEAL_LIMIT_MS = 180_000
-/** How long the operator watches before he acts. */
+/** How long the simulated DBA watches before acting. */
 const PATIENCE_MS = 45_000
 const LOOK_EVERY_MS = 500
 
@@ -40,7 +40,7 @@ export async function runRounds(
     await nemesis.run(planRound(plan.rng, nemesis.records.length + 1, plan.kinds), signal)
     const failure = await nemesis.supervising(() => recover(rounds, from))
     if (failure !== null) return [{ rule: 'healing', text: `${failure} (round from ${(from / 1000).toFixed(1)} s)` }]
-    // Not only at the end: a later round may replace the damaged copy.
+    // The tables are compared after every round, because a later round may replace the damaged copy.
     const differences = signal.aborted ? [] : await compareTables(world.cluster, COLD_TABLES)
     if (differences.length > 0) return differences
     for (const member of world.cluster.members) await removeKeptData(member)
@@ -50,12 +50,12 @@ export async function runRounds(
   return []
 }
 
-/** As an operator would. The disks are in memory, and an hour's old data directories would fill them. */
+/** Removes old data directories, as a DBA would. The disks are in memory, and an hour's worth would fill them. */
 function removeKeptData({ dataDir }: Member): Promise<string> {
   return asServerUser('cd "$1"/.. && rm -rf ./*.kept-* ./*.replaced-*', [dataDir])
 }
 
-/** @returns what went wrong; `null`: the cluster is healthy */
+/** Returns what went wrong, or `null` if the cluster is healthy. */
 async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
   const { world, clients, nemesis, say } = rounds
   const destroyed = nemesis.destructions.filter(({ at }) => at > from).map(({ member }) => member)
@@ -81,7 +81,7 @@ async function recover(rounds: Rounds, from: Moment): Promise<string | null> {
   }
 }
 
-/** Every member runs, the primary takes writes, and so many standbys count for its commits. */
+/** Waits until every member runs, the primary takes writes, and this many standbys count for its commits. */
 export async function heals(
   { world, clients, signal }: Pick<Rounds, 'world' | 'clients' | 'signal'>,
   limitMs: number,
@@ -128,7 +128,7 @@ async function foundNewGroup(world: World, survivor: Member): Promise<void> {
   for (const member of members) if (member !== survivor) await member.start()
 }
 
-/** @returns the answer */
+/** @returns the answer to the failover request */
 async function failOverToBest(world: World): Promise<string> {
   const positionOf = async (member: Member): Promise<number> => {
     const report = (await member.rest('GET', '/patroni'))?.json as { xlog?: { replayed_location?: number } } | null

@@ -26,11 +26,11 @@ export interface RunOptions {
   readonly timing: Timing
   readonly kinds: readonly FaultName[]
   readonly machine: Machine
-  /** The quick start's cluster with so many members; `null`: three members and etcd. */
+  /** The number of members of the quick start's cluster, or `null` for three members and etcd. */
   readonly quickStart: number | null
-  /** Whether what the page says is compared with what the clients achieve. */
+  /** Whether the dashboard's verdicts are compared with what the clients achieve. */
   readonly verdict: boolean
-  /** So many faults, each on a healthy cluster, in place of a plan for `lengthMs`; 0: that plan. Needs `verdict`. */
+  /** Unless this is 0, so many single faults on a healthy cluster replace the plan for `lengthMs`. This needs `verdict`. */
   readonly singleFaults: number
   /** The logs stay also when nothing was wrong. */
   readonly keep: boolean
@@ -42,17 +42,17 @@ export interface RunResult {
   readonly verdict: Verdict
   readonly faults: readonly FaultRecord[]
   readonly lengthMs: number
-  /** From the end of the last fault until all members streamed; `null`: they did not within the limit. */
+  /** The time from the end of the last fault until all members streamed, or `null` if they did not within the limit. */
   readonly healedMs: number | null
   readonly unexpectedEnds: readonly string[]
-  /** What the pages said, and how soon they named the faults; `null`: they were not asked. */
+  /** What the dashboards said and how soon they named the faults, or `null` if they were not asked. */
   readonly pages: string | null
-  /** Where logs and journals are; `null`: nothing was wrong and they are gone. */
+  /** The folder with logs and journals, or `null` if nothing was wrong and it was removed. */
   readonly folder: string | null
 }
 
 const BOOTSTRAP_LIMIT_MS = 120_000
-/** For a primary, and for replicas that may have to be rewound or copied anew. */
+/** This allows for a new primary, and for replicas that have to be rewound or reinitialized. */
 const HEAL_LIMIT_MS = 120_000
 const CATCH_UP_LIMIT_MS = 30_000
 
@@ -100,7 +100,7 @@ async function attack(world: World, options: RunOptions): Promise<Omit<RunResult
       for (const fault of planSingleFaults(rng.fork('faults'), options.singleFaults, named)) {
         if (signal.aborted) break
         await world.cluster.healthy(HEAL_LIMIT_MS)
-        // Else what is left of the last fault would count as the name of this one.
+        // Otherwise a problem left over from the last fault would count as naming this one.
         await until('no page names the next fault', HEAL_LIMIT_MS, () =>
           page.latest.every(({ problems }) => !problems.some(({ text }) => CAUSES[fault.kind]?.test(text))),
         )
@@ -178,7 +178,7 @@ export function expectationOf(world: World, { mode, timing }: Pick<RunOptions, '
   }
 }
 
-/** @param verdict `null`: none was reached */
+/** @param verdict `null` if none was reached */
 function saveEvidence(world: World, history: History, faults: readonly FaultRecord[], verdict: Verdict | null): void {
   const folder = join(world.cluster.folder, 'evidence')
   const { rows, transfers, appends, totals, streams, reads } = history

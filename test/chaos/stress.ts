@@ -23,7 +23,7 @@ export interface StressOptions {
 }
 
 export interface StressResult {
-  /** Who took writes and from when on, in order: one entry when nothing failed over. */
+  /** The members that took writes, in order. There is one entry if nothing failed over. */
   readonly reigns: readonly { readonly node: string; readonly timeline: number; readonly from: Moment }[]
   readonly writes: number
   /** The longest time without an acknowledged write. */
@@ -32,19 +32,19 @@ export interface StressResult {
 
 const START_LIMIT_MS = 120_000
 const TELL_EVERY_MS = 60_000
-/** Every answer of a store server comes so much later. */
+/** Every answer of a DCS server is delayed by this much. */
 const STORE_DELAY_MS = 200
-/** One for each core and one more. */
+/** One busy process for each core, and one more. */
 const BURNERS = 3
-/** What the others on this machine are left. */
+/** The memory that is left for other processes of this machine. */
 const LEFT_MB = 3000
 
 /**
- * A busy machine instead of faults: both cores saturated, little memory free, a disk that is made to write all the time,
- * a store whose answers are late. Nothing in that is a reason to fail over.
+ * Runs the cluster on a busy machine instead of under faults: both cores are saturated, little memory is free, the disk
+ * writes all the time, and the DCS answers late. None of that is a reason to fail over.
  */
 export async function runStress(options: StressOptions): Promise<StressResult> {
-  // Data on the real disk: the one that is made slow.
+  // The data go on the real disk, because that is the one under load.
   const world = await World.create({ ...options, machine: { ...options.machine, disk: 'slow on purpose' } })
   const load: ChildProcess[] = []
   try {
@@ -82,7 +82,7 @@ function resultOf(clients: Clients): StressResult {
 }
 
 function startLoad(folder: string): readonly ChildProcess[] {
-  // In groups of their own, so that what they start ends with them.
+  // Each runs in its own process group, so that its children are killed with it.
   const run = (program: string, ...args: string[]): ChildProcess =>
     spawn(program, args, { stdio: 'ignore', detached: true })
   const file = join(folder, 'ballast')

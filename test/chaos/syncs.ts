@@ -10,12 +10,15 @@ export async function buildSyncLibrary(library: string, memberFolder: string): P
   await command(['cc', '-shared', '-fPIC', `-DFOLDER=${JSON.stringify(memberFolder)}`, '-o', library, source])
 }
 
-/** Every sync on the host takes so much longer. @returns what ends it */
+/** Delays every sync on the host. @returns a function that ends the fault */
 export function delaySyncs(member: Member, ms: number): () => void {
   return order(join(member.folder, 'sync-delay'), String(Math.round(ms)))
 }
 
-/** Each program stops itself with SIGSTOP before it syncs a file whose path contains `part`. @returns what ends it */
+/**
+ * Makes each program stop itself with SIGSTOP before it syncs a file whose path contains `part`.
+ * @returns a function that ends the fault
+ */
 export function stopBeforeSync(member: Member, programs: readonly string[], part: string): () => void {
   return order(join(member.folder, 'sync-stop'), `${programs.join(',')} ${part}`)
 }

@@ -28,7 +28,7 @@ const SCHEMA = `
   CREATE TABLE ballast (filler text NOT NULL) WITH (fillfactor = 25);
   INSERT INTO ballast SELECT '' FROM generate_series(1, 500)`
 
-/** An application's role: a primary that admits no clients yet still admits the superuser. */
+/** Clients use an ordinary role, because a primary that admits no clients yet still admits the superuser. */
 export const APPLICATION = { user: 'application', password: randomBytes(12).toString('hex') } as const
 
 const ROLE = [
@@ -40,7 +40,7 @@ const ROLE = [
 /** Writes about 150 kB of WAL in small records, and leaves the table at its size. */
 export const CHURN = 'UPDATE ballast SET filler = repeat(md5(filler), 7)'
 
-/** Where the write is in the WAL: position, and the name of its file, which begins with the timeline. */
+/** Selects the WAL position of a write, and the name of its segment, which begins with the timeline. */
 export const PLACE = 'pg_current_wal_insert_lsn()::text AS lsn, pg_walfile_name(pg_current_wal_insert_lsn()) AS file'
 export const STANDBYS = "current_setting('synchronous_standby_names') AS standbys"
 
@@ -56,7 +56,7 @@ export async function createTables(primary: Member, tablespace: string | null = 
   await read(primary, 'CHECKPOINT')
 }
 
-/** @param row of a statement that returned PLACE */
+/** @param row the result of a statement that returned `PLACE` */
 export function placeOf(row: Row | undefined): { readonly position: number; readonly timeline: number } {
   const [high = '0', low = '0'] = String(row?.['lsn']).split('/')
   return {

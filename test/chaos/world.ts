@@ -19,22 +19,22 @@ import type { Machine } from './machine.ts'
 import { DEFAULT_TIMING, QuickStartMember, runInit } from './quick-start.ts'
 import { buildSyncLibrary } from './syncs.ts'
 
-/** As the lab calls them. */
+/** The names that the harness gives to the etcd servers. */
 const STORES = ['etcd1', 'etcd2', 'etcd3'] as const
 /** What a failover may lose in asynchronous mode, bytes. */
 export const MAXIMUM_LAG = 1_048_576
 /**
- * Of the file system on which a member has its data: what PostgreSQL needs, and what an hour of WAL on dozens of
- * timelines may take that is kept for a member which is away.
+ * The size of a member's disk. It covers what PostgreSQL needs, and the WAL that is kept for an absent member during an
+ * hour with dozens of timelines.
  */
 const DISK_MB = 640
 const DISK_MB_A_MINUTE = 40
-/** With heavy WAL; every round ends with a healthy cluster, which keeps none for long. */
+/** This allows for heavy WAL. It need not grow with time, because every round ends with a healthy cluster that recycles WAL. */
 const QUICK_START_DISK_MB = 1800
 
 /** Without `noauto_da_alloc` ext4 flushes a file that replaces another, which hides a missing sync. `discard` frees memory. */
 const QUICK_START_MOUNT = ['noauto_da_alloc', 'discard']
-/** Below the cluster's folder: where each host sees its own disk. */
+/** The path below the cluster's folder at which each host sees its own disk. */
 const VOLUME = 'volume'
 
 const LOOK_EVERY_MS = 300
@@ -45,7 +45,7 @@ export interface WorldOptions {
   readonly machine: Machine
   /** Default: `plain`. */
   readonly layout?: Layout
-  /** How long it will be used, as far as that is known. */
+  /** The expected length of the run, which determines the size of the disks. */
   readonly lengthMs?: number
   /** The dynamic configuration, in place of the one for `mode`. */
   readonly dcs?: ConfigDocument
@@ -55,11 +55,11 @@ export interface WorldOptions {
   readonly quickStart?: number | null
   /** The hosts can have a tablespace, and each has its own boot ID. */
   readonly hasVolumes?: boolean
-  /** Of its network; see `Network.open`. */
+  /** The label of the network; see `Network.open`. */
   readonly label?: string
 }
 
-/** The members and the store servers, each on a host of its own, and what can be done to the hosts. */
+/** The members and the DCS servers, each on a host of its own, and what can be done to the hosts. */
 export class World {
   readonly cluster: Cluster
   readonly network: Network
@@ -112,7 +112,7 @@ export class World {
     return this.cluster.members.map(({ name }) => name)
   }
 
-  /** None with embedded Raft. */
+  /** The list is empty with embedded Raft. */
   get stores(): readonly Etcd[] {
     return this.cluster.store.kind === 'raft' ? [] : this.cluster.stores
   }
@@ -123,7 +123,7 @@ export class World {
     return first instanceof QuickStartMember && first.dynamicConfig['synchronous_mode_strict'] === true
   }
 
-  /** As `Cluster.healthy`, but it asks less often: the logins would take the processor from the cluster. */
+  /** Like `Cluster.healthy`, but polls less often, because the logins would take CPU time from the cluster. */
   healthy(limitMs: number): Promise<Member> {
     return until('the cluster is healthy', limitMs, async () => {
       try {
@@ -153,7 +153,7 @@ export class World {
     return disk
   }
 
-  /** By it an agent tells a reboot, which empties the page cache, from its own restart. */
+  /** An agent uses the boot ID to tell a reboot, which empties the page cache, from its own restart. */
   changeBootId({ folder }: Member): void {
     asUser(serverUser(), () => writeFileSync(volumeOf(folder).bootIdFile, `${randomUUID()}\n`))
   }
@@ -165,14 +165,14 @@ export class World {
     return join(this.cluster.folder, VOLUME, 'tablespace')
   }
 
-  /** Leaves not a single block free on a member's disk. @returns what frees them */
+  /** Leaves not a single block free on a member's disk. @returns a function that frees the space */
   async fillDisk(member: Member): Promise<() => Promise<void>> {
     const disk = mountPointOf(member.folder)
     const ballast = join(disk, 'ballast')
-    // Nearly all of it is only reserved, for speed; then what is left.
+    // For speed, fallocate reserves nearly all of the space, and only the rest is written.
     const { bavail, bsize } = await statfs(disk)
     const user = serverUser()
-    // In his folder root writes nothing: a link there would lead it elsewhere.
+    // Root must not write in a folder of the servers' user, where a symlink could lead it elsewhere.
     const as = user ? ['setpriv', `--reuid=${user.uid}`, `--regid=${user.gid}`, '--clear-groups'] : []
     await command([...as, 'fallocate', '-l', String(Math.max(1, bavail * bsize - 2 ** 20)), ballast])
     await command([...as, 'sh', '-c', `cat /dev/zero >> '${ballast}' 2>/dev/null || true`])
@@ -182,7 +182,7 @@ export class World {
   /** Ends everything; `keep` leaves the folder with logs and journals. */
   async close({ keep }: { readonly keep: boolean }): Promise<void> {
     for (const { name } of [...this.cluster.members, ...this.stores]) signalHost(this.namespaceOf(name), 'SIGKILL')
-    // First, because a process that waits for a frozen disk does not end.
+    // The disks are closed first, because a process that waits for a frozen disk does not end.
     for (const disk of this.#disks.values()) await disk.close()
     await this.cluster.kill()
     await this.network.close()
@@ -205,7 +205,7 @@ export class World {
     giveTo(user, disk, member.folder)
     setWallClock(member.folder, 0)
     this.changeBootId(member)
-    // What was done and why is wanted above all when the disk is full.
+    // The journal is on another disk, because it is needed most when the data disk is full.
     member.config['journal'] = { dir: join(member.folder, 'journal') }
   }
 }
@@ -249,11 +249,11 @@ function dynamicConfig(mode: Mode, timing: Timing): ConfigDocument {
         wal_log_hints: 'on',
         wal_level: 'logical',
         shared_buffers: '16MB',
-        // Commits that wait for a standby keep their connections, and clients come anew.
+        // Commits that wait for a standby keep their connections, while clients open new ones.
         max_connections: 500,
         min_wal_size: '80MB',
         max_wal_size: '160MB',
-        // With PostgreSQL's 60 s a standby that vanished without a word holds synchronous commits up for a minute.
+        // With PostgreSQL's default of 60 s, a standby that vanishes silently blocks synchronous commits for a minute.
         wal_sender_timeout: `${Math.ceil(timing.ttl / 2)}s`,
         wal_receiver_timeout: `${Math.ceil(timing.ttl / 2)}s`,
       },

@@ -49,7 +49,7 @@ export function setUpSite(primary: Member): Promise<void> {
   return administer(primary, [TRIGGERS, ...alter(APPLICATION.user, OVERRIDES), ...alter('ALL', FOR_ALL_ROLES)])
 }
 
-/** @returns what ends the open transaction */
+/** @returns a function that ends the open transaction */
 export async function prepareRound(members: readonly Member[], primary: Member, round: Round): Promise<End> {
   const name = round.serverDefault
   for (const member of members) {
@@ -64,7 +64,7 @@ export async function prepareRound(members: readonly Member[], primary: Member, 
   return () => session.destroy()
 }
 
-/** Through the file, because the server may be down or have no connection left. */
+/** Edits postgresql.auto.conf directly, because the server may be down or have no connection left. */
 export async function resetDefault(member: Member, name: ServerDefault): Promise<void> {
   const script = '[ ! -f "$1" ] || { sed -i "/^$2 /d" "$1" && sync "$1" "$(dirname "$1")"; }'
   await asServerUser(script, [join(member.dataDir, 'postgresql.auto.conf'), name])

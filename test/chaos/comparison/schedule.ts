@@ -37,7 +37,7 @@ export type ServerDefault = keyof typeof SERVER_DEFAULTS
 export interface Round {
   readonly number: number
   readonly faults: readonly PlannedFault[]
-  /** These two apply at the demanding site. */
+  /** This field and the next apply only at the demanding site. */
   readonly serverDefault: ServerDefault | null
   readonly hasSubtransactions: boolean
 }

@@ -32,7 +32,7 @@ test('only two primaries or more lost commits under Patroni excuse a slower roun
   assert.deepEqual(pairs.map(scoreOf), ['excused', 'excused', 'worse'])
 })
 
-test('a violation or the need for an operator fails a round, whatever Patroni does', () => {
+test('a violation or the need for manual repair fails a round, whatever Patroni does', () => {
   for (const bad of [{ neededOperator: true }, { violations: ['lost'] }])
     assert.deepEqual([hasFailed(pair(bad, bad)), hasFailed(pair({}, bad))], [true, false])
 })

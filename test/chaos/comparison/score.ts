@@ -6,15 +6,15 @@ import { median } from '../report.ts'
 /** What one cluster did in one round. */
 export interface Outcome {
   readonly unservedMs: number
-  /** It took writes at the end of the round. */
+  /** The cluster took writes at the end of the round. */
   readonly serves: boolean
-  /** It did not get all members streaming by itself. */
+  /** The cluster did not get all members streaming by itself. */
   readonly neededOperator: boolean
   readonly acknowledged: number
-  /** `null`: no primary was left to ask. */
+  /** This is `null` if no primary was left to ask. */
   readonly lost: number | null
   readonly twoPrimariesMs: number
-  /** Of the guarantees of its replication mode. */
+  /** The violated guarantees of the cluster's replication mode. */
   readonly violations: readonly string[]
 }
 
@@ -25,7 +25,7 @@ export interface Pair {
   readonly patroni: Outcome
 }
 
-/** For Matriarch. `excused`: Patroni was sooner, but lost more commits or had two primaries. */
+/** Matriarch's result. `excused` means that Patroni was sooner, but lost more commits or had two primaries. */
 export type Score = 'worse' | 'excused' | 'level' | 'better'
 
 const MARGIN_MS = 5000

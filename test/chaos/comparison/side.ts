@@ -91,7 +91,7 @@ export class Side {
   async play(round: Round): Promise<Outcome> {
     const { isDemanding, timing, say, signal } = this.#options
     const { members } = this.#world.cluster
-    // Every agent publishes its state once more.
+    // In this time every agent publishes its state once more.
     await sleep(timing.loopWait * 1000)
     const primary = await this.#world.healthy(HEAL_LIMIT_MS)
     const tell = (text: string): void => say(`  ${new Date().toISOString().slice(11, 21)} ${this.#kind}: ${text}`)
@@ -152,7 +152,7 @@ export class Side {
     from: Moment,
     nemesis: Nemesis,
   ): Promise<Omit<Outcome, 'unservedMs' | 'serves' | 'neededOperator'>> {
-    // Taken before the primary is read, because the clients go on.
+    // The rows are copied before the primary is read, because the clients keep writing.
     const rows = this.#clients.rows.filter(isAcknowledged).filter(({ at }) => at > from)
     const final = await this.#world.cluster
       .writable(10_000)
