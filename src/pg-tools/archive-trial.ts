@@ -1,8 +1,8 @@
 /**
- * Asks pgBackRest or WAL-G why its repository takes no WAL, where the output of `archive_command` cannot be read back.
+ * Finds out from pgBackRest or WAL-G why its repository takes no WAL, for servers where the output of `archive_command` cannot be read.
  *
- * It never pushes WAL: beside PostgreSQL's archiver, two processes would write one temporary file. It writes and deletes a file that no
- * tool takes for WAL. None of these commands takes a lock.
+ * The trial never pushes WAL, because it would write the same temporary file as PostgreSQL's archiver. It writes and deletes a file that no
+ * tool mistakes for WAL. None of its commands takes a lock.
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,12 +11,15 @@ import { ARCHIVE_GUARD } from './copy-mark.ts'
 import { runTool, type ToolOutcome } from './tool.ts'
 
 const STEP_MS = 60_000
-/** An empty file would fit on a full disk. */
+/** The file has content, because an empty one would fit on a full disk. */
 const CONTENT = 'x'.repeat(64 * 1024)
 const OPTIONS = ['--log-level-console=off', '--log-level-stderr=error', '--io-timeout=5']
 const PROGRAM = /^(?:\/[\w./+@-]*\/)?pgbackrest$/
 const OPTION = /^--(?:stanza=[\w.-]+|config(?:-path|-include-path)?=\/[\w./+@=-]+)$/
-/** As the manual and the image call it. Options and variables in the command may name another storage, so all of them are kept. */
+/**
+ * Matches the calls of WAL-G that the manual and the image use. The trial keeps all options and variables of the command, because they may
+ * name another storage.
+ */
 const WAL_G =
   /^((?:envdir (["']?)\/[\w./+@-]+\2 )?(?:\/[\w./+@-]*\/)?wal-g(?: --config[= ]\/[\w./+@-]+)?) wal-push (["']?)%p\3$/
 /** An invalid option or command is the trial's fault, and says nothing about the archive. */
@@ -30,7 +33,7 @@ interface Call {
   readonly stanza: string
 }
 
-/** @returns `null`: it is more than a plain call of pgBackRest, so a trial might reach another repository */
+/** @returns `null` if the command is more than a plain call of pgBackRest, because a trial might then reach another repository */
 export function pgBackRestCall(archiveCommand: string): Call | null {
   const [program = '', ...rest] = archiveCommand.trim().split(/\s+/)
   const options = rest.filter((word) => OPTION.test(word))
@@ -39,13 +42,13 @@ export function pgBackRestCall(archiveCommand: string): Call | null {
   return PROGRAM.test(program) && isPush && stanza ? { words: [program, ...options], stanza } : null
 }
 
-/** @returns the words before `wal-push`; `null`: it is more than a plain call of WAL-G */
+/** @returns the words before `wal-push`, or `null` if the command is more than a plain call of WAL-G */
 export function walGCall(archiveCommand: string): readonly string[] | null {
   const [, words] = WAL_G.exec(archiveCommand.trim().replace(/\s+/g, ' ')) ?? []
   return words?.replace(/["']/g, '').split(' ') ?? null
 }
 
-/** @returns the tool's error; `null`: the trial shows none */
+/** @returns the tool's error, or `null` if the trial shows none */
 export async function tryArchive(
   archiveCommand: string,
   { file, member }: { readonly file: string; readonly member: string },

@@ -2,7 +2,10 @@ import { readdir, readFile } from 'node:fs/promises'
 import { systemClock } from '../system/clock.ts'
 import { whileMeasuring } from './measuring.ts'
 
-/** The progress of a tool that prints none. @param run calls its argument with the process id of the tool */
+/**
+ * Measures the progress of a tool that prints none, by the bytes that it reads.
+ * @param run calls its argument with the process ID of the tool
+ */
 export function whileCountingReads<T>(
   onRead: (bytes: number) => void,
   run: (onStarted: (pid: number) => void) => Promise<T>,
@@ -19,7 +22,7 @@ export function whileCountingReads<T>(
   )
 }
 
-/** Bytes that a process and its descendants have read so far, by the kernel's count. `null`: it does not tell this user. */
+/** Returns the bytes that a process and its descendants have read so far, by the kernel's count, or `null` if this user cannot read that count. */
 async function bytesReadBy(pid: number): Promise<number | null> {
   const read = (path: string): Promise<string> => readFile(`/proc/${pid}/${path}`, 'utf8').catch(() => '')
   const own = /^rchar: (\d+)$/m.exec(await read('io'))?.[1]

@@ -5,21 +5,25 @@ import { join } from 'node:path'
 import { type CopyMark, parseTimelineHistory } from '../cluster/wal/timeline.ts'
 import { newestHistoryFile, walFolder } from './history-files.ts'
 
-/** In the data directory, so that replicas, rewinds and backups have it too. Its one line begins with the ID, for shell scripts. */
+/**
+ * This file is in the data directory, so that replicas, rewinds and backups have it too. Its one line begins with the ID, so that shell
+ * scripts can read it.
+ */
 export const COPY_MARK = 'matriarch.copy'
 const REFUSED = 'matriarch.copy.refused'
 
-/** The image puts it before `archive_command`, so that a copy archives nothing until its repository lists it. */
+/** The image puts this guard at the start of `archive_command`, so that a copy archives nothing until its repository lists it. */
 export const ARCHIVE_GUARD = /^sh (\/[\w./@+-]+\/archive-guard) && /
 
-/** For data on which no server has run yet. It replaces the mark of a source that is a copy itself. */
+/** Must be called before a server has run on the data. It replaces the mark of a source that is itself a copy. */
 export function markAsCopy(dataDir: string, forkedAbove: number): Promise<void> {
   return write(dataDir, { id: randomUUID(), forkedAbove })
 }
 
 /**
- * Marks the first data of a cluster that is no clone, where its `archive_command` has the guard. pgBackRest refuses the WAL of another
- * database by itself, and WAL-G does not. A standby cluster that archives always has no leader that could claim a repository.
+ * Marks the first data of a cluster that is not a clone, if its `archive_command` has the guard. After initdb, only WAL-G needs the mark,
+ * because pgBackRest refuses the WAL of another database by itself. A standby cluster with `archive_mode = always` gets no mark, because it
+ * has no primary that could claim a repository.
  */
 export async function markNewCluster(
   dataDir: string,
@@ -33,7 +37,10 @@ export async function markNewCluster(
     await write(dataDir, { id: randomUUID(), forkedAbove: 0, isStandby: true })
 }
 
-/** @returns `null`: the data are no copy @throws when the file cannot be read or understood */
+/**
+ * @returns `null` if the data is not a copy
+ * @throws when the file cannot be read or understood
+ */
 export async function readCopyMark(dataDir: string): Promise<CopyMark | null> {
   const path = join(dataDir, COPY_MARK)
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
@@ -52,20 +59,20 @@ export async function readCopyMark(dataDir: string): Promise<CopyMark | null> {
   }
 }
 
-/** Tells an upgrade, which does not ask the repository. */
+/** Records the refusal in a file for a later upgrade, which does not query the repository. */
 export function noteRefusal(dataDir: string, isRefused: boolean): Promise<void> {
   const path = join(dataDir, REFUSED)
   return isRefused ? writeFile(path, '', { mode: 0o600 }) : rm(path, { force: true })
 }
 
-/** pg_upgrade takes no unknown file along, and begins again at timeline 1. */
+/** Writes the mark into the new data directory, because pg_upgrade copies no unknown file. The new data begins again at timeline 1. */
 export async function markUpgraded(oldDataDir: string, newDataDir: string): Promise<void> {
   const mark = await readCopyMark(oldDataDir)
   const refused = existsSync(join(oldDataDir, REFUSED)) ? { upgradedRefusedMs: Date.now() } : {}
   if (mark) await write(newDataDir, { id: mark.id, forkedAbove: 0, ...refused })
 }
 
-/** The timelines that these data have been on, and when the last one began; `null` for timeline 1. */
+/** Returns the timelines that this data has been on, and the time at which the last one began, which is `null` for timeline 1. */
 export async function readLineage(
   dataDir: string,
 ): Promise<{ readonly timelines: readonly number[]; readonly promotedMs: number | null }> {

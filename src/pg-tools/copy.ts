@@ -10,26 +10,26 @@ import { printSettings } from './recovery-settings.ts'
 import { sessionEnvironmentOf } from './session-environment.ts'
 import { runTool } from './tool.ts'
 
-/** A restored data directory and the server that is started on it. It archives nothing, and follows nobody. */
+/** A restored data directory and the server that is started on it. The server neither archives nor replicates. */
 export interface CopyPlace {
   readonly dataDir: string
   /** Where the programs of PostgreSQL are. */
   readonly binDir: string
   readonly port: string
   readonly socketDir: string
-  /** Empty: by the socket only. */
+  /** If it is empty, the server listens only on its socket. */
   readonly listen: string
-  /** `null`: that of the copied cluster. */
+  /** If it is `null`, the pg_hba.conf of the copied cluster is used. */
   readonly accessFile: string | null
   readonly logFile: string
 }
 
 const POLL_MS = 100
 const TOOL_LIMIT_MS = 60_000
-/** Recovery writes WAL, and recycles it. */
+/** A copy needs this much extra space, because recovery writes and recycles WAL. */
 const ROOM_FOR_WAL = 256 * 1024 * 1024
 
-/** @returns why there is no room for the backup at that place; `null`: there is */
+/** @returns the reason why the backup does not fit at that place, or `null` if it fits */
 export async function roomObstacle({ bytes }: { readonly bytes: number }, dataDir: string): Promise<string | null> {
   let folder = dirname(dataDir)
   for (;;) {
@@ -46,7 +46,7 @@ export async function roomObstacle({ bytes }: { readonly bytes: number }, dataDi
 
 /**
  * Starts the server and waits until recovery has ended.
- * @returns why it did not come up; `null`: it takes connections
+ * @returns the reason why the server did not start, or `null` once it accepts connections
  */
 export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir, binDir, logFile } = place
@@ -57,7 +57,7 @@ export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSig
     signal,
     env: { LC_ALL: 'C' },
   })
-  // With hot_standby off it tells of its beginning only; afterwards the file says how far the server is.
+  // With hot_standby off, pg_ctl returns as soon as recovery begins. From then on, postmaster.pid shows the state of the server.
   for (;;) {
     const status = (await readFile(join(dataDir, 'postmaster.pid'), 'utf8').catch(() => '')).split('\n')[7]?.trim()
     if (status === 'ready') return null
@@ -72,7 +72,10 @@ export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSig
   }
 }
 
-/** A server that was killed leaves its file behind. @returns whether there is such a process */
+/**
+ * Signals the postmaster. postmaster.pid alone does not prove that it runs, because a killed server leaves the file behind.
+ * @returns whether the process exists
+ */
 export function signalCopy(dataDir: string, signal: 'SIGQUIT' | 0): boolean {
   try {
     const pid = Number.parseInt(readFileSync(join(dataDir, 'postmaster.pid'), 'utf8'), 10)
@@ -91,7 +94,7 @@ export async function stopCopy(
   return (await runTool([join(binDir, 'pg_ctl'), ...words], { limitMs: 3_700_000, signal })).kind === 'done'
 }
 
-/** Its old settings name the address, the files and the memory of another server. */
+/** These settings override those of the backup, which name the address, the files and the memory of another server. */
 export function copySettings({
   dataDir,
   port,
@@ -116,7 +119,7 @@ export function copySettings({
   }
 }
 
-/** The last line of a name counts. */
+/** Appends the settings, because the last line for a parameter wins. */
 async function writeSettings(place: CopyPlace): Promise<void> {
   const { dataDir, accessFile } = place
   await appendFile(
@@ -131,14 +134,14 @@ async function lastWords(logFile: string): Promise<string | null> {
   const lines = (await readFile(logFile, 'utf8').catch(() => '')).split('\n')
   const at = lines.findLastIndex((line) => /FATAL|PANIC/.test(line))
   if (at < 0) return null
-  // PostgreSQL knows only the exit status of restore_command; the tool has said why just before.
+  // PostgreSQL knows only the exit status of restore_command. The tool has logged the cause just before.
   const cause = lines[at]?.includes('from archive')
     ? lines.slice(0, at).findLast((line) => line.includes('ERROR'))
     : null
   return inOneLine(`${lines[at]?.replace(/^.*?(FATAL|PANIC):\s*/, '')}${cause ? `: ${cause}` : ''}`, 900)
 }
 
-/** @returns rows of one column, or why there are none */
+/** @returns the rows of a query with one column, or the reason why it failed */
 export async function askCopy(
   { binDir, dataDir, socketDir, port }: CopyPlace,
   user: string,
@@ -156,7 +159,7 @@ export async function askCopy(
   return { rows: outcome.output.split('\n').filter((line) => line !== '') }
 }
 
-/** A socket has to have a short path, and nobody else may reach it. */
+/** Provides a private temporary folder, because a socket needs a short path and other users must not reach it. */
 export async function withSocketFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(tmpdir(), 'matriarch-copy-'))
   try {
@@ -166,7 +169,7 @@ export async function withSocketFolder<T>(work: (folder: string) => Promise<T>):
   }
 }
 
-/** WAL-G fetches WAL ahead, by processes that go on writing for a moment after the server has ended. */
+/** Retries, because WAL-G's prefetch processes go on writing for a moment after the server has ended. */
 export function removeTree(path: string): Promise<void> {
   return rm(path, { recursive: true, force: true, maxRetries: 10 })
 }

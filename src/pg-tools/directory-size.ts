@@ -2,8 +2,8 @@ import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /**
- * Bytes in the files below these directories. Links are not followed, and what vanishes meanwhile counts as empty.
- * One file at a time, so that a slow disk occupies only one thread of the pool.
+ * Sums the sizes of the files below these directories. Links are not followed, and a file that vanishes in the meantime counts as empty. It
+ * reads one file at a time, so that a slow disk occupies only one thread of the pool.
  * @throws when the signal aborts
  */
 export async function directorySize(paths: readonly string[], signal: AbortSignal): Promise<number> {

@@ -12,17 +12,17 @@ const IDLE = {
   max_logical_replication_workers: '0',
   'cron.launch_active_jobs': 'off',
 }
-/** The reason for a failure is read from the log. */
+/** The log must be readable, because the reason for a failure is taken from it. */
 const READABLE = { log_destination: 'stderr', lc_messages: 'C' }
-/** Recovery and pg_upgrade depend on these: limits, the content of the WAL, and libraries with their own settings. */
+/** Matches the settings that recovery and pg_upgrade depend on: limits, the content of the WAL, and libraries with their own settings. */
 const NEEDED =
   /^\s*(max_(connections|prepared_transactions|locks_per_transaction|worker_processes|wal_senders|replication_slots|active_replication_origins)|wal_level|wal_log_hints|track_commit_timestamp|shared_preload_libraries|dynamic_library_path|\w+\.[\w.]+)[\s=]/i
 const QUESTION_MS = 60_000
 
 /**
- * PostgreSQL replays CREATE TABLESPACE with the original folder: a copy would write into the files of the member on this host.
- * @param liveDir the data directory of that member; `null`: this host has none
- * @returns why the restored data must not be recovered here; `null`: they may
+ * PostgreSQL replays CREATE TABLESPACE with the original folder, so a copy could write into the files of the member on this host.
+ * @param liveDir the data directory of that member, or `null` if this host has none
+ * @returns the reason why the restored data must not be recovered here, or `null` if it may
  */
 export async function tablespaceObstacle(restoredDir: string, liveDir: string | null): Promise<string | null> {
   if (liveDir === null) return null
@@ -36,16 +36,18 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
 }
 
 /**
- * Starts restored data as `startCopy` does, whatever settings came with the backup. A recovery that is under way ends with this program.
- * @returns why the server did not come up; `null`: it takes connections
+ * Starts restored data as `startCopy` does, whatever settings came with the backup. If this program exits during the recovery, the server is
+ * stopped too.
+ * @returns the reason why the server did not start, or `null` once it accepts connections
  */
 export async function startIsolated(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir } = place
   await addOutsideSettings(dataDir)
-  // The file can name the data directory of the cluster. PostgreSQL reads this setting from the main file only.
+  // The restored file may name the data directory of the cluster. It is overridden here, because PostgreSQL reads this setting only from the
+  // main file.
   await appendFile(join(dataDir, 'postgresql.conf'), `\n${printSettings({ data_directory: dataDir })}`)
   const settings = { ...copySettings(place), ...IDLE, ...READABLE, ...(await installedLibraries(place, signal)) }
-  // What ALTER SYSTEM has set counts more than the main file.
+  // The other settings go into postgresql.auto.conf, because what ALTER SYSTEM has set there overrides the main file.
   await appendFile(join(dataDir, 'postgresql.auto.conf'), `\n${printSettings(settings)}`)
   const endToo = (): boolean => signalCopy(dataDir, 'SIGQUIT')
   process.prependOnceListener('exit', endToo)
@@ -62,20 +64,20 @@ export async function startIsolated(place: CopyPlace, clock: Clock, signal: Abor
  */
 async function addOutsideSettings(dataDir: string): Promise<void> {
   const read = (name: string): Promise<string> => readFile(join(dataDir, name), 'latin1').catch(() => '')
-  // The agent's file has such a line, and one that initdb left behind has none.
+  // The agent's file has an include line, so the settings are already there. A file that initdb left behind has none.
   if (/^include '/m.test(await read('postgresql.conf'))) return
   const texts = await Promise.all(['postgresql.base.conf.backup', 'postgresql.conf.backup'].map(read))
   const lines = texts.flatMap((text) => text.split('\n')).filter((line) => NEEDED.test(line))
   await appendFile(join(dataDir, 'postgresql.conf'), `\n${lines.join('\n')}\n`, 'latin1')
 }
 
-/** The server does not start without a library that the cluster has loaded, such as one for monitoring that this host lacks. */
+/** Leaves out preloaded libraries that this host lacks, such as one for monitoring, because the server would not start otherwise. */
 async function installedLibraries(
   { binDir, dataDir }: CopyPlace,
   signal: AbortSignal,
 ): Promise<Readonly<Record<string, string>>> {
   const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))
-  // Every installation has this one: the libraries are elsewhere.
+  // Every installation has plpgsql. If it is not in this folder, the libraries are elsewhere.
   if (!isInstalled('plpgsql')) return {}
   const argv = [join(binDir, 'postgres'), '-D', dataDir, '-C', 'shared_preload_libraries']
   const told = await runTool(argv, { limitMs: QUESTION_MS, signal })

@@ -6,7 +6,7 @@ interface Collected {
 /** A line that does not end is handed over in pieces of this many characters. */
 const LINE_MAX = 64 * 1024
 
-/** Lines are handed over as they come; nothing is collected. */
+/** Hands each line over as it comes, and collects nothing. */
 export function followLines(stream: NodeJS.ReadableStream | null, take: (line: string) => boolean): Collected {
   if (!stream) return { text: () => '', done: Promise.resolve() }
   let rest = ''
@@ -29,7 +29,7 @@ export function followLines(stream: NodeJS.ReadableStream | null, take: (line: s
   return { text: () => '', done: closed(stream).then(atEnd) }
 }
 
-/** An output that breaks is an output that has ended: the exit code tells the story. */
+/** A stream error counts as the end of the output, because the exit code reports any failure. */
 function closed(stream: NodeJS.ReadableStream): Promise<void> {
   return new Promise((resolve) => {
     stream.on('close', resolve)

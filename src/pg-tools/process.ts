@@ -3,12 +3,12 @@ import { childEnvironment } from '../cluster/connections/child-environment.ts'
 import type { Clock } from '../ports/clock.ts'
 import { collect, followLines } from './process-output.ts'
 
-/** From SIGTERM to SIGKILL (spec postgres.md 1.13). pgBackRest ends the backup in the server meanwhile. */
+/** The time from SIGTERM to SIGKILL (spec postgres.md 1.13). pgBackRest uses it to end the backup in the server. */
 const TERMINATION_GRACE_MS = 10_000
-/** A daemon that the command leaves behind may hold its output open for ever; what came until then is the output. */
+/** A daemon that the command leaves behind may hold the output open for ever, so reading stops this long after the exit. */
 const OUTPUT_GRACE_MS = 500
 
-/** How a child process ended. `code` is `null` where it could not be started, was killed or cancelled. */
+/** How a child process ended. `code` is `null` if the process could not be started, was killed or was cancelled. */
 export interface RunResult {
   readonly code: number | null
   readonly stdout: string
@@ -18,20 +18,20 @@ export interface RunResult {
 }
 
 export interface RunOptions {
-  /** Added to the cleaned environment of the agent (no PATRONI_*, no secrets). */
+  /** These variables are added to the agent's environment, from which PATRONI_* and secrets have been removed. */
   readonly env?: Readonly<Record<string, string>> | undefined
   readonly stdin?: string | undefined
-  /** Passed through to the agent's own output instead of being collected: long-running tools. */
+  /** The output goes to the agent's own output and is not collected. This is meant for long-running tools. */
   readonly inheritOutput?: boolean
-  /** Given each line of its standard output, which is then not collected. */
+  /** Receives each line of the standard output, which is then not collected. */
   readonly onOutputLine?: (line: string) => void
-  /** Given each line of its standard error; what it does not take (`false`) is passed through. */
+  /** Receives each line of the standard error. A line for which it returns `false` is passed through. */
   readonly onErrorLine?: (line: string) => boolean
-  /** SIGTERM at abort, SIGKILL to all that it started after 10 s. */
+  /** An abort sends SIGTERM. After 10 s, the process and all that it has started get SIGKILL. */
   readonly signal: AbortSignal
 }
 
-/** How a caller reaches a process and what it started. */
+/** How a caller signals a process and its descendants. */
 export interface Started {
   terminate(): void
   kill(): void
@@ -46,7 +46,7 @@ export interface Supervision {
    * sent. Otherwise it lasts until the child itself has exited, even one that hangs on a disk.
    */
   readonly ownGroup: boolean
-  /** Called once, before the pid can belong to another process. */
+  /** Is called once, before the pid can be reused by another process. */
   readonly started: (pid: number) => Started
 }
 
@@ -67,7 +67,7 @@ export async function runProcess(argv: readonly string[], options: RunOptions, b
   const stderr = onErrorLine
     ? followLines(child.stderr, onErrorLine)
     : collect(child.stderr, 'last', by.keepBytes.stderr)
-  child.stdin?.on('error', () => {}) // It ended without reading all of it: its exit code says why.
+  child.stdin?.on('error', () => {}) // A write error means that the process ended without reading all input. Its exit code says why.
   child.stdin?.end(options.stdin)
 
   const end = await ending(child, started, signal, by)
@@ -89,7 +89,7 @@ function notStarted(reason: string): RunResult {
   return { code: null, stdout: '', stderr: reason, failure: 'not-started' }
 }
 
-/** @returns the reason, where there is no process */
+/** @returns the process, or the reason why it could not be started */
 function start([program, ...args]: readonly string[], options: RunOptions, detached: boolean): ChildProcess | string {
   if (!program) return 'the command is empty'
   const output = options.inheritOutput ? 'inherit' : 'pipe'
@@ -100,7 +100,7 @@ function start([program, ...args]: readonly string[], options: RunOptions, detac
       stdio: [options.stdin === undefined ? 'ignore' : 'pipe', output, options.onErrorLine ? 'pipe' : output],
     })
   } catch (error) {
-    // Arguments that no process can be given, such as text with a zero byte.
+    // spawn throws for arguments that no process can be given, such as text with a zero byte.
     return (error as Error).message
   }
 }

@@ -5,9 +5,9 @@ import { runTool, type ToolOutcome } from './tool.ts'
 const LIMIT_MS = 60_000
 
 /**
- * Fetches a text file as PostgreSQL would. The output is empty if the archive has none.
+ * Fetches a text file from the archive as PostgreSQL would. The output is empty if the archive lacks the file.
  * @param restore see `strictRestoreCommand`
- * @param dataDir for a tool that reads its archive only beside a data directory
+ * @param dataDir is needed by a tool that reads its archive only from within a data directory
  */
 export function readArchived(
   restore: string,

@@ -4,13 +4,13 @@ import { printTimestamp, utcTimestamp } from '../cluster/text/timestamp.ts'
 /** The exit status for a file that the archive does not have. */
 const NO_SUCH_WAL: Readonly<Record<BackupToolName, number>> = { pgbackrest: 1, 'wal-g': 74 }
 
-/** As `recovery_target_time` takes it. */
+/** Prints a time in the form that `recovery_target_time` takes. */
 export function recoveryTime(atMs: number): string {
   const seconds = printTimestamp(utcTimestamp(Math.floor(atMs)), ' ').slice(0, 19)
   return `${seconds}.${String(Math.floor(atMs) % 1000).padStart(3, '0')}+00`
 }
 
-/** A value as it stands between quotes in a configuration file of PostgreSQL. */
+/** Escapes a value for use between quotes in a configuration file of PostgreSQL. */
 export function escapeSetting(value: string): string {
   return value.replace(/['\\]/g, '$&$&')
 }
@@ -23,10 +23,11 @@ export function printSettings(settings: Readonly<Record<string, string>>): strin
 }
 
 /**
- * A `restore_command` that stops recovery when the repository fails. PostgreSQL takes every exit status up to 125 for the end of the
- * archive: it would open a copy that lacks the rest of the WAL.
+ * Builds a `restore_command` that stops recovery when the repository fails. PostgreSQL treats every exit status up to 125 as the end of the
+ * archive, and would then open a copy that lacks the rest of the WAL.
  * @param command the words that start the tool
- * @param stopBefore a segment that ends the recovery, on any timeline. PostgreSQL reads ahead, and would fail at a damaged one even with an earlier target
+ * @param stopBefore a segment that ends the recovery, on any timeline. PostgreSQL reads ahead, and would fail at a damaged segment even with
+ * an earlier target
  */
 export function strictRestoreCommand(
   tool: BackupToolName,

@@ -22,7 +22,7 @@ test('a backup tool sees no password of the agent', async () => {
   }
 })
 
-test('a refused login of pgBackRest is told, not that it finds no primary', async () => {
+test('a refused login of pgBackRest is reported in place of its message that it finds no primary', async () => {
   const reason = 'connection to server on socket "/run/.s.PGSQL.5432" failed: FATAL: Peer authentication failed'
   const SAID = `WARN: unable to check pg1: [DbConnectError] unable to connect to 'port=5432': ${reason}
 ERROR: [056]: unable to find primary cluster - cannot proceed`
@@ -62,7 +62,7 @@ test('a tool ends with the program that has started it', async (t) => {
   await state('ended')
 })
 
-test('a tool is told not to translate, and keeps its locale', async () => {
+test('a tool is asked not to translate its messages, and keeps its locale', async () => {
   const options = { limitMs: 60_000, signal: new AbortController().signal, env: { LANG: 'de_DE.UTF-8' } }
   const outcome = await runTool(['sh', '-c', 'echo "$LANGUAGE $LANG"'], options)
   assert.deepEqual(outcome, { kind: 'done', output: 'C de_DE.UTF-8\n' })

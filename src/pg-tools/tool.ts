@@ -7,23 +7,23 @@ import { runProcess, type Started } from './process.ts'
 
 export type ToolOutcome =
   | { readonly kind: 'done'; readonly output: string }
-  /** `reason`: what the tool said, or why it could not. */
+  /** `reason` is the tool's error message, or says why the tool did not run or end. */
   | { readonly kind: 'failed'; readonly reason: string }
 
 export interface ToolOptions {
-  /** For the whole run. A repository that hangs must not hold up whoever asks it. */
+  /** The time limit for the whole run, so that a repository that hangs does not block the caller. */
   readonly limitMs: number
   readonly signal: AbortSignal
   readonly env?: Readonly<Record<string, string>>
-  /** For its standard input. */
+  /** The text for the tool's standard input. */
   readonly input?: string
-  /** Behind everything else that wants the processor. */
+  /** The tool runs with a lower CPU priority. */
   readonly inBackground?: boolean
-  /** The line with which the reason of a failure begins, where that is not the first ERROR or FATAL. */
+  /** Matches the line with which the reason for a failure begins. The default is the first ERROR or FATAL. */
   readonly reasonAt?: RegExp
-  /** Given each line of its standard output. A line that it takes (`true`) is no part of the outcome. */
+  /** Receives each line of the standard output. A line for which it returns `true` is left out of the outcome. */
   readonly onOutputLine?: (line: string) => boolean
-  /** The same for its standard error. */
+  /** Works like `onOutputLine`, for the standard error. */
   readonly onErrorLine?: (line: string) => boolean
   readonly onStarted?: (pid: number) => void
 }
@@ -31,7 +31,10 @@ export interface ToolOptions {
 const KEEP_BYTES = { stdout: 32 * 1024 * 1024, stderr: 64 * 1024 }
 const REASON_MAX = 240
 
-/** Runs a backup tool with all that it starts in a process group of its own. Never rejects, and does not wait for a process that cannot be killed. */
+/**
+ * Runs a backup tool in a separate process group, which includes all that the tool starts. It never rejects, and does not wait for a process
+ * that cannot be killed.
+ */
 export async function runTool(argv: readonly string[], options: ToolOptions): Promise<ToolOutcome> {
   const { limitMs, env, input } = options
   const limit = systemClock.deadline(later(systemClock.now(), limitMs), options.signal)
@@ -43,7 +46,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
     if (options.inBackground) trySetPriority(pid)
     return { terminate, kill: () => signalGroup(pid, 'SIGKILL') }
   }
-  // Ctrl-C ends matriarchctl at once: what it began must not fill the disk for hours.
+  // Ctrl-C ends matriarchctl at once. The tool must end too, or it could go on filling the disk for hours.
   process.prependOnceListener('exit', terminate)
   const untaken = { stdout: '', stderr: '' }
   const onOutputLine = (line: string): void => {
@@ -76,7 +79,7 @@ function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
   try {
     if (pid !== undefined) process.kill(-pid, signal)
   } catch {
-    // It has ended by itself.
+    // The process group has already ended.
   }
 }
 
@@ -84,11 +87,11 @@ function trySetPriority(pid: number): void {
   try {
     setPriority(pid, 10)
   } catch {
-    // It has ended already, or this user may not.
+    // The process has already ended, or this user may not change its priority.
   }
 }
 
-/** The line that says it: `ERROR: [056]: unable to find primary cluster`, or the last one. */
+/** Extracts the error, such as `ERROR: [056]: unable to find primary cluster`. Without one, it takes the last line. */
 function reasonIn(text: string, otherwise: string, begin = /\b(?:ERROR|FATAL)\b/): string {
   // When pgBackRest cannot log in, its error is "unable to find primary cluster". A warning before it has the reason.
   const login = /unable to check pg-?\d+: .*?(connection to server .*)/.exec(text)?.[1]

@@ -1,4 +1,4 @@
-/** The output of pg_waldump, in the C locale and with `TZ=UTC`. Versions differ in wording and in the padding of positions. */
+/** Parses the output of pg_waldump, in the C locale and with `TZ=UTC`. Versions differ in wording and in the padding of LSNs. */
 import { type Lsn, lsn, parseLsn } from '../cluster/wal/lsn.ts'
 
 const PAGE_HEADER_BYTES = 24
@@ -30,7 +30,7 @@ export function isSegmentSwitch({ resourceManager, description }: WalRecord): bo
   return resourceManager === 'XLOG' && /^switch$/i.test(description)
 }
 
-/** The time of a commit or rollback; `null`: the record is neither. */
+/** Returns the time of a commit or rollback, or `null` if the record is neither. */
 export function transactionEndMs({ description }: WalRecord): number | null {
   const found = TRANSACTION_END.exec(description)
   return (found && Date.parse(`${found[1]}T${found[2]}Z`)) || null
@@ -42,8 +42,8 @@ export interface WalSizes {
 }
 
 /**
- * Where a record ends, as PostgreSQL reports positions: after the page headers within it, and aligned.
- * A segment switch takes up the rest of its segment.
+ * Returns the LSN at which a record ends, as PostgreSQL reports it. That includes the page headers within the record and the alignment. A
+ * segment switch takes up the rest of its segment.
  */
 export function recordEnd(record: WalRecord, { pageBytes, segmentBytes }: WalSizes): Lsn {
   let at: number = record.lsn
@@ -58,8 +58,8 @@ export function recordEnd(record: WalRecord, { pageBytes, segmentBytes }: WalSiz
 }
 
 /**
- * Reads pg_waldump's error at an invalid record. Its words are the same for damage and for the end of the WAL.
- * @returns the last valid record, if there was one; `null`: the error has another cause
+ * Parses pg_waldump's error at an invalid record. The message is the same for damage and for the end of the WAL.
+ * @returns the last valid record, if there was one, or `null` if the error has another cause
  */
 export function parseEndOfWal(error: string): { readonly lastValid: Lsn | null } | null {
   if (error.includes('could not find a valid record after')) return { lastValid: null }
