@@ -5,20 +5,20 @@ import { Rng } from '../simulation/engine/random.ts'
 import { attackHost, type Neighbourhood } from './neighbour.ts'
 import { attackNetwork, type Targets } from './stranger.ts'
 
-/** What one attacker is told, by its standard input: nothing of it may appear in the list of processes. */
+/** The orders of one attacker. They are passed on standard input, so that no secret appears in the process list. */
 export type Order =
   | { readonly part: 'host'; readonly seed: string; readonly where: Neighbourhood }
   | { readonly part: 'network'; readonly seed: string; readonly where: Targets }
 
 export interface Attacker {
-  /** Ends it; it takes back what it has planted. @throws when it had ended before: nothing was attacked then */
+  /** Ends the attacker, which removes what it has planted. @throws if it ended early, because the attack was then incomplete */
   stop(): Promise<void>
 }
 
 /**
  * Starts this program once more as an attacker, at the lowest priority: a real one would not use the processors of the
  * host, or not more than its share.
- * @param uid the unprivileged user that it runs as; `null`: we are one
+ * @param uid the unprivileged user that it runs as, or `null` if this process is unprivileged
  */
 export function startAttacker(
   program: { readonly node: string; readonly file: string },
@@ -50,7 +50,7 @@ export function startAttacker(
   }
 }
 
-/** What the started program does: attacks until SIGTERM; prints each breach once. */
+/** The main function of an attacker process. It attacks until SIGTERM, and prints each breach once. */
 export async function beAttacker(): Promise<void> {
   const stop = new AbortController()
   process.once('SIGTERM', () => stop.abort())

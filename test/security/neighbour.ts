@@ -22,11 +22,11 @@ import type { Rng } from '../simulation/engine/random.ts'
 /** What a user of the same host can find out about a cluster from `ps` and from folders that are open to all. */
 export interface Neighbourhood {
   readonly dataDirs: readonly string[]
-  /** Paths in folders where everybody may make files, at which an agent may look for something of its own. */
+  /** Paths in world-writable folders at which an agent may look for a file of its own. */
   readonly places: readonly string[]
   /** Where to look for secrets, besides the list of processes. */
   readonly lookInto: readonly string[]
-  /** What must not be found. They come by a pipe: this process shows them nowhere itself. */
+  /** The secrets that must not be found. They arrive through a pipe, so this process does not expose them itself. */
   readonly secrets: readonly string[]
 }
 
@@ -79,7 +79,7 @@ function orderFor(dataDir: string, rng: Rng): Buffer {
   return Buffer.from(order)
 }
 
-/** Changes what is there, whoever made it. */
+/** Changes the file at this path, regardless of its owner. */
 function spoil(path: string, rng: Rng): void {
   const way = rng.int(0, 3)
   if (way === 0) truncateSync(path, rng.int(0, 56))
@@ -146,6 +146,6 @@ function attempt(act: () => void): void {
   try {
     act()
   } catch {
-    // Refused, or something else is in the way: the next try is another one.
+    // The attempt was refused, or something was in the way. The attacker simply tries the next thing.
   }
 }

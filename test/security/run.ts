@@ -16,7 +16,7 @@ import { Watch } from './watch.ts'
 
 export interface SiegeOptions {
   readonly checkout: string
-  /** This very program: the attackers are started from it. */
+  /** The path of this program, which also runs the attackers. */
   readonly program: string
   readonly seed: string
   readonly lengthMs: number
@@ -26,10 +26,10 @@ export interface SiegeOptions {
 
 const TIMING = { ttl: 20, loopWait: 5, retryTimeout: 5 }
 const START_LIMIT_MS = 90_000
-/** An operator works on the cluster meanwhile: what is planted counts when something starts anew. */
+/** A simulated DBA restarts things at this interval, because a planted file matters when something starts. */
 const OPERATOR_EVERY_MS = 12_000
 
-/** Two members, clients that write, an operator, a hostile neighbour and a hostile stranger. */
+/** Runs two members with writing clients and a DBA, against a hostile local user and a hostile network client. */
 export async function runSiege(options: SiegeOptions): Promise<Observations> {
   const { say, signal, seed, lengthMs } = options
   const cluster = await Cluster.create({
@@ -55,7 +55,7 @@ export async function runSiege(options: SiegeOptions): Promise<Observations> {
     const attack = (order: Order, uid: number | null): void => {
       attackers.push(startAttacker(program, uid, order, tell))
     }
-    // Before the first start: who makes a file first decides what is in it.
+    // The attack begins before the first start, because the process that creates a file first controls its content.
     attack({ part: 'host', seed: `${seed}/host`, where: { ...where, secrets } }, strangerUid())
     await cluster.bootstrap(START_LIMIT_MS)
     const leader = await cluster.healthy(START_LIMIT_MS)
@@ -94,7 +94,7 @@ export async function runSiege(options: SiegeOptions): Promise<Observations> {
   }
 }
 
-/** Configures the members as many people have them: a password for the REST servers, `pgpass` where everybody may write. */
+/** Configures the members as many users do, with a password for the REST API and `pgpass` in a world-writable folder. */
 function expose(
   cluster: Cluster,
   password: string,
@@ -103,7 +103,6 @@ function expose(
   mkdirSync(open)
   chmodSync(open, 0o1777)
   const secrets = [password]
-  // The lab's own passwords are in its programs, for all to read.
   const accounts = ['superuser', 'replication', 'rewind'].map(
     (role) => [role, randomBytes(12).toString('hex')] as const,
   )
@@ -112,7 +111,7 @@ function expose(
     const { postgresql, restapi } = member.config as { postgresql: PostgresqlSection; restapi: Record<string, unknown> }
     restapi['authentication'] = { username: 'admin', password }
     postgresql.pgpass = join(open, `pgpass-${member.name}`)
-    // By the socket only the servers' own user gets in: the folder is open to all.
+    // The socket must ask for a password, because its folder is open to all users.
     postgresql.pg_hba = postgresql.pg_hba.map((line) =>
       line.startsWith('local') ? 'local all all scram-sha-256' : line,
     )
@@ -164,7 +163,7 @@ async function operate({ cluster, watch, leader, password, say }: Work, turn: nu
   await cluster.healthy(START_LIMIT_MS)
 }
 
-/** Root becomes `nobody`; everybody else is no stranger to his own files and attacks by the network alone. */
+/** Root attacks as the user `nobody`. Any other user owns the cluster's files, and so can attack only over the network. */
 function strangerUid(): number | null {
   return process.getuid?.() === 0 ? Number(execFileSync('id', ['-u', 'nobody'], { encoding: 'utf8' })) : null
 }

@@ -13,7 +13,7 @@ interface Attack {
   readonly run: (port: number, rng: Rng, signal: AbortSignal, tell: (breach: string) => void) => Promise<void>
 }
 
-/** Not that of the balancers: a server may tell clients apart by their addresses. */
+/** This differs from the balancers' address, because a server may tell clients apart by their addresses. */
 const OWN_ADDRESS = '127.0.0.66'
 
 const READS = ['/', '/patroni', '/cluster', '/history', '/config', '/metrics', '/openapi.yaml', '/journal', '/liveness']
@@ -92,7 +92,7 @@ const FALSE_PROOFS = [
   'Authorization: Bearer null\r\n',
 ]
 
-/** How long one attack lasts at most, in milliseconds: each gets its turn. */
+/** The longest duration of one attack, so that each gets its turn. */
 const TURN_MS = 4000
 
 /** Attacks the REST servers in turn, some ways at once, until `signal` aborts. */
@@ -153,7 +153,7 @@ function converse(port: number, text: string): Promise<string> {
 
 function open(port: number, text: string): Socket {
   const socket = connect({ host: '127.0.0.1', port, localAddress: OWN_ADDRESS })
-  // Refused or dropped: that is what should happen.
+  // A refused or dropped connection is the expected outcome.
   socket.on('error', () => socket.destroy())
   socket.on('connect', () => socket.write(text, 'latin1'))
   return socket

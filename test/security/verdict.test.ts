@@ -13,7 +13,7 @@ const HELD: Observations = {
   breaches: [],
 }
 
-test('a cluster that held gives no complaint', () => {
+test('a cluster that withstood the attack gives no complaint', () => {
   assert.deepEqual(judge(HELD), [])
 })
 

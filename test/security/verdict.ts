@@ -1,14 +1,14 @@
 /** What was seen of a cluster while it was attacked. */
 export interface Observations {
-  /** Which members took writes, one after the other; a cluster without a failover has one. */
+  /** The members that took writes, in order. Without a failover there is one. */
   readonly primaries: readonly string[]
   /** The cluster's timeline before and after. */
   readonly timelines: readonly [number, number]
   readonly acknowledged: number
   readonly lost: number
-  /** The longest time without a write, in milliseconds, restarts that the operator asked for included. */
+  /** The longest time without a write, including the restarts that the DBA asked for. */
   readonly longestGapMs: number
-  /** How much longer than at a bare server each health check took, in milliseconds; `null`: no answer. */
+  /** How much longer each health check took than at a bare server, or `null` if it got no answer. */
   readonly healthChecksMs: readonly (number | null)[]
   /** The most memory that one agent had, in megabytes. */
   readonly agentMb: number
@@ -18,12 +18,12 @@ export interface Observations {
 
 /** An attacked agent may take this much memory, in megabytes. */
 const AGENT_LIMIT_MB = 250
-/** Within this time a balancer has its answer, in milliseconds ... */
+/** A balancer must get its answer within this time. */
 const HEALTH_LIMIT_MS = 100
-/** ... but for this share of the checks: attackers, servers and checks share the processors of one machine. */
+/** This share of the checks may be late, because attackers, servers and checks share the processors of one machine. */
 const LATE_SHARE = 0.01
 
-/** @returns what the attackers achieved, a sentence each; empty: the cluster held */
+/** Returns a sentence for each thing that the attackers achieved. The list is empty if the cluster held. */
 export function judge(seen: Observations, { untimed = false }: { readonly untimed?: boolean } = {}): readonly string[] {
   const [before, after] = seen.timelines
   const late = seen.healthChecksMs.filter((ms) => ms === null || ms > HEALTH_LIMIT_MS).length

@@ -10,13 +10,13 @@ const BALANCER = '127.0.0.7'
 const CHECK_LIMIT_MS = 3000
 const CHECK_EVERY_MS = 100
 
-/** A server of a process of its own that does nothing else: what it takes longer than usual, the machine takes. */
+/** A bare server in a process of its own. Its response time measures the delay that the machine itself causes. */
 const YARDSTICK = `const server = require('node:http').createServer((_, answer) => answer.end('ok'))
 server.listen(0, '127.0.0.1', () => console.log(server.address().port))`
 
-/** What balancers and the operator see of a cluster, for as long as it is attacked. */
+/** What balancers and the DBA see of a cluster while it is attacked. */
 export class Watch {
-  /** Each less the time that a bare server needed at the same moment. */
+  /** The duration of each check, minus the time that the bare server needed at the same moment. */
   readonly healthChecksMs: (number | null)[] = []
   agentMb = 0
   readonly #excused = new Set<Member>()
@@ -39,7 +39,7 @@ export class Watch {
       if (agentPid !== null && !this.#excused.has(member)) {
         this.agentMb = Math.max(this.agentMb, resourceUse(agentPid).pssKb / 1024)
         const [took, usual] = await Promise.all([checkHealth(member.apiPort), checkHealth(yardstickPort)])
-        // The operator may have begun to restart the agent meanwhile.
+        // The DBA may have begun to restart the agent meanwhile.
         if (took !== null) this.healthChecksMs.push(Math.max(took - (usual ?? 0), 0))
         else if (!this.#excused.has(member)) this.healthChecksMs.push(null)
       }
@@ -47,7 +47,7 @@ export class Watch {
     }
   }
 
-  /** Does something during which this member owes no answer. */
+  /** Runs `act`, during which this member need not answer. */
   async excuse(member: Member, act: () => Promise<void>): Promise<void> {
     this.#excused.add(member)
     await act()
@@ -61,7 +61,7 @@ export class Watch {
   }
 }
 
-/** One health check by a new connection. @returns how long the answer took; `null`: there was none */
+/** Makes one health check on a new connection. Returns how long the answer took, or `null` if there was none. */
 function checkHealth(port: number): Promise<number | null> {
   const startedAt = performance.now()
   return new Promise((resolve) => {
