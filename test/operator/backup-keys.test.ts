@@ -1,4 +1,4 @@
-// S3 with a private CA and a key that is wrong at first, and clones to a restore point and an LSN.
+// Tests S3 with a private CA and a key that is wrong at first, and clones to a restore point and to an LSN.
 import assert from 'node:assert/strict'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { createBucket, S3_KEYS, startObjectStorage } from '../harness/operator/object-storage.ts'
@@ -48,7 +48,7 @@ behaviour('a corrected Secret ends the 403 and brings a backup, in the same cont
 })
 
 behaviour(
-  'clones to a restore point, to an LSN and of the server have their rows, and take their own backups',
+  'clones of a restore point, an LSN and the running server have the right rows, and take their own backups',
   async () => {
     const leader = await shop.settled()
     await shop.ask(leader, "CREATE TABLE notes AS SELECT 'a'::text AS word")

@@ -1,4 +1,4 @@
-// spec.backup with pgBackRest, and SeaweedFS in place of S3.
+// Tests spec.backup with pgBackRest, and SeaweedFS in place of S3.
 import assert from 'node:assert/strict'
 import { companionsBin } from '../../scripts/provision/companions.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -88,14 +88,14 @@ behaviour('a running cluster gets an encrypted backup, and its manifest and even
   await becomes('the event', () => events('BackupCompleted'), /backup \d+-\d+F was completed/)
   const info = await storedObject(place.lab, 'backups/default/shop/pgbackrest/backup/shop/backup.info')
   assert.match(info ?? '', /^Salted__/, "OpenSSL's mark of an encrypted file")
-  // Not all pods: that of the storage has its keys as values.
+  // The pod of the object storage is left out, because its spec has the keys as plain values.
   const objects = [await run('get pg,sts,events -o=yaml'), await run('get pods -l=cluster-name=shop -o=yaml')]
   assert.doesNotMatch(objects.join(), new RegExp(`${CIPHER}|${KEYS.secret}`))
 })
 
 behaviour('another schedule replaces no pod', async () => {
   const before = await uids(shop)
-  // The default loop_wait, with which the manual states how soon broken archiving shows.
+  // The manual's claim about how soon broken archiving shows assumes this default loop_wait.
   await shop.change({ backup: { schedule: 'sunday 03:00' }, patroni: { loop_wait: 10 } })
   const leader = await shop.settled()
   const configuration = () => place.lab.container(leader).run(['matriarchctl', 'show-config'], 60_000)

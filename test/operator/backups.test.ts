@@ -7,7 +7,7 @@ const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
 const { additionalVolumes } = WITH_BACKUPS
 const uids = async (cluster: string): Promise<string[]> =>
   (await run(`kubectl get pods -l cluster-name=${cluster} -o jsonpath='{.items[*].metadata.uid}'`)).split(' ')
-/** Between the notes `c` and `d`. */
+/** A time between the notes `c` and `d`. */
 let timestamp: string | null = null
 
 async function note(cluster: string, word: string): Promise<void> {

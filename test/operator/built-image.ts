@@ -1,4 +1,4 @@
-// The Containerfile, built by Debian's buildah. It runs no container: pods get the image's file system from the stand-in kubelet.
+// Builds the Containerfile with Debian's buildah. No container engine runs it: the stand-in kubelet gives pods its file system.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,7 +23,7 @@ export const ARGUMENTS = {
   REVISION: 'abc',
 }
 
-/** With a store in the cache: a later build repeats only the steps whose input has changed. @returns what it prints */
+/** Runs buildah with its store in the cache, so that a later build repeats only the changed steps. @returns its output */
 export async function buildah(...args: readonly string[]): Promise<string> {
   const root = buildahRoot()
   const store = cached('buildah-store', (making, final) => {
@@ -46,7 +46,7 @@ export async function buildah(...args: readonly string[]): Promise<string> {
   return stdout.trim()
 }
 
-/** In place of debian:bookworm-slim, from the mirror of this machine. */
+/** Builds a stand-in for debian:bookworm-slim from the package mirror of this machine. */
 async function ensureBase(folder: string): Promise<void> {
   if ((await buildah('images', '--format={{.Name}}')).split('\n').includes(BASE)) return
   const archive = join(folder, 'base.tar')
@@ -58,7 +58,7 @@ async function ensureBase(folder: string): Promise<void> {
   await buildah('commit', '--rm', container, BASE)
 }
 
-/** What the Containerfile copies, but for the package. @returns the directory */
+/** Collects the files that the Containerfile copies, except for the package. @returns the directory */
 export function buildContext(folder: string, checkout = '.'): string {
   for (const part of ['packaging/image', 'extension', 'dist/image'])
     cpSync(join(checkout, part), join(folder, part), { recursive: true })
@@ -79,7 +79,7 @@ export interface BuiltImage {
   readonly close: () => Promise<unknown>
 }
 
-/** Builds the image of a built checkout into buildah's store. @param folder an empty one */
+/** Builds the image of a built checkout into buildah's store. @param folder an empty folder */
 export async function buildTagged(folder: string, tag: string, checkout = '.'): Promise<void> {
   await ensureBase(folder)
   const context = buildContext(join(folder, 'context'), checkout)
@@ -91,7 +91,7 @@ export async function buildTagged(folder: string, tag: string, checkout = '.'): 
   await buildah('rmi', '--prune')
 }
 
-/** @param folder an empty one */
+/** @param folder an empty folder */
 export async function buildImage(folder: string): Promise<BuiltImage> {
   await buildTagged(folder, IMAGE)
   const { OCIv1 } = JSON.parse(await buildah('inspect', '--type=image', IMAGE)) as { OCIv1: { config: Configuration } }

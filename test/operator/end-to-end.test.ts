@@ -1,4 +1,4 @@
-// scripts/end-to-end under the stand-in kubelet, which enforces no memory limit and has no node to restart.
+// Runs scripts/end-to-end under the stand-in kubelet, which enforces no memory limit and has no node to restart.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ interface Outcome {
   readonly output: string
 }
 
-/** The variable KUBECONFIG always names the lab, and must not be used. */
+/** The variable KUBECONFIG always names the lab here, to prove that the script does not use it. */
 async function endToEnd(...args: readonly string[]): Promise<Outcome> {
   const PATH = `${dirname(kubernetesProgram('kubectl') ?? '')}:${process.env['PATH']}`
   const env = { PATH, HOME: place.lab.folder, KUBECONFIG: await place.lab.api.kubeconfig() }
@@ -52,7 +52,7 @@ async function killContainersOn(node: string): Promise<void> {
   for (const pod of pods.split(' ')) place.lab.nodes.pod(pod)?.container()?.signal('SIGKILL')
 }
 
-behaviour('without a kubeconfig, the CRDs or a new namespace it changes nothing', async () => {
+behaviour('without a kubeconfig, the CRDs or a new namespace, the script changes nothing', async () => {
   const isRefused = async (outcome: Promise<Outcome>, reason: RegExp): Promise<void> => {
     const { status, output } = await outcome
     assert.match(output, reason)

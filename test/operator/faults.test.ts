@@ -47,7 +47,7 @@ function reasonMatches(cluster: ManagedCluster, wanted: RegExp): Promise<unknown
   return eventually(`the reason is ${wanted}`, async () => wanted.test((await cluster.read()).status?.reason ?? ''))
 }
 
-/** Each has clusters of its own. */
+/** Declares a test that has clusters of its own. */
 function scenario(title: string, work: () => Promise<void>): void {
   test(title, { skip, timeout: 3 * SETTLE_MS }, async () => {
     try {

@@ -1,4 +1,4 @@
-// Operator, members and pooler, all from the file system that buildah makes of the Containerfile.
+// Operator, members and pooler all run from the file system that buildah makes of the Containerfile.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -53,7 +53,7 @@ behaviour(
 behaviour('a build for arm64 copies the package for arm64', async () => {
   const context = buildContext(join(folder, 'arm64'))
   for (const kind of ['amd64', 'arm64']) writeFileSync(join(context, `dist/packages/matriarch_1.2.3_${kind}.deb`), kind)
-  // This machine may not be able to run its programs.
+  // The RUN steps are removed, because this machine may not be able to run arm64 programs.
   const copying = readFileSync('packaging/image/Containerfile', 'utf8').replace(/^RUN .*$/gm, '')
   writeFileSync(join(context, 'Containerfile'), copying)
   await buildah(

@@ -19,7 +19,7 @@ let skip: string | false =
 export let place: OperatorLab
 
 interface Options {
-  /** Default: `examples/operator` with the image of this checkout. */
+  /** Starts the lab. The default installs `examples/operator` with the image of this checkout. */
   readonly start?: () => Promise<OperatorLab>
   readonly hasScheduler?: boolean
   /** Why the tests of this file cannot run. */
@@ -57,7 +57,7 @@ async function explained(error: unknown): Promise<never> {
   throw new Error(`${String(error)}\n${objects}\n${place.lab.logTails(25)}`, { cause: error })
 }
 
-/** @param line arguments of kubectl, without blanks in them */
+/** @param line the arguments of kubectl, separated by spaces */
 export function run(line: string): Promise<string> {
   return kubectl(place.lab.api, line.split(' '))
 }
@@ -120,10 +120,10 @@ export async function replaced(cluster: ManagedCluster, old: readonly string[]):
   return cluster.settled()
 }
 
-/** Of a cluster with two members. */
+/** Returns the other member of a cluster with two members. */
 export const otherThan = (member: string): string => member.replace(/\d$/, (last) => (last === '0' ? '1' : '0'))
 
-/** The names of their pods. */
+/** Returns the names of the pooler pods. */
 export const poolers = (): Promise<string> => field('pods -l=connection-pooler', '.items[*].metadata.name')
 
 /** Waits for the end of a change of `router-password`. */

@@ -1,4 +1,4 @@
-// What a platform team sets and uses: the chart, pull secrets, labels, metrics, psql and the support bundle.
+// Tests what a platform team sets and uses: the chart, pull secrets, labels, metrics, psql and the support bundle.
 import assert from 'node:assert/strict'
 import { sleep, until } from '../harness/wait.ts'
 import { applyCluster, inPod, major, run, running, statusSays, story, useKubernetes } from './site.ts'
@@ -16,7 +16,7 @@ const SPEC = {
   env: [{ name: 'INNOCENT', value: 'LEAK-variable' }],
   envFrom: [{ secretRef: { name: 'keys' } }],
   podAnnotations: { note: 'LEAK-annotation' },
-  // It prints every secret that it has.
+  // This sidecar prints every secret that it has.
   sidecars: [
     {
       name: 'talker',
@@ -75,7 +75,7 @@ story(
   },
 )
 
-story('one operator reports the cluster in its metrics, the other that it waits', async () => {
+story('one operator reports the cluster in its metrics, and the other reports that it is not the leader', async () => {
   const addresses = (await each('pods -n postgres-operator', '.status.podIP')).split(';').filter(Boolean)
   const scrape = (address: string): Promise<string> =>
     fetch(`http://${address}:8080/metrics`).then((answer) => answer.text())

@@ -23,7 +23,7 @@ const SYSTEM_PASSWORDS = "SELECT rolpassword FROM pg_authid WHERE rolname IN ('p
 let shop: ManagedCluster
 let directory: string
 
-/** A line of the shell in a pod, with rclone set up for the bucket. @returns `null`: it has failed */
+/** Runs a shell line in a pod, with rclone set up for the bucket. Returns `null` on failure. */
 function shell(pod: string, line: string): Promise<string | null> {
   const variables = [
     'RCLONE_CONFIG=/dev/null',

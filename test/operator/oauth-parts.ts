@@ -13,7 +13,7 @@ import { Authority } from '../support/certificates.ts'
 
 const PSQL = 'usr/lib/postgresql/18/bin/psql'
 
-/** psql with its device flow, and the server's headers; fetched on first use. */
+/** Provides psql with its device flow, and the server's headers. They are fetched on first use. */
 function oauthTools(): string {
   return cached('oauth-18', (making, final) => {
     const release = debian('sid')
@@ -34,14 +34,14 @@ export function compileValidator(library: string): void {
 
 export interface IdentityProvider {
   readonly issuer: string
-  /** Those that clients have asked for. */
+  /** The scopes that clients have asked for. */
   readonly scopes: ReadonlySet<string | null>
   /** psql logs in with a token that it gets from this provider. @returns `system_user` */
   readonly logIn: (host: string, user: string, token: string) => Promise<string>
   readonly close: () => void
 }
 
-/** On loopback. It approves each device at once, and issues the client's ID as the token. */
+/** Starts a provider on loopback. It approves each device at once, and issues the client's ID as the token. */
 export async function startIdentityProvider(): Promise<IdentityProvider> {
   const psql = join(oauthTools(), PSQL)
   const authority = new Authority()

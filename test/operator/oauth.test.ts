@@ -74,7 +74,7 @@ behaviour('a team member logs in to the primary and a replica with their own tok
   assert.deepEqual([...provider.scopes], ['openid postgres'])
 })
 
-behaviour('the same holds after a switchover', async () => {
+behaviour('team members still log in only with their own tokens after a switchover', async () => {
   const leader = await shop.settled()
   await place.lab.container(leader).run(['matriarchctl', 'switchover', '--force'], SETTLE_MS)
   await onlyOwnTokensLogIn(otherThan(leader))

@@ -1,4 +1,4 @@
-// A restore drill and a clone that is refreshed, in another namespace than production and with its bucket.
+// Tests a restore drill and a clone that is refreshed. Both use production's bucket from another namespace.
 import assert from 'node:assert/strict'
 import { companionsBin } from '../../scripts/provision/companions.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -30,7 +30,7 @@ const s3 = {
   accessKeyId: { name: 'keys', key: 'AWS_ACCESS_KEY_ID' },
   secretAccessKey: { name: 'keys', key: 'AWS_SECRET_ACCESS_KEY' },
 }
-/** No backup comes due meanwhile, and an idle server archives nothing: each change of the repository would be another cluster's. */
+/** No backup comes due during the test, and an idle server archives nothing, so any change of the repository is another cluster's. */
 const PRODUCTION = { s3, path: 'prod/$(SCOPE)', schedule: 'every 9999 weeks', keepFull: 1 }
 const NOTES = "SELECT string_agg(word, ' ' ORDER BY word) FROM notes"
 const COMPLAINT = '.status.conditions[?(@.type=="LastBackupSucceeded")].message'
@@ -79,9 +79,9 @@ async function archive(pod: string, word: string): Promise<void> {
   )
 }
 
-/** @returns its pod, when that takes writes */
+/** Creates a clone and waits until it takes writes. @returns its pod */
 async function clone(name: string, backup: object, more: object = {}, timeout = '20s'): Promise<string> {
-  // A takeover waits for a minute more than this timeout.
+  // A takeover waits for this archive_timeout plus one minute.
   const postgresql = { version: place.major, parameters: { shared_buffers: '16MB', archive_timeout: timeout } }
   await create(name, { postgresql, backup, clone: { cluster: 'orders', timestamp, ...more } }, { namespace: 'drill' })
   await shows(`pg/${name} -n drill`, conditionOf('Writable'), 'True')
@@ -113,7 +113,7 @@ behaviour("a drill with production's manifest runs, says why it archives nothing
   assert.equal(await production(), untouched)
 })
 
-behaviour('a takeOver from before the last write of production gives it nothing', async () => {
+behaviour("a takeOver time before production's last write does not let the drill archive", async () => {
   await takeOver('orders', LONG_AGO)
   await shows('pg/orders -n drill', COMPLAINT, /it has written at .*, after the time in spec.backup.takeOver/)
   await isRefused('drill/orders-0')
@@ -143,22 +143,25 @@ behaviour('a clone with a path of its own takes a backup, without a warning', as
   await remove('copy')
 })
 
-behaviour('refreshed into a new path, it takes a backup there', async () => {
+behaviour('a clone that is refreshed into a new path takes a backup there', async () => {
   labels.push(await hasOwnBackup(await refresh({ path: 'second' })))
   await remove('copy')
 })
 
-behaviour('refreshed into the first path, it is refused until it takes that over on a free timeline', async () => {
-  const pod = await refresh()
-  await isRefused(pod)
-  await shows('pg/copy -n drill', COMPLAINT, /is a copy.*spec.backup.path/)
-  await takeOver('copy', new Date().toISOString())
-  labels.push(await hasOwnBackup(pod))
-  assert.equal(await ask(pod, 'SELECT timeline_id FROM pg_control_checkpoint()'), '3')
-  await remove('copy')
-})
+behaviour(
+  'a clone that is refreshed into the first path is refused until it takes that over on a free timeline',
+  async () => {
+    const pod = await refresh()
+    await isRefused(pod)
+    await shows('pg/copy -n drill', COMPLAINT, /is a copy.*spec.backup.path/)
+    await takeOver('copy', new Date().toISOString())
+    labels.push(await hasOwnBackup(pod))
+    assert.equal(await ask(pod, 'SELECT timeline_id FROM pg_control_checkpoint()'), '3')
+    await remove('copy')
+  },
+)
 
-behaviour('refreshed with takeOver, it keeps the right to archive in a new pod', async () => {
+behaviour('a clone that is refreshed with takeOver keeps the right to archive in a new pod', async () => {
   const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() })
   labels.push(await hasOwnBackup(pod))
   assert.equal(new Set(labels).size, 4, labels.join())
@@ -168,7 +171,7 @@ behaviour('refreshed with takeOver, it keeps the right to archive in a new pod',
   await remove('copy')
 })
 
-behaviour('refreshed into the path of a predecessor that was seen to end, it does not wait 31 minutes', async () => {
+behaviour('a clone does not wait 31 minutes for the path of a predecessor that was seen to end', async () => {
   const pod = await refresh({ path: 'second', takeOver: new Date().toISOString() }, '1800s')
   assert.ok(!labels.includes(await hasOwnBackup(pod)))
   await remove('copy')

@@ -1,4 +1,4 @@
-// Edited Secrets of a cluster with pooler and exporter. takeover.test.ts has those of superuser, replication and REST API.
+// Tests edits to the Secrets of a cluster with pooler and exporter. takeover.test.ts covers superuser, replication and REST API.
 import assert from 'node:assert/strict'
 import { get } from 'node:https'
 import { Client } from 'pg'
@@ -52,7 +52,7 @@ const members = async (): Promise<readonly string[]> =>
 const unnoticed = (work: () => Promise<unknown>): Promise<void> => writers.unnoticed(work, { withLogins: true })
 const poolerAddress = async (): Promise<string> => (await shop.addresses('shop-pooler'))[0] ?? assert.fail('no pooler')
 
-/** The pod of a pooler stays for as long as this client does. */
+/** An old pooler pod stays for as long as this client is connected. */
 async function connect(host: string, database: string): Promise<Client> {
   const login = { user: 'app', password: await shop.credential('app', 'password') }
   const client = new Client({ host, database, ...login, ssl: { rejectUnauthorized: false } }).on('error', () => {})

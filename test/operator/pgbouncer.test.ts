@@ -17,7 +17,7 @@ pool_mode = transaction
 useOperator({
   start: () => {
     const link = `\nln -s ${companionsBin('sid')}/pgbouncer /usr/local/sbin/\n`
-    // So that only the container itself can end in time.
+    // With this grace period no SIGKILL comes, so the container must end by itself.
     return startOperatorLab({ pod_terminate_grace_period: '1h' }, (image) => ({ ...image, setUp: image.setUp + link }))
   },
 })

@@ -1,4 +1,4 @@
-// EKS Pod Identity, with a sidecar in place of its agent and SeaweedFS in place of S3.
+// Tests EKS Pod Identity, with a sidecar in place of its agent and SeaweedFS in place of S3.
 import { companionsBin } from '../../scripts/provision/companions.ts'
 import { createBucket, S3_ENDPOINT, S3_KEYS, startObjectStorage } from '../harness/operator/object-storage.ts'
 import { startOperatorLab } from '../harness/operator/operator-lab.ts'

@@ -18,7 +18,7 @@ export const NEW_IMAGE = 'registry.example/matriarch:latest'
 const apply = (objects: string): Promise<string> =>
   kubectl(place.lab.api, ['apply', '--validate=false', '-f', '-'], objects)
 
-/** Installs the operator of this commit for the tests of a file. @param prepare runs when it is there */
+/** Installs the operator of this commit for the tests of a file. @param prepare runs after the installation */
 export function useReleasedOperator(commit: string, prepare: () => Promise<void>): void {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-released-'))
   const release = join(folder, 'release')
@@ -47,7 +47,7 @@ export function useReleasedOperator(commit: string, prepare: () => Promise<void>
   after(() => removeTree(folder))
 }
 
-/** The CRDs, the RBAC and the operator of this checkout. Clusters keep the released image. */
+/** Installs the CRDs, the RBAC and the operator of this checkout. Clusters keep the released image. */
 export async function upgradeOperator(): Promise<void> {
   await defineKinds(place.lab.api)
   const objects = readFileSync('examples/operator/operator.yaml', 'utf8')

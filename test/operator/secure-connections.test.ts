@@ -29,7 +29,7 @@ before(async () => {
 })
 after(() => place?.close())
 
-/** Each has a new cluster `bank` with a pooler. */
+/** Declares a test that has a new cluster `bank` with a pooler. */
 function scenario(title: string, more: object, work: () => Promise<void>): void {
   test(title, { skip, timeout: 4 * SETTLE_MS }, async () => {
     const spec = {
@@ -65,7 +65,7 @@ const uids = async (): Promise<readonly string[]> => (await bank.pods()).map(({ 
 const poolers = (): Promise<string> =>
   kubectl(place.lab.api, ['get', 'pods', '-l=connection-pooler', '-o=jsonpath={.items[*].metadata.name}'])
 
-/** Clients of the pooler write until the cluster and its pooler have followed: none sees an error, and every transaction is there. */
+/** Applies a change while clients write through the pooler. Asserts that none sees an error and no transaction is lost. */
 async function unnoticed(change: object): Promise<void> {
   await clients.ask('TRUNCATE pgbench_history')
   const old = await poolers()
@@ -107,7 +107,7 @@ const PLAIN = 'http prefer require'
 const SECURE = 'https verify-ca verify-ca'
 
 scenario(
-  'a plain cluster stays so until one field moves it, and back, unnoticed',
+  'a cluster without TLS keeps that until secureConnections is set, and moves to TLS and back without a client error',
   { secureConnections: false },
   async () => {
     const pods = await uids()
@@ -144,7 +144,7 @@ scenario(
 const DAY_MS = 86_400_000
 const lasting = (days: number) => ({ fromMs: Date.now() - DAY_MS, untilMs: Date.now() + days * DAY_MS })
 
-scenario('a verifying cluster gets a certificate of another CA, unnoticed', {}, async () => {
+scenario('a cluster that verifies certificates gets one of another CA without a client error', {}, async () => {
   assert.equal(await protocols(), SECURE)
   const authority = newAuthority('other CA', lasting(30))
   const { certificate, key } = newServerCertificate(authority, ['bank-pooler.default.svc'], lasting(30))

@@ -84,7 +84,7 @@ behaviour('the corrected script runs once, and no container has been restarted',
   assert.equal(await field('pods', '.items[*].status.containerStatuses[*].restartCount'), '0 0 0')
 })
 
-/** Runs a pod that knows nothing but the entry `uri` of this Secret. @returns the name with which it has logged in */
+/** Runs a pod that knows only the entry `uri` of this Secret. @returns the user name with which it logged in */
 async function application(name: string, secret: string): Promise<string> {
   const sql = `SELECT session_user FROM notes LIMIT 1`
   const command = ['sh', '-c', `${place.programs.postgresBin}/psql -XAtw "$URL" -c '${sql}'`]
@@ -111,7 +111,7 @@ behaviour('an application connects with nothing but uri, also with a password fu
 })
 
 behaviour(
-  'a name in use is named and left alone; a free one gets the same password, and follows a rotation',
+  'a Secret name in use is reported and left alone; a free name gets the same password and follows a rotation',
   async () => {
     const password = await shop.secret(USUAL, 'password')
     await put('Secret', 'taken', { stringData: { username: 'app', password: 'theirs' } })

@@ -154,7 +154,7 @@ scenario('kubectl scale removes a member with its claim, and a stopped cluster k
   assert.equal(await field('pvc', '.items[*].metadata.uid'), claim)
 })
 
-scenario('a deletion takes the optional objects and the Secret in the other namespace', async () => {
+scenario('a deletion also removes the optional objects and the Secret in the other namespace', async () => {
   await run('delete postgresql/shop')
   assert.equal((await run('get cronjob,netpol,secret -o=name')) + (await run('get secret -n billing -o=name')), '')
 })

@@ -53,7 +53,7 @@ story('a cluster waits for a Secret as cert-manager writes it, and then shows th
   await once(secure, 'secureConnect').finally(() => secure.destroy())
 })
 
-story('a parameter that is not in force is named, until it is mended', async () => {
+story('a parameter that is not in force is named in the status until it is corrected', async () => {
   for (const [name, value] of Object.entries({
     work_mem: 'lots',
     wrok_mem: '8MB',
@@ -86,13 +86,16 @@ story('the node of the leader is drained while the manifest is invalid', async (
   await answers(other, 'SELECT pg_is_in_recovery()', 'f')
 })
 
-story('a stopped cluster that starts with fewer members keeps the last commits of a leader that goes', async () => {
-  await change({ databases: null })
-  if ((await running('orders')) === 'orders-0') await run('kubectl matriarch promote orders 1')
-  await answers('orders-1', "CREATE TABLE notes AS SELECT 'last' AS word", 'SELECT 1')
-  await change(STOPPED)
-  await running('orders')
-  await change({ numberOfInstances: 1 })
-  await run('kubectl wait --for=create pod/orders-1 --timeout=200s')
-  await answers(await running('orders'), 'TABLE notes', 'last')
-})
+story(
+  'a stopped cluster that starts with fewer members keeps the last commits of a leader that is scaled away',
+  async () => {
+    await change({ databases: null })
+    if ((await running('orders')) === 'orders-0') await run('kubectl matriarch promote orders 1')
+    await answers('orders-1', "CREATE TABLE notes AS SELECT 'last' AS word", 'SELECT 1')
+    await change(STOPPED)
+    await running('orders')
+    await change({ numberOfInstances: 1 })
+    await run('kubectl wait --for=create pod/orders-1 --timeout=200s')
+    await answers(await running('orders'), 'TABLE notes', 'last')
+  },
+)

@@ -41,7 +41,7 @@ export function useKubernetes(extend?: (image: Image) => Image): void {
   after(() => site?.close())
 }
 
-/** A test in the Kubernetes of this file. Each goes on where the one before has ended. */
+/** Declares a test in the Kubernetes of this file. Each test continues where the one before has ended. */
 export function story(title: string, tell: () => Promise<void>): void {
   test(title, { skip, timeout: 3 * LIMIT_MS }, async () => {
     assert(!hasFailed, 'an earlier story has failed')
@@ -53,7 +53,7 @@ export function story(title: string, tell: () => Promise<void>): void {
   })
 }
 
-/** A line of the shell, with kubectl, its plugin and helm. @returns what it printed. @throws with its complaint */
+/** Runs a shell line with kubectl, its plugin and helm. @returns its output @throws with its error message */
 export function run(line: string, input = ''): Promise<string> {
   const PATH = [resolve('bin'), dirname(program ?? ''), process.env['PATH']].join(':')
   const options = { env: { PATH, KUBECONFIG: kubeconfig, HOME: site.lab.folder }, timeout: LIMIT_MS }
@@ -92,7 +92,7 @@ export function statusSays(name: string, field: string, wanted: RegExp): Promise
   })
 }
 
-/** Runs the command at the end of the status of `orders`. */
+/** Waits for a question in the status of `orders`, and runs the command with which that status ends. */
 export async function agree(question: RegExp): Promise<void> {
   const reason = textAt(await statusSays('orders', 'reason', question), 'status', 'reason')
   await run(reason.slice(reason.indexOf('kubectl annotate')))
@@ -103,7 +103,7 @@ export async function running(name: string): Promise<string> {
   return textAt(await statusSays(name, 'PostgresClusterStatus', /^Running$/), 'status', 'currentPrimary')
 }
 
-/** @returns `null`: it has failed */
+/** Runs SQL in a pod. Returns `null` on failure. */
 export function ask(pod: string, sql: string): Promise<string | null> {
   return new ManagedCluster(site.lab, pod.replace(/-\d+$/, '')).ask(pod, sql)
 }
@@ -117,7 +117,7 @@ export async function answers(pod: string, sql: string, wanted: string): Promise
 
 export const major = (): string => site.major
 
-/** Runs a command in the first container of a pod. @returns `null`: it has failed */
+/** Runs a command in the first container of a pod. Returns `null` on failure. */
 export function inPod(pod: string, command: readonly string[]): Promise<string | null> {
   return site.lab.container(pod).run(command, LIMIT_MS)
 }

@@ -15,7 +15,7 @@ story('a drain that waits for a logical slot says so, and goes on with the comma
   const leader = await running('orders')
   const other = leader === 'orders-0' ? 'orders-1' : 'orders-0'
   await answers(leader, 'SHOW wal_level', 'logical')
-  // The replica copies a slot with this function.
+  // The replica needs this function to copy a slot, so hiding it keeps the slot unready.
   await answers(leader, 'ALTER FUNCTION pg_read_binary_file(text) RENAME TO hidden', 'ALTER FUNCTION')
   await change({ patroni: { slots: { cdc: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } } })
   const ip = await run(`kubectl get pod ${leader} -o jsonpath={.status.podIP}`)

@@ -40,7 +40,7 @@ const events = (reason: string): Promise<string> =>
 const walOf = async (pod: string): Promise<string> =>
   (await place.lab.container(pod).run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 30_000))?.trim() ?? ''
 
-/** On this machine. */
+/** Returns the folder of a claim on this machine. */
 async function folderOf(claim: string): Promise<string> {
   return join(place.lab.folder, 'claims', `default.${claim}.${await field(`pvc/${claim}`, '.metadata.uid')}`)
 }
@@ -145,7 +145,7 @@ behaviour('a storage class that cannot expand is named at once, and nothing is r
   ] as const
   for (const [volume, reason] of bad) {
     await shop.change({ volume })
-    // The first status for this generation has it.
+    // The first status for this generation must already have the reason.
     await shows('pg/shop', '.status.observedGeneration', String((await shop.read()).metadata.generation))
     assert.match(await field('pg/shop', '.status.reason'), reason)
   }

@@ -1,4 +1,4 @@
-// A cluster of the release 3666aeb3 with backups and a pooler, under pgbench: a new operator, then a new image.
+// A cluster of the release 3666aeb3 with backups and a pooler gets a new operator and then a new image, under pgbench.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'

@@ -1,4 +1,4 @@
-// A cluster of 5.1.0, whose Secrets have no connection entries, through an upgrade of operator and image.
+// A cluster of 5.1.0, whose Secrets have no connection entries, gets a new operator and a new image.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'

@@ -1,4 +1,4 @@
-// A cluster of the first release, through an upgrade of operator and image and a change of all its system passwords.
+// A cluster of the first release gets a new operator, a new image, and new system passwords.
 import assert from 'node:assert/strict'
 import { Clients } from '../harness/operator/clients.ts'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'

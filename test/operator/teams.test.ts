@@ -75,7 +75,7 @@ after(async () => {
 const ROLES = `SELECT string_agg(rolname || CASE WHEN rolsuper THEN ':superuser' WHEN rolcanlogin THEN '' ELSE ':nologin' END, ' ' ORDER BY rolname)
   FROM pg_roles r JOIN pg_auth_members ON member = r.oid AND roleid = 'zalandos'::regrole`
 
-/** Each goes on where the one before has ended. */
+/** Declares a test. Each test continues where the one before has ended. */
 function story(title: string, tell: () => Promise<void>): void {
   test(title, { skip, timeout: 3 * SETTLE_MS }, () =>
     tell().catch(async (error: unknown) => {

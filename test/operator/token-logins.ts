@@ -15,9 +15,9 @@ import { ARGUMENTS } from './built-image.ts'
 import { becomes, behaviour, create, eventually, field, place, reconfigure, shows } from './installation.ts'
 
 const LIMIT_MS = 60_000
-/** In every token, so that a search finds any part of one. */
+/** Every token contains this text many times, so that a search finds any part of one. */
 const MARK = 'eyJsecret'
-/** As long as a JWT with many groups. The end tells tokens apart, so one that is cut short fails. */
+/** A token is as long as a JWT with many groups. Only its end differs, so a truncated token fails. */
 const tokenOf = (name: string): string => `${`${MARK}+/=.`.repeat(600)}${name}`
 const ANN = { uid: 'ann', realm: '/employees', team: 'data base', scope: ['uid'], expires_in: 3600 }
 
@@ -27,7 +27,7 @@ const json =
   (response, token) =>
     response.writeHead(status).end(`${JSON.stringify({ access_token: token, ...claims })}\n`)
 
-/** By the name of a token: what the provider answers, and what the server then logs. */
+/** For each token name, what the provider answers and what the server then logs. */
 const REFUSED: Readonly<Record<string, readonly [Answer, RegExp]>> = {
   expired: [json(ANN, 401), /HTTP status 401/],
   'expired-seconds-ago': [json({ ...ANN, expires_in: -5 }), /has expired/],
@@ -88,7 +88,7 @@ export function tokenLogins(): void {
   }
 
   behaviour("OAuth: with the image's module a team member logs in with a long token", async () => {
-    // The lab's own address, which its pods reach.
+    // This is the lab's own address, which its pods can reach.
     const address = await field('node/node1', '.status.addresses[0].address')
     authority = new Authority()
     trusted = authority.signed('provider', { extensions: `subjectAltName=IP:${address}` })
@@ -121,7 +121,7 @@ export function tokenLogins(): void {
 
   behaviour("OAuth: an expired token, another user's and a wrong answer are refused, with a reason", async () => {
     for (const [name, [, reason]] of Object.entries(REFUSED)) await isRefused(tokenOf(name), reason)
-    // Unescaped, the provider would read the valid token before the &.
+    // If the module did not escape the token, the provider would read the valid token before the &.
     await isRefused(`${encodeURIComponent(tokenOf('ann'))}&x=y`, /HTTP status 400/)
   })
 

@@ -33,7 +33,7 @@ void describe('an upgrade with WAL-G', { skip: !withWalG && 'wal-g or envdir is 
   const installed = postgresOf(older)
   useKubernetes((image) => withWalG(withPostgres(image, installed)))
 
-  story('it is refused while both versions would have one archive', async () => {
+  story('the upgrade is refused while both versions would share one archive', async () => {
     await run('helm install ours examples/operator/chart --set image=lab --wait')
     await setVersion(older, '/backups/orders')
     await ask(await running('orders'), "CREATE TABLE notes AS SELECT 'a'::text AS word")
@@ -56,7 +56,7 @@ void describe('an upgrade with WAL-G', { skip: !withWalG && 'wal-g or envdir is 
     await statusSays('orders', 'reason', /First move or delete WAL-G's archive/)
   })
 
-  story('a time after the way back is cloned', async () => {
+  story('a clone can be made of a time after the rollback', async () => {
     const leader = textAt(await statusSays('orders', 'currentPrimary', /./), 'status', 'currentPrimary')
     const timestamp = await ask(leader, 'SELECT now()')
     await ask(leader, "INSERT INTO notes VALUES ('d')")
@@ -68,15 +68,18 @@ void describe('an upgrade with WAL-G', { skip: !withWalG && 'wal-g or envdir is 
     assert.equal(await ask(await running('timed'), WORDS), 'a c')
   })
 
-  story('each of these Backups can be cloned', async () => {
-    await run('kubectl delete pg orders --wait=false')
-    for (const [backup, version, words] of [
-      ['first', older, 'a'],
-      ['upgraded', newer, 'a b'],
-      ['returned', older, 'a c'],
-    ] as const) {
-      await applyCluster(backup, { clone: { backup }, additionalVolumes, postgresql: { version } })
-      assert.equal(await ask(await running(backup), WORDS), words)
-    }
-  })
+  story(
+    'a Backup from before the upgrade, from the new version and from after the rollback can each be cloned',
+    async () => {
+      await run('kubectl delete pg orders --wait=false')
+      for (const [backup, version, words] of [
+        ['first', older, 'a'],
+        ['upgraded', newer, 'a b'],
+        ['returned', older, 'a c'],
+      ] as const) {
+        await applyCluster(backup, { clone: { backup }, additionalVolumes, postgresql: { version } })
+        assert.equal(await ask(await running(backup), WORDS), words)
+      }
+    },
+  )
 })

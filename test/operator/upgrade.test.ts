@@ -16,7 +16,7 @@ import {
   WITH_BACKUPS,
 } from './site.ts'
 
-// From an older version to that of this machine, which its pgBackRest knows too.
+// The upgrade goes to this machine's version, which its pgBackRest supports too.
 const older = '13'
 const newer = postgresBin().split('/').at(-2) ?? ''
 const installed = postgresOf(older)
@@ -62,7 +62,7 @@ story('an upgrade that pg_upgrade refuses is aborted, and the primary has not st
 })
 
 story(
-  'the next attempt brings the new version, with statistics; the way back outlives its pod, and needs consent',
+  'the next attempt brings the new version with statistics; a rollback survives a pod deletion and needs consent',
   async () => {
     await agree(/To upgrade now/)
     const cluster = await statusSays('orders', 'reason', /To finish/)

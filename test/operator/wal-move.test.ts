@@ -26,19 +26,22 @@ behaviour('a WAL volume that is too small for the WAL is refused, and no pod is 
   assert.equal(await field('sts/shop', '.spec.volumeClaimTemplates[*].metadata.name'), 'pgdata')
 })
 
-behaviour('with maxSize it begins large enough, each member moves its WAL, and Kubernetes has no warning', async () => {
-  const old = await uids(shop)
-  await shop.change({ walVolume: { maxSize: '1Gi' } })
-  await replaced(shop, old)
-  for (const pod of ['shop-0', 'shop-1']) {
-    const link = await place.lab.container(pod).run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 30_000)
-    assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
-  }
-  assert.match(await field('events --field-selector=reason=VolumeGrows', '.items[*].message'), /begin with \d+Mi/)
-  assert.equal(
-    await field('events --field-selector=involvedObject.kind=StatefulSet,type=Warning', '.items[*].message'),
-    '',
-  )
-  await shows('sts/shop', '.spec.selector.matchExpressions', '')
-  await shows('pods', '.items[*].metadata.ownerReferences[*].kind', 'StatefulSet StatefulSet')
-})
+behaviour(
+  'with maxSize the WAL volume begins large enough, each member moves its WAL, and Kubernetes has no warning',
+  async () => {
+    const old = await uids(shop)
+    await shop.change({ walVolume: { maxSize: '1Gi' } })
+    await replaced(shop, old)
+    for (const pod of ['shop-0', 'shop-1']) {
+      const link = await place.lab.container(pod).run(['readlink', '/home/postgres/pgdata/pgroot/data/pg_wal'], 30_000)
+      assert.match(link ?? '', /^\/home\/postgres\/pgwal\//)
+    }
+    assert.match(await field('events --field-selector=reason=VolumeGrows', '.items[*].message'), /begin with \d+Mi/)
+    assert.equal(
+      await field('events --field-selector=involvedObject.kind=StatefulSet,type=Warning', '.items[*].message'),
+      '',
+    )
+    await shows('sts/shop', '.spec.selector.matchExpressions', '')
+    await shows('pods', '.items[*].metadata.ownerReferences[*].kind', 'StatefulSet StatefulSet')
+  },
+)
