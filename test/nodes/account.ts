@@ -2,7 +2,7 @@
 import type { Acknowledged } from '../harness/ledger.ts'
 
 export interface Written extends Acknowledged {
-  /** Of the server that committed it. */
+  /** The timeline of the server that committed the row. */
   readonly timeline: number
 }
 
@@ -12,14 +12,17 @@ export interface Claim {
   readonly isWritable: boolean
 }
 
-/** Rows that a server acknowledged although they were sent after its successor had acknowledged one. */
+/** Returns the rows that a server acknowledged although they were sent after its successor had acknowledged one. */
 export function byDeposedPrimary(rows: readonly Written[]): readonly Written[] {
   const firstAnswers = new Map<number, number>()
   for (const { timeline, at } of rows) firstAnswers.set(timeline, Math.min(at, firstAnswers.get(timeline) ?? at))
   return rows.filter((row) => [...firstAnswers].some(([timeline, at]) => timeline > row.timeline && at < row.sentAt))
 }
 
-/** The longest time since `since` without a write in which the object claimed to be writable. A claim holds until the next. */
+/**
+ * Returns the longest time after `since` in which no write succeeded although the object claimed to be writable.
+ * A claim holds until the next one.
+ */
 export function longestFalseClaimMs(rows: readonly Acknowledged[], claims: readonly Claim[], since: number): number {
   const writes = rows.filter(({ isLate }) => !isLate).map(({ at }) => ({ at, isWritable: null }))
   let [longest, begun, isClaimed] = [0, 0, false]

@@ -21,7 +21,7 @@ export function hierarchies(): readonly Hierarchy[] {
   })
 }
 
-/** Below the groups of this process, so that their limits hold for it too. */
+/** The group is below the groups of this process, so that their limits apply to it too. */
 export const childCgroup = (name: string): Cgroup => hierarchies().map(({ own }) => join(own, name))
 
 export function createCgroup(group: Cgroup): void {
@@ -33,13 +33,13 @@ export function createCgroup(group: Cgroup): void {
   }
 }
 
-/** @returns the words before a command that is to run in this group */
+/** Returns the command prefix that runs a command in this group. */
 export function within(group: Cgroup): readonly string[] {
   const script = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs" || exit; shift; done; shift; exec "$@"'
   return ['sh', '-c', script, 'sh', ...group, '--']
 }
 
-/** Waits until its processes, which the caller has killed, are gone. */
+/** Removes the group once its processes, which the caller has killed, are gone. */
 export async function removeCgroup(group: Cgroup): Promise<void> {
   await until(`the processes of ${group[0]} have ended`, 120_000, () => {
     const folders = group.filter(existsSync).flatMap(deepestFirst)

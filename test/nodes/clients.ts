@@ -8,15 +8,15 @@ const INSERT = 'VALUES ($1) RETURNING left(pg_walfile_name(pg_current_wal_lsn())
 
 export interface Application {
   readonly table: string
-  /** Clients that keep their connection until an error. */
+  /** The number of clients that keep their connection until an error. */
   readonly kept: number
-  /** Clients that connect for each row. */
+  /** The number of clients that connect for each row. */
   readonly fresh: number
-  /** For a connection, and for a statement. */
+  /** The time limit for connecting, and for each statement. */
   readonly deadlineMs: number
 }
 
-/** Each client writes one row a second, and they are spread over that second: their deadlines do not round an outage up. */
+/** Each client writes one row a second. The clients are spread over that second, so their deadlines do not round an outage up. */
 export class Clients {
   readonly ledger: Ledger<{ readonly timeline: number; readonly isLate: boolean }>
   readonly errors: { readonly at: number; readonly message: string }[] = []
@@ -44,7 +44,7 @@ export class Clients {
     await Promise.all(this.#clients.map((client) => client.stop()))
   }
 
-  /** The rows of new connections that were sent after `since`. */
+  /** Counts the rows that were sent on new connections after `since`. */
   freshRows(since: number): number {
     return this.ledger.acknowledged.filter(({ node, sentAt }) => sentAt > since && node.startsWith('fresh')).length
   }

@@ -18,7 +18,7 @@ export class ControlPlane {
     this.#agent = agent
   }
 
-  /** @param graceSeconds for which a node may be silent before it is NotReady; default: that of Kubernetes */
+  /** @param graceSeconds how long a node may be silent before it is NotReady; by default Kubernetes decides */
   static async start(folder: string, graceSeconds?: number): Promise<ControlPlane> {
     const [cert, key] = [join(folder, 'tls.crt'), join(folder, 'tls.key')]
     const names = `IP:127.0.0.1,IP:${addressOf(0)},IP:${SERVICES.replace('0/24', '1')},DNS:kubernetes.default.svc`
@@ -36,7 +36,7 @@ export class ControlPlane {
       cert,
       ...subject,
     ])
-    // Two addresses, so that a firewall can tell the kubelet of node 0 from the control plane.
+    // The two kubeconfigs use different addresses, so that a firewall can tell the kubelet of node 0 from the control plane.
     const kubeconfig = join(folder, 'admin.conf')
     writeFileSync(kubeconfig, kubeconfigFor('127.0.0.1', cert, key))
     writeFileSync(join(folder, 'node.conf'), kubeconfigFor(addressOf(0), cert, key))

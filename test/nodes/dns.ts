@@ -1,4 +1,4 @@
-// In place of CoreDNS: A records for Services, also headless ones. It keeps its answers while the API server is down.
+// A stand-in for CoreDNS that serves A records for Services, including headless ones. It keeps answering while the API server is down.
 import { createSocket } from 'node:dgram'
 import type { Metadata } from '../harness/pods/objects.ts'
 import type { ControlPlane } from './control-plane.ts'

@@ -15,7 +15,7 @@ import { writeImages } from './images.ts'
 const PREFIX = 'matriarch-nodes-'
 const INSIDE = 'MATRIARCH_NODES_FOLDER'
 const INTERRUPTED = 130
-/** Of the last run. */
+/** The folder with the logs of the last run. */
 export const LOGS = resolve('.build/nodes')
 
 export class Unsuitable extends Error {}

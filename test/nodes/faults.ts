@@ -8,7 +8,7 @@ import { holds, type Pod } from './objects.ts'
 import { CLUSTER } from './observer.ts'
 import type { Scene } from './scene.ts'
 
-/** Longer than `ttl`, so the leader key cannot be renewed in time. */
+/** This is longer than `ttl`, so the leader key cannot be renewed in time. */
 const API_DOWN_MS = 35_000
 
 export interface Target {

@@ -8,7 +8,7 @@ import { buildah, buildTagged } from '../operator/built-image.ts'
 
 const ARCHIVES = join(CACHE, 'nodes-images')
 const CHECKOUT = 'checkout'
-/** All that can run in a container. The package's documents are left out, so that editing one builds nothing. */
+/** Everything that can run in a container. The package's documents are left out, so that editing one causes no build. */
 const INPUTS = 'bin dist extension fence packaging package.json test/operator/built-image.ts'
 
 /** The tags keep the layers in buildah's store, so the next build repeats only the last steps. */
@@ -22,7 +22,7 @@ export async function writeImages(folder: string, release: string | undefined): 
   await provide(folder, CHECKOUT, digest.slice(0, 12), () => Promise.resolve('.'))
   if (release === undefined) return
   const checkout = releaseIn(folder)
-  // A clone, because the package takes its dates from the last commit.
+  // This must be a clone, because the package takes its dates from the last commit.
   await sh('.', 'git clone -q --shared --no-checkout . "$2" && git -C "$2" checkout -q "$1"', release, checkout)
   await provide(folder, release, 'released', async () => {
     symlinkSync(resolve('node_modules'), join(checkout, 'node_modules'))

@@ -75,7 +75,7 @@ export class Machine {
     const separate = ['unshare', '--pid', '--mount', '--cgroup', '--ipc', '--uts', '--mount-proc', '--kill-child']
     const idle = [tini(), '--', 'sleep', 'infinity']
     const init = new Daemon(`${this.name}/init`, [...within(this.#cgroup), ...network, ...separate, ...idle])
-    // unshare, tini and sleep: only with the last one are the namespaces complete.
+    // unshare starts tini, which starts sleep. The namespaces are complete only when sleep runs.
     const pid = await until(`${this.name} has booted`, 60_000, () =>
       init.processes().find((one) => readFileSync(`/proc/${one}/comm`, 'utf8') === 'sleep\n'),
     )
@@ -95,7 +95,7 @@ export class Machine {
     this.#running = { pid, kubelet, daemons: [init, containerd, kubelet, proxy] }
   }
 
-  /** The cable goes first, since a dead host closes no connection. The volumes lose what was not flushed. */
+  /** The network is unplugged first, because a dead host closes no connection. The volumes lose what was not flushed. */
   async powerOff(): Promise<void> {
     const { pid, daemons } = this.#up()
     await unplug(this.number)
@@ -104,7 +104,7 @@ export class Machine {
     this.#running = null
     await removeCgroup(this.#cgroup)
     await removeNetwork(this.number)
-    // `mount` would take the old loop device again, with the file system that is shut down.
+    // Otherwise `mount` would reuse the old loop device, with the file system that is shut down.
     await until(`the disk of ${this.name} is free`, 60_000, () => this.#loopDevice() === undefined)
   }
 
@@ -112,7 +112,7 @@ export class Machine {
     await sh('.', '"$@"', ...this.#enter(this.#up().pid), 'ctr', '--namespace=k8s.io', 'images', 'import', archive)
   }
 
-  /** Takes the images of a node that has run no pod, before the first boot. Unpacking them again would take far longer. */
+  /** Copies the images of a node that has run no pod, before this node's first boot. Unpacking them again would take far longer. */
   async copyImages(from: Machine): Promise<void> {
     // Layers never change, so they are shared. containerd's databases are not.
     const script = 'mkdir -p "$1" && cp -al containerd "$1" && cp --parents --remove-destination containerd/*/*.db "$1"'

@@ -1,4 +1,5 @@
-// One switch, and no route out. Node N is at 192.0.2.1N, and its pods are in 198.18.N.0/24. This process is in the network of node 0.
+// The nodes share one switch with no route out. Node N is at 192.0.2.1N, and its pods are in 198.18.N.0/24.
+// This process is in the network of node 0.
 import { command } from '../harness/shell.ts'
 
 export const NUMBERS = [0, 1, 2, 3] as const
@@ -46,7 +47,7 @@ export async function removeNetwork(node: number): Promise<void> {
 export const unplug = (node: number): Promise<unknown> => ip('switch', `link set port${node} nomaster`)
 export const plug = (node: number): Promise<unknown> => ip('switch', `link set port${node} master br0`)
 
-/** Keeps these sources from the API server. @returns what admits them again */
+/** Blocks these sources from the API server. @returns a function that admits them again */
 export async function barFromApi(sources: readonly string[], how: 'DROP' | 'REJECT'): Promise<() => Promise<unknown>> {
   const verdict = how === 'REJECT' ? [how, '--reject-with', 'tcp-reset'] : [how]
   const rule = ['INPUT', '-s', sources.join(), '-p', 'tcp', '--dport', String(API_PORT), '-j', ...verdict]

@@ -1,4 +1,4 @@
-// Objects of Kubernetes, as far as the lab looks at them.
+// The fields of Kubernetes objects that the lab uses.
 import type { Metadata } from '../harness/pods/objects.ts'
 
 export interface Condition {

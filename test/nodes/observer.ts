@@ -1,4 +1,4 @@
-// Polls the API server for the cluster's objects, so that waits cost nothing.
+// Polls the API server for the cluster's objects in one place, so that waits need no requests of their own.
 import { sleep } from '../harness/wait.ts'
 import type { Claim } from './account.ts'
 import type { ControlPlane } from './control-plane.ts'

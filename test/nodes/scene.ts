@@ -23,7 +23,7 @@ export const POOLER = `${CLUSTER}-pooler`
 export interface Outcome {
   /** The longest time in which no client could write. */
   readonly gapMs: number
-  /** The longest time in which one client could not, including its second between two rows. */
+  /** The longest time in which one client could not write, including its second between two rows. */
   readonly clientGapMs: number
   readonly falselyWritableMs: number
   readonly acknowledged: number
@@ -37,18 +37,18 @@ export class Scene {
   readonly lab: Lab
   readonly #mode: Mode
   readonly #observer: Observer
-  /** A fault can also lose rows from before it, so each counts for the first outcome that misses it. */
+  /** The rows already counted as lost. A fault can also lose earlier rows, so each counts for the first outcome that misses it. */
   readonly #lost = new Set<Acknowledged>()
   #clients: Clients | null = null
 
-  /** @param lab with the operator */
+  /** @param lab a lab in which the operator is installed */
   constructor(lab: Lab, mode: Mode) {
     this.lab = lab
     this.#mode = mode
     this.#observer = new Observer(lab.plane)
   }
 
-  /** @param more fields of the manifest's `spec` @param checkout whose example it is */
+  /** @param more fields of the manifest's `spec` @param checkout the checkout whose example manifest is used */
   async start(deadlineMs: number, more: object = {}, checkout = '.'): Promise<void> {
     const example = readFileSync(join(checkout, 'examples/operator/minimal-cluster.yaml'), 'utf8')
     const manifest = parse(example) as { spec: { patroni?: { dynamicConfig?: object } } }
@@ -77,7 +77,7 @@ export class Scene {
     return this.view.pods.filter(({ metadata }) => new RegExp(`^${CLUSTER}-\\d+$`).test(metadata.name))
   }
 
-  /** Of the server that has answered a client last. */
+  /** The timeline of the server that answered a client last. */
   get timeline(): number {
     return this.clients.ledger.acknowledged.at(-1)?.timeline ?? 0
   }
@@ -103,7 +103,7 @@ export class Scene {
     return this.view.pods.filter(({ status }) => addresses.includes(status?.podIP ?? ''))
   }
 
-  /** Waits for something that is seen after this call. An error also says what the object reports. */
+  /** Waits until `probe` holds for a view that is newer than this call. An error also shows the state of the objects. */
   async until<T>(what: string, probe: () => Promise<T | false | undefined> | T | false | undefined): Promise<T> {
     const since = performance.now()
     try {
@@ -124,7 +124,7 @@ export class Scene {
   settle(): Promise<Pod> {
     return this.until('the cluster has settled', async () => {
       const primary = this.#reportedPrimary()
-      // The objects can be older than a reboot, so the primary has the last word.
+      // The objects can be older than a reboot, so the primary itself must confirm them.
       await sleep(500)
       await this.#confirm(primary)
       return primary
@@ -144,7 +144,7 @@ export class Scene {
     return { host: spec.clusterIP ?? '', port: 5432, user, password, database, requiresTls: true }
   }
 
-  /** What these clients have met since then. */
+  /** Sums up what these clients have seen after `since`. */
   async outcome(since: number, { ledger, errors } = this.clients): Promise<Outcome> {
     const server = await this.address(CLUSTER, 'app', CLUSTER)
     // A new connection can get the port of an abandoned one, which conntrack still sends to the former primary's address.

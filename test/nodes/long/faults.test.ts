@@ -12,7 +12,7 @@ import { CLUSTER } from '../observer.ts'
 import { POOLER, Scene } from '../scene.ts'
 
 const DEADLINE_MS = 3000
-/** The operator leaves a node that has been NotReady for a minute. Only waiting shows what it does not do then. */
+/** The operator moves the leader off a node that has been NotReady for a minute. A test must wait longer to see that it does not. */
 const PAST_THE_MINUTE_MS = 75_000
 
 const skip = !hasCgroupV1() && 'this machine has no cgroup v1'
@@ -29,7 +29,7 @@ before(async () => {
 
 after(() => folder === null || scene.clients.stop())
 
-/** @param promotions how many the fault must cause; `null`: any number */
+/** @param promotions how many the fault must cause, or `null` for any number */
 function fault(title: string, promotions: number | null, act: (target: Target, t: TestContext) => Promise<void>): void {
   test(title, { skip }, async (t) => {
     const target = await targetIn(scene)
@@ -155,7 +155,7 @@ fault('pooler-loss: new connections get past a pooler whose node has lost power'
   await enable(false)
 })
 
-// It is the last fault, because it leaves two nodes.
+// This must be the last fault, because it leaves only two nodes.
 fault(
   "gone-for-good: the manual's repair brings back the member of a node that never returns",
   1,
