@@ -5,7 +5,7 @@ import type { UpgradeScene } from '../harness/upgrade/scene.ts'
 import { until } from '../harness/wait.ts'
 import { LIMIT_MS } from './scene.ts'
 
-/** Not the default of pg_cron. */
+/** The database of the jobs. It is deliberately not pg_cron's default. */
 export const JOBS = 'shop_1'
 export const DATABASES = ['postgres', ...Array.from({ length: 11 }, (_, i) => `shop_${i + 1}`)]
 export const PARAMETERS = {
@@ -68,7 +68,7 @@ export async function notesOf(member: Member): Promise<readonly Row[]> {
   return rows
 }
 
-/** pgaudit logs, and pg_stat_statements counts. */
+/** Waits until pgaudit has logged a statement and pg_stat_statements has counted it. */
 export async function extensionsWork(member: Member): Promise<void> {
   const from = member.logSize()
   await within(member, 'shop_11', 'CREATE TABLE audited ()')

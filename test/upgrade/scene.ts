@@ -7,14 +7,14 @@ import type { StoreKind } from '../harness/store.ts'
 import { UpgradeScene } from '../harness/upgrade/scene.ts'
 import { story, withLogs } from '../support/story.ts'
 
-/** Given by ./check, which says so where there is none. */
+/** ./check sets these variables, and reports it if there is no newer PostgreSQL. */
 export const NEWER = {
   binDir: process.env['MATRIARCH_NEWER_PG'] ?? '',
   major: process.env['MATRIARCH_NEWER_MAJOR'] ?? '',
 }
 export const LIMIT_MS = 120_000
 
-/** One cluster for all tests of a file, which run in their order. @returns what declares a test */
+/** Makes one cluster for all tests of a file, which run in order. @returns a function that declares a test */
 export function stories(
   options: Pick<ClusterOptions, 'members' | 'dcs' | 'layout'>,
   arrange?: (scene: UpgradeScene) => Promise<unknown>,
@@ -37,7 +37,7 @@ export function stories(
     )
 }
 
-/** The command has to end with that code, and say this. */
+/** Asserts that the command exits with this code, and that its output matches. */
 export async function ends(command: Promise<CtlResult>, expected: number, says: RegExp): Promise<void> {
   const { code, stdout, stderr } = await command
   assert.equal(code, expected, `${stdout}${stderr}`)
@@ -49,7 +49,7 @@ export async function majorOf(member: Member): Promise<string> {
   return String(Number.parseInt(String(row?.['server_version']), 10))
 }
 
-/** Clients go on, and every row that was acknowledged is where they are. */
+/** Asserts that clients go on, and that the server they use has every acknowledged row. */
 export async function nothingIsLost({ clients }: UpgradeScene): Promise<void> {
   await clients.goOn(LIMIT_MS)
   assert.deepEqual(await clients.lost(), [])

@@ -12,11 +12,11 @@ import { story, withLogs } from '../support/story.ts'
 import { ends } from './scene.ts'
 import { VARIETY } from './variety.ts'
 
-/** Given by ./check, which says so where there is none. */
+/** ./check sets these variables, and reports it if there is no newer PostgreSQL. */
 const NEWER = process.env['MATRIARCH_NEWER_PG'] ?? ''
 const MAJOR = process.env['MATRIARCH_NEWER_MAJOR'] ?? ''
 const LIMIT_MS = 120_000
-/** The agents call off what nobody ends after 10 s, in their next cycle. */
+/** The agents call off an abandoned cutover after 10 s, in their next cycle. */
 const ABANDONED_MS = 60_000
 
 let cluster: Cluster
@@ -84,12 +84,12 @@ told('clients go to the new major version and back, see no error, and each side 
   assert.deepEqual(await old.sql('SELECT count(*)::int AS rows FROM numbered'), [{ rows: 3 }])
 })
 
-told('a side that was promoted may lack rows: clients move there only if somebody says that it does not', async () => {
+told('clients move to a side that had a promotion only with --after-switchover, because it may lack rows', async () => {
   const old = cluster.member('db1')
   await until('the sides are alike', LIMIT_MS, async () =>
     (await newer.upgrade('status')).stdout.includes('Clients can move'),
   )
-  // As it is after a failover: its timeline is another one than when clients last moved.
+  // This fakes a failover: the timeline differs from the one at the last cutover.
   await old.sql(`DO $$ BEGIN EXECUTE format('COMMENT ON ROLE matriarch_upgrade IS %L',
     shobj_description('matriarch_upgrade'::regrole, 'pg_authid')::jsonb || '{"timeline": 99}'); END $$`)
   const refused = await newer.upgrade('switch')
@@ -100,7 +100,7 @@ told('a side that was promoted may lack rows: clients move there only if somebod
 })
 
 told(
-  'a table that only one side has would lose its rows: it is refused, and if somebody insists clients stay',
+  'CREATE TABLE is refused during an upgrade, and a table that is forced onto one side keeps the clients where they are',
   async () => {
     const [old, next] = [cluster.member('db1'), await newer.leader()]
     await assert.rejects(old.sql('CREATE TABLE late (id int PRIMARY KEY)'), /refused while the cluster moves/)
@@ -111,7 +111,7 @@ told(
     const refused = await newer.upgrade('switch')
     assert.equal(refused.code, 1)
     assert.match(refused.stderr, /the schemas of the two clusters differ/)
-    // What the message of PostgreSQL suggests is not enough: the row that was there already is missed.
+    // Following PostgreSQL's hint is not enough, because that misses the row that already existed.
     const settings = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl': 'on' }
     const insisting = { ...next.server, settings }
     await query(insisting, 'CREATE TABLE late (id int PRIMARY KEY)')
@@ -121,12 +121,12 @@ told(
   },
 )
 
-told('a tool that is killed while clients wait leaves one side open, and never both', async () => {
+told('a matriarchctl that is killed while clients wait leaves one side open, and never both', async () => {
   const [old, next] = [cluster.member('db1'), await newer.leader()]
   const config = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as {
     upgrade: { step: number; moving: boolean }
   }
-  // As it stands in the store when the tool has died while clients wait.
+  // This is the record that the DCS has when matriarchctl has died while clients wait.
   const moving = { ...config.upgrade, step: config.upgrade.step + 1, moving: true }
   assert.equal((await old.rest('PATCH', '/config', { upgrade: moving }))?.status, 200)
   assert.equal((await old.rest('POST', '/upgrade', undefined, LIMIT_MS))?.status, 200)

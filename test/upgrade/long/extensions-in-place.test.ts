@@ -20,7 +20,7 @@ const option = (leader: Member, value: string): Promise<unknown> =>
     `UPDATE pg_attribute SET attoptions = ${value} WHERE attrelid = 'cron.job'::regclass AND attname = 'command'`,
   )
 
-/** Begins an upgrade as the operator does, without `upgrade check`. It has to be aborted while the primary runs on. */
+/** Begins an upgrade as the operator does, without `upgrade check`. Asserts that it is aborted and the primary keeps running. */
 async function isRefusedByLeader({ cluster, newer }: UpgradeScene, reason: RegExp): Promise<void> {
   const leader = await readyForUpgrade(cluster)
   const postmaster = leader.postmasterPid()
@@ -79,7 +79,7 @@ told('a slot with unread changes and no consumer is found before the primary sto
 })
 
 told(
-  'pg_upgrade fails after the checks: the old version goes on, and the first error and the logs remain',
+  'if pg_upgrade fails after the checks, the old version goes on, and the first error and the logs remain',
   async (scene) => {
     const leader = await readyForUpgrade(scene.cluster)
     const from = leader.logSize()
@@ -102,20 +102,23 @@ told(
   },
 )
 
-told('more subscriptions than 18 has replication origins block, until the parameter is set', async (scene) => {
-  const { cluster, newer } = scene
-  const leader = cluster.member('db1')
-  for (const database of DATABASES)
-    await within(
-      leader,
-      database,
-      "CREATE SUBSCRIPTION idle CONNECTION 'host=/nowhere' PUBLICATION none WITH (connect = false)",
-    )
-  await leader.sql("SELECT pg_replication_origin_advance(roname, '0/1000') FROM pg_replication_origin")
-  await ends(newer.upgrade('check', ...CHECK), 3, /origins would be 10 .* 12 subscriptions\n.*origins to 16/)
-  const setting = 'postgresql.parameters.max_active_replication_origins=16'
-  await ends(ctl(cluster, ['edit-config', '--force', '-s', setting]), 0, /origins: 16/)
-})
+told(
+  'the upgrade is blocked while there are more subscriptions than max_active_replication_origins of 18 allows',
+  async (scene) => {
+    const { cluster, newer } = scene
+    const leader = cluster.member('db1')
+    for (const database of DATABASES)
+      await within(
+        leader,
+        database,
+        "CREATE SUBSCRIPTION idle CONNECTION 'host=/nowhere' PUBLICATION none WITH (connect = false)",
+      )
+    await leader.sql("SELECT pg_replication_origin_advance(roname, '0/1000') FROM pg_replication_origin")
+    await ends(newer.upgrade('check', ...CHECK), 3, /origins would be 10 .* 12 subscriptions\n.*origins to 16/)
+    const setting = 'postgresql.parameters.max_active_replication_origins=16'
+    await ends(ctl(cluster, ['edit-config', '--force', '-s', setting]), 0, /origins: 16/)
+  },
+)
 
 told('twelve databases reach 18 with their rows, extensions, jobs and logical slots', async (scene) => {
   const { cluster, newer } = scene

@@ -12,7 +12,7 @@ const INSISTING = { default_transaction_read_only: 'off', 'matriarch_upgrade.ddl
 const told = stories(
   { members: ['db1', 'db2'], dcs: { ignore_slots: [{ name: 'debezium' }], member_slots_ttl: 20 } },
   async ({ cluster }) => {
-    // As clusters are after some years: not on their first timeline, and with rights for applications.
+    // Like a cluster after some years, this one is not on its first timeline, and has grants for applications.
     await switchover(cluster.members)
     await insist(
       await leaderOf(cluster.members),
@@ -67,38 +67,41 @@ async function moves(scene: UpgradeScene, action: 'switch' | 'back', ...options:
   await nothingIsLost(scene)
 }
 
-told('check names all that following would break or lose, with what to do', async ({ cluster, newer }) => {
-  const old = await leaderOf(cluster.members)
-  await insist(
-    old,
-    'CREATE SCHEMA "Shop"; CREATE TABLE "Shop".log (line int); CREATE UNLOGGED TABLE cache (); SELECT lo_create(7); CREATE EXTENSION adminpack',
-  )
-  await insist(old, "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
-  const published = 'BEGIN; CREATE PUBLICATION everything FOR ALL TABLES; UPDATE "Shop".log SET line = 1; ROLLBACK'
-  await assert.rejects(insist(old, published), /does not have a replica identity/)
-  const { code, stdout } = await newer.upgrade('check', '--to', NEWER.major, '--bin-dir', NEWER.binDir)
-  assert.equal(code, 3)
-  for (const named of [
-    /1 large object/,
-    /lacks the extensions adminpack/,
-    /logical slots: debezium/,
-    /will be empty: public.cache/,
-  ])
-    assert.match(stdout, named)
-  await insist(old, /ALTER TABLE .* REPLICA IDENTITY FULL;/.exec(stdout)?.[0] ?? '')
-  await insist(old, published)
-  await insist(old, "SELECT lo_unlink(7), pg_drop_replication_slot('debezium'); DROP EXTENSION adminpack")
-  await newer.follow()
-  // Whether the two versions sort alike depends on where they come from.
-  const sql = `SELECT pg_relation_filenode('notes_note_key') AS file, pg_collation_actual_version(oid) AS icu FROM pg_collation WHERE collname = 'en-x-icu'`
-  const [[before], [after]] = [await old.sql(sql), await (await newer.leader()).sql(sql)]
-  const sortsAnew = before?.['icu'] !== after?.['icu']
-  assert.equal(stdout.includes('may be wrong: public.notes_note_key'), sortsAnew)
-  if (sortsAnew) assert.notEqual(after?.['file'], before?.['file'], 'the index was built anew')
-})
+told(
+  'check names everything that replication would break or lose, and what to do about it',
+  async ({ cluster, newer }) => {
+    const old = await leaderOf(cluster.members)
+    await insist(
+      old,
+      'CREATE SCHEMA "Shop"; CREATE TABLE "Shop".log (line int); CREATE UNLOGGED TABLE cache (); SELECT lo_create(7); CREATE EXTENSION adminpack',
+    )
+    await insist(old, "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
+    const published = 'BEGIN; CREATE PUBLICATION everything FOR ALL TABLES; UPDATE "Shop".log SET line = 1; ROLLBACK'
+    await assert.rejects(insist(old, published), /does not have a replica identity/)
+    const { code, stdout } = await newer.upgrade('check', '--to', NEWER.major, '--bin-dir', NEWER.binDir)
+    assert.equal(code, 3)
+    for (const named of [
+      /1 large object/,
+      /lacks the extensions adminpack/,
+      /logical slots: debezium/,
+      /will be empty: public.cache/,
+    ])
+      assert.match(stdout, named)
+    await insist(old, /ALTER TABLE .* REPLICA IDENTITY FULL;/.exec(stdout)?.[0] ?? '')
+    await insist(old, published)
+    await insist(old, "SELECT lo_unlink(7), pg_drop_replication_slot('debezium'); DROP EXTENSION adminpack")
+    await newer.follow()
+    // Whether the two versions sort alike depends on where they come from.
+    const sql = `SELECT pg_relation_filenode('notes_note_key') AS file, pg_collation_actual_version(oid) AS icu FROM pg_collation WHERE collname = 'en-x-icu'`
+    const [[before], [after]] = [await old.sql(sql), await (await newer.leader()).sql(sql)]
+    const sortsAnew = before?.['icu'] !== after?.['icu']
+    assert.equal(stdout.includes('may be wrong: public.notes_note_key'), sortsAnew)
+    if (sortsAnew) assert.notEqual(after?.['file'], before?.['file'], 'the index was built anew')
+  },
+)
 
 told(
-  'a new slot waits for transactions, and is dropped: those of both directions are there beforehand, and stay',
+  'the slots of both directions exist beforehand and stay, while a new slot waits for transactions and is dropped',
   async (scene) => {
     const create = "SELECT pg_create_logical_replication_slot('by_hand', 'pgoutput')"
     for (const leader of await leaders(scene)) {
@@ -116,7 +119,7 @@ told(
   },
 )
 
-told('any client can switch read-only off: the closed side does not let it in', async (scene) => {
+told('the closed side refuses logins, because any client could switch read-only off', async (scene) => {
   const [old, next] = await leaders(scene)
   await insist(next, 'DELETE FROM cache')
   await assert.rejects(query({ ...next.server, ...APP }, 'SELECT'), /permission denied for database/)
@@ -145,7 +148,7 @@ told('clients are not held for a follower that is not connected', async (scene) 
   await insist(old, 'ALTER ROLE matriarch_upgrade LOGIN')
 })
 
-told('sequences, and a table that was made meanwhile, go along in both directions', async (scene) => {
+told('sequences and a table that was created meanwhile are carried over in both directions', async (scene) => {
   const [old, next] = await leaders(scene)
   assert.deepEqual(await next.sql('SELECT is_called FROM notes_id_seq'), [{ is_called: false }])
   for (const side of [next, old]) await insist(side, 'CREATE TABLE late (id int PRIMARY KEY)')
@@ -158,7 +161,7 @@ told('sequences, and a table that was made meanwhile, go along in both direction
 })
 
 told(
-  'a new password and a new partition go along as the manual says; a client that bypasses the pooler is cut off',
+  'a new password and a new partition are carried over as the manual says; a client that bypasses the pooler is cut off',
   async (scene) => {
     const [old, next] = await leaders(scene)
     await old.sql("ALTER ROLE app PASSWORD 'changed'")
@@ -187,7 +190,7 @@ told(
 )
 
 told(
-  'a function that needs search_path comes into use later: it is named, and verify finds the wrong value and index',
+  'a function that needs search_path and comes into use later is reported, and verify finds the wrong value and index',
   async (scene) => {
     const { newer } = scene
     const [old, next] = await leaders(scene)
@@ -271,7 +274,7 @@ for (const side of ['new', 'old'] as const)
       await leader.killHost()
       await replica.start()
       await finds(replica, 'SELECT WHERE NOT pg_is_in_recovery()')
-      // As after a move that was called off.
+      // This advances the step, as a cutover that was called off does.
       const step = side === 'new' ? 100 : 200
       await (await leaderOf(cluster.members)).rest('PATCH', '/config', { upgrade: { step } }, LIMIT_MS)
       await finds(
@@ -292,13 +295,10 @@ told('abort leaves the old cluster as it was', async ({ cluster, newer }) => {
   await finds(leader, "SELECT WHERE current_setting('wal_writer_delay') = '200ms'")
 })
 
-told(
-  'the cluster of an aborted upgrade lacks what was written since: the next one does not use it',
-  async ({ newer }) => {
-    await ends(
-      newer.upgrade('prepare', '--to', NEWER.major, '--bin-dir', NEWER.binDir),
-      1,
-      /was not copied for this upgrade/,
-    )
-  },
-)
+told('the next upgrade does not use the cluster of an aborted one, which lacks later writes', async ({ newer }) => {
+  await ends(
+    newer.upgrade('prepare', '--to', NEWER.major, '--bin-dir', NEWER.binDir),
+    1,
+    /was not copied for this upgrade/,
+  )
+})

@@ -15,7 +15,7 @@ async function converts({ dataDir }: Member, command: Promise<CtlResult>): Promi
   ).catch(async () => assert.fail(`pg_upgrade was not seen: ${JSON.stringify(await command)}`))
 }
 
-told('pg_upgrade refuses the data: the primary does not stop, and clients see no error', async (scene) => {
+told('if pg_upgrade refuses the data, the primary does not stop and clients see no error', async (scene) => {
   const leader = await readyForUpgrade(scene.cluster)
   await leader.sql('CREATE TABLE handlers (handler regproc)')
   const postmaster = leader.postmasterPid()
@@ -27,7 +27,7 @@ told('pg_upgrade refuses the data: the primary does not stop, and clients see no
   await leader.sql('DROP TABLE handlers')
 })
 
-told('the kept replica lacks the last WAL: it would be no way back, so the old version goes on', async (scene) => {
+told('if the kept replica lacks the last WAL, the upgrade is aborted and the old version goes on', async (scene) => {
   const { cluster, newer } = scene
   const [leader, kept] = [await readyForUpgrade(cluster), cluster.member('db3')]
   const command = newer.inPlace('--keep', kept.name)
@@ -43,7 +43,7 @@ told('the kept replica lacks the last WAL: it would be no way back, so the old v
 })
 
 told(
-  'the agent is killed while pg_upgrade runs on: the next one ends it, and starts the old version',
+  'if the agent is killed while pg_upgrade runs, the next agent ends pg_upgrade and starts the old version',
   async (scene) => {
     const leader = await readyForUpgrade(scene.cluster)
     const command = scene.newer.inPlace()
@@ -58,19 +58,22 @@ told(
   },
 )
 
-told('the host is lost while it converts: a replica takes over, and the old leader joins it later', async (scene) => {
-  const leader = await readyForUpgrade(scene.cluster)
-  const command = scene.newer.inPlace()
-  await converts(leader, command)
-  await leader.killHost()
-  await ends(command, 1, /was aborted.*has lost the lock/)
-  await nothingIsLost(scene)
-  await leader.start()
-  assert.notEqual(await scene.cluster.healthy(LIMIT_MS), leader)
-})
+told(
+  'if the host is lost during the conversion, a replica takes over and the old leader joins it later',
+  async (scene) => {
+    const leader = await readyForUpgrade(scene.cluster)
+    const command = scene.newer.inPlace()
+    await converts(leader, command)
+    await leader.killHost()
+    await ends(command, 1, /was aborted.*has lost the lock/)
+    await nothingIsLost(scene)
+    await leader.start()
+    assert.notEqual(await scene.cluster.healthy(LIMIT_MS), leader)
+  },
+)
 
 told(
-  'all hosts are lost after the decision: the new version starts, with the old bin_dir in each file',
+  'if all hosts are lost after the decision, the new version starts although each file has the old bin_dir',
   async (scene) => {
     const { cluster, newer } = scene
     const leader = await readyForUpgrade(cluster)

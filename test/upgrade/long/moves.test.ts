@@ -8,7 +8,7 @@ import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 const told = stories({ members: ['db1', 'db2'], dcs: { maximum_lag_on_failover: 1e9 } })
 
 told(
-  'forced policies, and functions that need search_path, follow once they are mended as check says',
+  'forced row security and functions that need search_path are replicated once they are corrected as check says',
   async ({ cluster, newer }) => {
     const old = cluster.member('db1')
     await old.sql(`CREATE ROLE app; CREATE TABLE tenants (id int PRIMARY KEY);
@@ -86,7 +86,7 @@ told('after a failover that has lost no row, verify lets the clients move again'
 })
 
 told(
-  'a replica that was away during the move is not promoted, and the other side tells of the WAL that it keeps',
+  'a replica that was away during the move is not promoted, and the other side reports the WAL that it retains',
   async (scene) => {
     const { cluster, newer } = scene
     const [leader, away] = [cluster.member('db1'), cluster.member('db2')]
@@ -109,7 +109,7 @@ told(
   },
 )
 
-told('a slot that was lost is not made anew: that would hide the gap, and clients would move', async ({ newer }) => {
+told('a lost slot is not created again, because that would hide the gap and let clients move', async ({ newer }) => {
   const next = await newer.leader()
   const slot = "FROM pg_replication_slots WHERE slot_name = 'matriarch_upgrade_1'"
   await until('it is dropped', LIMIT_MS, async () => {

@@ -10,10 +10,10 @@ import { sleep, until } from '../../harness/wait.ts'
 import { leaveRoot, newCluster, type TestCluster } from '../../support/postgres.ts'
 import { LIMIT_MS, NEWER } from '../scene.ts'
 
-// What PostgreSQL does without the precautions of an upgrade, on servers without agents.
+// These tests show what PostgreSQL does without the precautions of an upgrade, on servers without agents.
 
 const { signal } = new AbortController()
-/** Many times as long as it takes without the trap. */
+/** This is many times as long as the step takes without the trap. */
 const WATCH_MS = 2000
 
 before(leaveRoot)
@@ -72,7 +72,7 @@ async function copy(cluster: TestCluster, name: string, options: Partial<NewData
   return request.dataDir
 }
 
-test('a follower confirms a row only after its WAL writer has run: a short wal_writer_delay cures it', async (t) => {
+test('a subscriber confirms a row only after its WAL writer has run, so a short wal_writer_delay speeds that up', async (t) => {
   const [from, to] = await following(t, 'wal_writer_delay = 10s')
   const slowest = async (ids: readonly number[]): Promise<number> => {
     const times: number[] = []
@@ -93,7 +93,7 @@ test('a follower confirms a row only after its WAL writer has run: a short wal_w
   assert.ok(slow > 5000 && quick < slow / 2, `${slow} ms, then ${quick} ms`)
 })
 
-test('a subscription that is enabled again waits for wal_retrieve_retry_interval: only the slot tells when it follows', async (t) => {
+test('a subscription that is enabled again waits for wal_retrieve_retry_interval, so only the slot shows when it follows', async (t) => {
   const [from, to] = await following(t, '')
   await set(to, 'wal_retrieve_retry_interval = 1h')
   await to.sql('ALTER SUBSCRIPTION notes DISABLE')
@@ -107,7 +107,7 @@ test('a subscription that is enabled again waits for wal_retrieve_retry_interval
   await holds(from, 'SELECT active FROM pg_replication_slots')
 })
 
-test('pg_upgrade refuses a cluster that initdb has made with its defaults: the copy gets checksums and WAL size of the old one', async (t) => {
+test("pg_upgrade refuses a cluster with initdb's defaults, so the copy gets the checksums and WAL size of the old one", async (t) => {
   const old = await server(t)
   const { binDir, dataDir, root } = old
   run(binDir, 'pg_checksums', '--enable', '--no-sync', dataDir)
@@ -121,7 +121,7 @@ test('pg_upgrade refuses a cluster that initdb has made with its defaults: the c
   assert.match(run(NEWER.binDir, 'pg_controldata', await copy(old, 'new')), /segment: +4194304[^]*checksum version: +1/)
 })
 
-test('an index that was built in another order misses rows after pg_upgrade, unless the copy builds it anew', async (t) => {
+test('an index that was built with another collation order misses rows after pg_upgrade, unless the copy rebuilds it', async (t) => {
   const old = await server(t)
   await old.start()
   // The collation keeps its name and changes its order, as with a new library.

@@ -35,7 +35,7 @@ told('an upgrade in place keeps the WAL of each member on its disk, and that of 
   assert.equal(walOf(kept), wayBack)
 })
 
-told('going back has the old rows, and puts the newer data aside with their WAL', async (scene) => {
+told('upgrade back restores the old rows, and sets the newer data aside with their WAL', async (scene) => {
   const { cluster, newer, clients } = scene
   const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
   const sql = 'SELECT count(*)::int AS rows FROM counted WHERE major < $1 AND id <= $2'
