@@ -34,10 +34,10 @@ export class Bench {
   readonly options: BenchOptions
   readonly cluster: Cluster
   readonly hosts: Hosts
-  /** Only where a scenario has mounted them. */
+  /** This is empty unless a scenario has mounted disks. */
   readonly disks = new Map<Member, Disk>()
   pooler: Pooler | null = null
-  /** Only of an idle cluster: the others are filled before their replicas start. */
+  /** Only an idle cluster has these figures, because the others are filled before their replicas start. */
   bootstrap: Figures | null = null
   #settings: ConfigDocument = {}
 
@@ -142,7 +142,7 @@ export class Bench {
 
   async close(): Promise<void> {
     await this.pooler?.stop()
-    // First, because a process that waits for a frozen disk does not end.
+    // The disks are closed first, because a process that waits for a frozen disk does not end.
     for (const disk of this.disks.values()) await disk.close()
     this.disks.clear()
     await this.cluster.destroy()

@@ -10,7 +10,7 @@ export interface Conditions {
   readonly dcs: StoreKind
   /** The DCS runs on the members' hosts, and the host that is lost leads it. */
   readonly dcsLeader: boolean
-  /** No network namespaces: a silent host is one whose processes are suspended. */
+  /** Runs without network namespaces. A silent host is then one whose processes are suspended. */
   readonly loopback: boolean
   readonly timing: Timing
 }

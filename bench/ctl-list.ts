@@ -4,7 +4,10 @@ import { type Figures, HEAL_MS } from './probe.ts'
 
 const RUNS = 6
 
-/** CPU time of `matriarchctl list`, and of a Node.js that does nothing. Other work on the machine only adds, so the least run counts. */
+/**
+ * Measures the CPU time of `matriarchctl list`, and of a Node.js that does nothing.
+ * The fastest run counts, because other work on the machine only adds time.
+ */
 export async function ctlList({ cluster }: Bench): Promise<Figures> {
   const { configFile } = await cluster.healthy(HEAL_MS)
   const leastCpuMs = async (...argv: readonly string[]): Promise<number> => {

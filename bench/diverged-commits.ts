@@ -6,7 +6,7 @@ import type { Bench } from './bench.ts'
 import { type Figures, HEAL_MS } from './probe.ts'
 import type { Scenario } from './scenarios.ts'
 
-/** The wall clock against the monotonic one, and commit times cut to milliseconds. */
+/** This allows for drift between the wall clock and the monotonic one, and for commit times cut to milliseconds. */
 const CLOCK_SLACK_MS = 20
 
 /** Fails unless the old primary reports exactly the commits that the writer finds missing after a failover. */
@@ -38,7 +38,7 @@ async function failOverAndCompare({ cluster }: Bench): Promise<Figures> {
     if (round % 3 === 0) await old.sql('CHECKPOINT')
     await sleep(Math.random() * 1000)
   } finally {
-    // Before the kill: the writer cannot account for a commit whose answer it never got.
+    // The writer stops before the kill, because it cannot account for a commit whose answer it never got.
     await writer.stop()
   }
   await old.killHost()

@@ -21,7 +21,7 @@ export class Hosts {
   readonly #conditions: Conditions
   readonly #relays: Server[] = []
 
-  /** @param network `null`: all run on loopback. @param prefix tells the clusters of one network apart */
+  /** @param network `null` if all hosts run on loopback @param prefix tells the clusters of one network apart */
   constructor(network: Network | null, prefix: string, conditions: Conditions) {
     this.#network = network
     this.#prefix = prefix
@@ -57,7 +57,7 @@ export class Hosts {
     }
   }
 
-  /** Where the DCS runs on these hosts, the first of the `lost` leads it exactly if the conditions say so. */
+  /** If the DCS runs on these hosts, makes the first of `lost` its leader exactly when `dcsLeader` is set. */
   async chooseDcsLeader(cluster: Cluster, lost: readonly [Member, ...Member[]]): Promise<void> {
     const [victim] = lost
     const { dcsLeader } = this.#conditions
@@ -67,7 +67,7 @@ export class Hosts {
     if (etcd) await moveEtcdLeader(cluster.stores, etcd)
   }
 
-  /** @returns what brings the host back, as after a reboot, but does not start its agent */
+  /** @returns a function that brings the host back, as after a reboot, without starting its agent */
   async lose(cluster: Cluster, member: Member, loss: Loss): Promise<() => Promise<void>> {
     const kill = (): Promise<unknown> => Promise.all([this.#etcdOn(cluster, member)?.stop(), member.killHost()])
     let plugIn: (() => Promise<void>) | null = null
@@ -81,7 +81,7 @@ export class Hosts {
     }
   }
 
-  /** Limits what the host sends. @returns what ends that */
+  /** Limits the rate at which the host sends. @returns a function that lifts the limit */
   throttle(member: Member, kbit: number): Promise<() => Promise<void>> {
     if (!this.#network) throw new Error('a slow link needs network namespaces: leave out --loopback')
     return this.#network.slow(this.#prefix + member.name, { kind: 'throttle', kbit })
@@ -105,7 +105,7 @@ async function moveEtcdLeader(servers: readonly Etcd[], to: Etcd): Promise<void>
     }
     if (status.leader === status.header.member_id) return true
     const body = { targetID: status.header.member_id }
-    // Only the leader accepts it.
+    // Only the current etcd leader accepts this request.
     for (const { url } of servers) await ask('POST', `${url}/v3/maintenance/transfer-leadership`, { body })
     return false
   })

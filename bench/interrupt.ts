@@ -12,7 +12,7 @@ export function destroyOnInterrupt(cluster: Cluster): void {
   )
 }
 
-/** The same for the clusters in these folders, until `over`. */
+/** Like `destroyOnInterrupt`, for the clusters in these folders, until `over` aborts. */
 export function destroyAllOnInterrupt(
   folders: () => readonly string[],
   over: AbortSignal,
@@ -26,7 +26,7 @@ export function destroyAllOnInterrupt(
     if (isEnding) return
     isEnding = true
     killAll()
-    // The measurement goes on meanwhile, and may start more.
+    // The measurement goes on meanwhile, and may start more processes.
     process.once('exit', killAll)
     void destroy().finally(() => process.exit(INTERRUPTED))
   }

@@ -23,7 +23,10 @@ const POLL_MS = 20
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`)
 
-/** The worst of each, in milliseconds. An answer waits for the agent's event loop, as the renewal of the lock does. */
+/**
+ * Returns the cycle count and the worst cycle time, interval and answer time, in milliseconds.
+ * An answer waits for the agent's event loop, as the renewal of the lock does.
+ */
 async function watchCycles(member: Member, work: Promise<unknown>): Promise<string> {
   const over = new AbortController()
   const ended = work.finally(() => over.abort())
@@ -108,7 +111,7 @@ const cluster = await Cluster.create({
 try {
   const [leader, repository] = [cluster.member('n1'), join(cluster.folder, 'repository')]
   await start(cluster, leader, repository)
-  // No backup is taken for the gap.
+  // This keeps the leader from taking a backup because of the gap.
   await leader.rest('PATCH', '/config', { backup: { external: true } })
   await sleep(5000)
   say('| loop_wait 1 s | Cycles | Longest cycle, ms | Longest time between two, ms | Slowest answer, ms |')

@@ -11,7 +11,7 @@ const TPS = 1000
 const LOAD_MS = 40_000
 const LIMIT_MS = 1_800_000
 const SCALES: Readonly<Record<Load, number>> = { idle: 0, busy: 50, large: 500 }
-/** One row on each of 360,000 pages. Their full-page images are nine times the WAL of `busy`, and written in far less time. */
+/** Updates one row on each of 360,000 pages. Their full-page images are nine times the WAL of `busy`, in far less time. */
 const BULK_UPDATE = 'UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid <= 21960000 AND aid % 61 = 0'
 const POSITION = `SELECT txid_current()::float8 AS xid, (pg_current_wal_lsn() - '0/0')::float8 AS lsn`
 

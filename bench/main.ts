@@ -20,7 +20,7 @@ import { SITE_LOST } from './site-lost.ts'
 import { SLOW_WAL } from './slow-wal.ts'
 import { STORE_TRAPS } from './store-traps.ts'
 
-/** Their relays and helpers listen on loopback. */
+/** The relays and helpers of these scenarios listen on loopback. */
 const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
 const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, SITE_LOST, DISK_HUNG, ...ON_LOOPBACK]
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)

@@ -67,7 +67,7 @@ function versions(runs: readonly Run[]): string {
   return table('Machines and versions', ['Date', 'Agent', 'Machine'], distinct)
 }
 
-/** Those of the page's tables for which there are runs. */
+/** Returns the tables of the page for which there are runs. */
 export function tables(runs: readonly Run[]): string {
   const outages = outageRows(runs)
   const others = rowsOf(runs.filter(({ scenario }) => !(scenario in EVENT_TITLES)))

@@ -19,7 +19,7 @@ const ROUTED = { perSecond: 100, table: 'routed', limitMs: 120_000 }
 
 export interface Probe {
   readonly before?: (old: Member) => Promise<void>
-  /** The outage depends on the moment of the event between two renewals of the lease, so that moment is drawn. */
+  /** The outage depends on when the event falls between two renewals of the lease, so that moment is chosen at random. */
   readonly waitsForLease?: boolean
   /** Runs under the writes, just before the event. It may hold them up, so the outage then counts from the event. */
   readonly load?: (old: Member) => Promise<void>
@@ -31,7 +31,7 @@ export interface Probe {
   readonly after?: (old: Member) => Promise<void>
 }
 
-/** By the new primary's own word: the agents publish a state up to `loop_wait` later. */
+/** Asks the new primary itself, because the agents publish a state up to `loop_wait` later. */
 async function streamsFrom(primary: Member, old: Member, startedAt: number): Promise<Figures> {
   const streams = `SELECT FROM pg_stat_replication WHERE application_name = $1 AND state = 'streaming'`
   await until(`${old.name} streams`, HEAL_MS, () =>
@@ -77,7 +77,7 @@ export async function probe(
     const rejoin = isRestarted ? await streamsFrom(cluster.member(first.node), old, healing) : {}
     await until('the cluster heals', HEAL_MS, () => sleep(200).then(() => cluster.healthy(0)))
     const account = await direct.account()
-    // Without stalls before and after the change of primary, as a CHECKPOINT causes on a slow disk.
+    // `handoverMs` leaves out stalls before and after the change of primary, such as a CHECKPOINT causes on a slow disk.
     const lastOnOld = direct.acknowledged.findLast(({ node, at }) => node === old.name && at <= first.at)
     const gapMs = (rows: readonly Acknowledged[]): number => {
       const counted = extraLoad ? rows.map((row) => ({ ...row, at: Math.max(row.at, since) })) : rows

@@ -1,7 +1,7 @@
 /**
- * How many health checks a second one member answers, and how fast: `wrk` against the REST server with an agent made
- * of values. On a machine that others use too the rate means little; so the processor time for one answer is shown,
- * and the rate that one core to itself makes of it, beside that of Node's HTTP server with nothing behind it.
+ * Measures how many health checks a second one member answers, and how fast, with `wrk` against the REST server of a fake agent.
+ * The rate means little on a shared machine, so the output has the CPU time per answer and the rate that a whole core would
+ * reach. A bare HTTP server of Node.js is measured for comparison.
  * Usage, in the project's folder: `node bench/rest.js [seconds a round]`; needs wrk.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -21,14 +21,14 @@ import {
 import { lsn } from '../src/cluster/wal/lsn.ts'
 import { systemClock } from '../src/system/clock.ts'
 
-/** The machine may be busy with other things: each case is measured so often, and the best round counts. */
+/** Each case is measured this often and the best round counts, because the machine may be busy with other things. */
 const ROUNDS = 3
 const QUIET = { isDebug: false, debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 
 if (process.argv[2] === 'serve') await serve()
 else await measure(Number(process.argv[2] ?? 8))
 
-/** The primary on one port, a replica on the other; looks into the server take 2 ms, as a real one does. */
+/** Serves a primary on one port and a replica on another. A query of PostgreSQL takes 2 ms, as a real one does. */
 async function serve(): Promise<void> {
   const look = async <T>(value: T): Promise<T> => {
     await systemClock.sleep(2, new AbortController().signal)
@@ -52,7 +52,7 @@ async function serve(): Promise<void> {
   replica.look = () => look({ kind: 'observed', observation: replicaSeen() } as const)
   const ports: number[] = []
   for (const control of [primary, replica]) {
-    // As the real agent: a status made for each who asks, so that the end of the lease is looked at each time.
+    // Like the real agent, this builds a status for each request, so that the end of the lease is checked each time.
     const status = () => ({ ...control.current, effectiveTags: { clonefrom: true }, logQueue: { size: 0, lost: 0 } })
     const asked = { ...control, status, observe: control.look }
     const server = new RestServer({ control: asked, clock: systemClock, log: QUIET, openApiFile: null }, restConfig())
@@ -118,7 +118,7 @@ async function measure(seconds: number): Promise<void> {
   }
 }
 
-/** With which `bin/matriarch` starts the agent. */
+/** Returns the Node.js options with which `bin/matriarch` starts the agent. */
 function agentOptions(): readonly string[] {
   const line = /^exec "\$node" (.*) "\$program"/m.exec(readFileSync('bin/matriarch', 'utf8'))
   if (!line?.[1]) throw new Error('bin/matriarch: the options of Node.js are not where they were')
@@ -168,7 +168,7 @@ function round(output: string, usedMs: number): Round {
   }
 }
 
-/** The round that others disturbed least. */
+/** Formats the round that other processes disturbed least. */
 function best(rounds: readonly Round[]): string {
   const [first] = [...rounds].sort((a, b) => a.eachUs - b.eachUs)
   if (!first) return 'no round'

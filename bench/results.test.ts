@@ -41,7 +41,7 @@ test('a row counts the version measured last, names failed runs, and rounds an o
   assert.deepEqual(widths, ['59', '440'])
 })
 
-test('of two members that accept writes, the worst run is shown', () => {
+test('the table shows the worst run of a scenario in which two members accept writes', () => {
   const runs = [0, 4, 0].map((dualWriteMs) => run({ dualWriteMs }, { scenario: 'agent-killed' }))
   assert.match(tables(runs), /accept writes for 4 ms/)
 })

@@ -14,10 +14,10 @@ export interface Run {
   readonly conditions: Conditions
   readonly date: string
   readonly machine: string
-  /** Over one minute, when the run ended; the benchmark's own processes count. */
+  /** The one-minute load average at the end of the run, including the benchmark's own processes. */
   readonly loadAverage: number
   readonly figures: Figures
-  /** Why it did not come to an end. */
+  /** Why the run did not finish. */
   readonly failure?: string
 }
 

@@ -18,13 +18,13 @@ export interface Scenario {
   readonly isSimultaneous?: boolean
   /** Default: 3. Another number needs `prepare`. */
   readonly members?: number
-  /** On which it can run; default: all. */
+  /** The DCS types on which it can run. The default is all. */
   readonly stores?: readonly StoreKind[]
   /** Dynamic settings while it runs. */
   readonly settings?: ConfigDocument
   /** A lost row is a failure. */
   readonly isLossless?: boolean
-  /** Before the members start. Such a scenario gets clusters of its own. */
+  /** Runs before the members start. A scenario that has it gets clusters of its own. */
   readonly prepare?: (bench: Bench) => Promise<void>
   readonly run: (bench: Bench) => Promise<Figures>
 }
@@ -35,7 +35,7 @@ const SYNCHRONOUS = { settings: { synchronous_mode: true }, isLossless: true }
 export const QUORUM = { settings: { synchronous_mode: 'quorum', synchronous_mode_strict: true }, isLossless: true }
 const SHORT_TIMEOUT = { ...QUORUM, settings: { ...QUORUM.settings, fast_failover_timeout: 0.5 } }
 
-/** What interrupts writes; idle and busy. */
+/** The events that interrupt writes. They are measured on idle and busy clusters. */
 export const EVENTS: readonly Scenario[] = [
   { name: 'switchover', repeats: true, isLossless: true, run: switchover },
   { name: 'switchover-quorum', repeats: true, ...QUORUM, run: switchover },
@@ -62,7 +62,7 @@ export const OF_AGENTS: readonly Scenario[] = [
   { name: 'agent-frozen', repeats: true, run: agentFrozen },
 ]
 
-/** Agents with nothing to do: memory, processor, requests to the store. */
+/** Measures the memory, CPU time and DCS requests of agents with nothing to do. */
 async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
   // PostgreSQL logs a last snapshot of running transactions 15 s after a write, and the members publish that position.
   await sleep(SETTLE_MS)
@@ -92,7 +92,7 @@ async function rest({ cluster, options: { restMs } }: Bench): Promise<Figures> {
   }
 }
 
-/** Answers of the leader's REST server to a load balancer's question, from 16 connections, on one core of ours. */
+/** Measures how the leader's REST server answers health checks from 16 connections, with one client thread. */
 async function healthChecks({ cluster }: Bench): Promise<Figures> {
   const leader = await cluster.healthy(HEAL_MS)
   const { stdout, error } = spawnSync('wrk', ['-t1', '-c16', '-d5s', '--latency', `${leader.apiUrl}/primary`], {
@@ -110,7 +110,7 @@ function switchover(bench: Bench): Promise<Figures> {
     act: async (old) => {
       const to = bench.cluster.members.find((member) => member !== old)
       const answer = await old.rest('POST', '/switchover', { leader: old.name, candidate: to?.name }, 120_000)
-      // 503: the request outlasted its answer, and goes on.
+      // This 503 means that the switchover outlasted the answer and is still going on.
       if (answer?.status !== 200 && !answer?.text.includes('status unknown'))
         throw new Error(`switchover: ${answer?.status} ${answer?.text}`)
     },
@@ -164,7 +164,7 @@ async function loseStandby(bench: Bench, loss: Loss): Promise<Figures> {
   return loseHosts(bench, loss, () => [standby], { inPlace: true })
 }
 
-/** @param victims are lost at once; with `--dcs-leader` the first one leads the DCS */
+/** @param victims the members that are lost at once; with `--dcs-leader` the first one leads the DCS */
 export async function loseHosts(
   bench: Bench,
   loss: Loss,
@@ -194,7 +194,7 @@ export async function loseHosts(
   }
 }
 
-/** Only the agent of the primary dies. PostgreSQL goes on: for how long do two servers take writes? */
+/** Kills only the agent of the primary, and measures for how long two servers take writes. */
 function agentKilled(bench: Bench): Promise<Figures> {
   return probe(bench, {
     act: async (old) => {

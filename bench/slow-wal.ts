@@ -21,7 +21,7 @@ export const SLOW_WAL: readonly Scenario[] = [
   { name: 'host-lost-bulk-load', ...QUORUM, run: afterBulkLoad },
 ]
 
-/** Beside the data directory, in which PostgreSQL runs the command. */
+/** The name of a marker file beside the data directory, which is the working directory of `restore_command`. */
 const HANGS = 'archive-hangs'
 const RESTORE_COMMAND = `while [ -e ../${HANGS} ]; do sleep 1; done; exit 1 # %f %p`
 
@@ -56,7 +56,7 @@ async function useRestoreCommand(cluster: Cluster, command: string | null): Prom
 }
 
 const LINK_KBIT = 100_000
-/** About 250 MB of WAL, which the link needs longer for than the leader needs to publish its position. */
+/** Writes about 250 MB of WAL. The link needs longer for that than the leader needs to publish its position. */
 const BULK_LOAD = 'CREATE TABLE bulk AS SELECT repeat(md5(i::text), 30) AS text FROM generate_series(1, 250000) i'
 const LEAST_LAG_BYTES = 50 * 2 ** 20
 

@@ -9,8 +9,8 @@ import type { Scenario } from './scenarios.ts'
 const AHEAD_S = 3600
 
 /**
- * The ways in which a store can free a lock before its time. In each the agent of the primary is frozen: it can neither take the
- * lock back nor stop its server.
+ * The ways in which a DCS can free a lock before its time. In each the agent of the primary is frozen, so it can neither
+ * take the lock back nor stop its server.
  */
 export const STORE_TRAPS: readonly Scenario[] = [
   {

@@ -36,7 +36,7 @@ const restartReplica: MemberStep = async (member, primary) => {
 
 const upgradePackage: MemberStep = (member) => replaceAgent(member)
 
-/** Each step on each member, one after the other. */
+/** Runs each step on each member, one after the other. */
 function inTurn(...steps: readonly MemberStep[]): Trouble {
   return ({ world: { cluster }, primary }) => {
     const turns = steps.flatMap((step) => cluster.members.map((member) => () => step(member, primary)))
@@ -59,17 +59,17 @@ function phasesWith({ losesPackets, hasOnlyLoss }: Conditions): Readonly<Record<
 }
 
 interface Conditions {
-  /** Seconds. With it the cluster runs in quorum mode, which the shortest timeouts need. */
+  /** `fast_failover_timeout` in seconds. If it is set, the cluster runs in quorum mode, which the shortest timeouts need. */
   readonly timeout: number | undefined
   /** A short timeout gives way to the default for 5 minutes after a lost heartbeat. */
   readonly losesPackets: boolean
-  /** On the quick start's cluster, whose members are the DCS. */
+  /** Packet loss is the only trouble. It runs on the quick start's cluster, whose members are the DCS. */
   readonly hasOnlyLoss: boolean
 }
 
 /**
- * It adds no CPU load, and reports what the machine has.
- * @returns whether the same postmaster was primary throughout, with every row
+ * Runs the soak. It adds no CPU load, and reports the load that the machine has.
+ * @returns whether the same postmaster was primary throughout, and no row was lost
  */
 export function fastSoak(
   minutes: number,

@@ -1,6 +1,6 @@
 import type { Gaps } from './gaps.ts'
 
-/** By so much a failover may take longer than `status` said. */
+/** A failover may take this much longer than `status` said. */
 const TOLERANCE_MS = 2000
 
 /** What a screen of `status` says about the loss of the leader, on one line. */

@@ -10,9 +10,9 @@ import type { Writers } from './writers.ts'
 
 const WATCH_SECONDS = { atLeast: 8, atMost: 75, forCause: 40 } as const
 const STATUS_PAUSE_MS = 3000
-/** Writes are back when they have gone on for so long. */
+/** Writes count as resumed when they have gone on for this long. */
 const STEADY_MS = 3000
-/** After the fault has ended: time for a thawed old primary to acknowledge what it should not. */
+/** The wait after the fault has ended, in which a thawed old primary could acknowledge what it should not. */
 const AFTERMATH_MS = 4000
 
 export interface Measurement {
@@ -20,11 +20,11 @@ export interface Measurement {
   readonly openSessions: Gaps
   readonly lost: number
   readonly hadTwoWriters: boolean
-  /** Until another member first acknowledged a write; `null`: none did. */
+  /** The time until another member first acknowledged a write, or `null` if none did. */
   readonly newPrimaryAfterMs: number | null
-  /** What `status` said just before the fault; `null`: it was not asked. */
+  /** What `status` said just before the fault, or `null` if it was not asked. */
   readonly forecast: string | null
-  /** `null`: `status` did not name the cause, or the agent is Patroni. */
+  /** The time until `status` named the cause, or `null` if it did not or the agent is Patroni. */
   readonly namedAfterMs: number | null
   readonly load: number
 }
@@ -93,7 +93,7 @@ async function watch(
   return { to, namedAfterMs }
 }
 
-/** The verdict, each problem without its advice, and the last event, on one line each. */
+/** Splits the screen into the verdict, each problem without its advice, and the last event, on one line each. */
 function statements(screen: string): readonly string[] {
   return screen
     .replace(/^ {5}\S.*\n/gm, '')

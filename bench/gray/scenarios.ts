@@ -23,15 +23,15 @@ import { applicationAt } from './writers.ts'
 type Step = (scene: Scene) => Promise<End> | End
 
 export interface Scenario extends Setup {
-  /** Before the clock starts. */
+  /** Runs before the clock starts. */
   readonly prepare?: Step
-  /** The fault, or the operator's command. The clock starts with it. */
+  /** The fault, or the DBA's command. The clock starts with it. */
   readonly begin: Step
   /** What `status` has to say, in an item that names the victim. */
   readonly cause: RegExp
   /** The command may end the fault before the first `status`. The scenario without the command checks the cause. */
   readonly mayEndUnseen?: boolean
-  /** Default: the primary. `null`: the cause is not a member. */
+  /** The member that `status` must name. The default is the primary, and `null` means that the cause is not a member. */
   readonly victim?: 'standby' | null
   /** Matriarch's target for the longest gap, in seconds. */
   readonly target?: number
@@ -39,9 +39,9 @@ export interface Scenario extends Setup {
   readonly failsOverWithin?: number
   /** `status` runs just before the fault. Its forecast is about a lost host, so only that fault can be `checked`. */
   readonly forecast?: 'checked' | 'recorded'
-  /** Watched for at least so many seconds, even while writes succeed. */
+  /** The cluster is watched for at least this many seconds, even while writes succeed. */
   readonly atLeast?: number
-  /** Watched for at most so many seconds, where no failover is wanted. */
+  /** The cluster is watched for at most this many seconds. Setting it also means that no failover is wanted. */
   readonly atMost?: number
   /** No row may be lost, although replication is asynchronous. */
   readonly isPlanned?: boolean
@@ -82,7 +82,7 @@ async function cutReplication({ world, primary }: Scene, replicas: readonly Memb
   return end
 }
 
-/** The command runs beside the watch: it may hang. */
+/** The command is not awaited until the watch ends, because it may hang. */
 function order({ ctl, world }: Scene, verb: string, ...args: string[]): End {
   const done = ctl(verb, world.cluster.scope, ...args, '--force')
   return async () => void (await done)
@@ -164,9 +164,9 @@ const LOST_PRIMARY = {
   primary_silent: SILENT_PRIMARY,
   primary_silent_sync: { ...SILENT_PRIMARY, settings: { ...DEFAULT_TIMING, synchronous_mode: true } },
   primary_silent_raft: { ...SILENT_PRIMARY, isRaft: true },
-  // Its kernel is left, and refuses connections.
+  // The host's kernel keeps running, and refuses connections.
   primary_killed: { ...SILENT_PRIMARY, begin: ({ primary }) => primary.killHost().then(() => NOTHING) },
-  // It keeps running, and clients still reach it.
+  // The primary keeps running, and clients still reach it.
   primary_isolated: {
     ...SILENT_PRIMARY,
     begin: ({ world: { network, cluster }, primary, standby, other }) =>
@@ -179,7 +179,7 @@ const LOST_PRIMARY = {
   },
 } as const satisfies Record<string, Scenario>
 
-/** The step, and then the wait for a settled cluster whose fast failover is armed. */
+/** Runs the step, and then waits for a settled cluster whose fast failover is armed. */
 function armedAfter(step?: (scene: Scene) => Promise<unknown>): Step {
   return async (scene) => {
     if (step) await step(scene).then(() => sleep(SETTLE_MS))

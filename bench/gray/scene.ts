@@ -19,7 +19,7 @@ export interface Setup {
   readonly parameters?: ConfigDocument
   /** The members are the DCS, with their Raft logs on their data disks. */
   readonly isRaft?: boolean
-  /** The cluster that `matriarch init` writes, with so many members. Of the other fields only `settings` applies to it. */
+  /** Uses the cluster that `matriarch init` writes, with this many members. Of the other fields only `settings` then applies. */
   readonly quickStart?: number
 }
 
@@ -51,7 +51,7 @@ export async function withScene<T>(setup: Setup, options: RunOptions, use: (scen
   if (quickStart !== null && options.agent !== 'matriarch')
     throw new Error("Patroni cannot run the quick start's cluster")
   const timing = quickStart === null ? TIMING : DEFAULT_TIMING
-  // The library that counts syncs serves the power losses of the chaos runs.
+  // Only the chaos runs need the library that slows and stops syncs.
   const machine = { ...options.machine, faketime: null, syncs: 'not needed' }
   const world = await World.create({ mode: 'async', timing, machine, dcs, stores: ['etcd1'], quickStart })
   const writers = new Writers()
@@ -76,7 +76,7 @@ async function start(world: World, writers: Writers, setup: Setup, { agent, trac
   for (const member of cluster.members) {
     patroni?.assign(member, 'patroni')
     if (member instanceof QuickStartMember) adapt(member, setup)
-    // The default place, where a fault of the disk hits the journal too.
+    // The journal goes to its default place, where a fault of the disk hits it too.
     delete member.config['journal']
   }
   const first = cluster.members.slice(0, setup.isRaft || setup.quickStart ? undefined : 1)
@@ -90,7 +90,7 @@ async function start(world: World, writers: Writers, setup: Setup, { agent, trac
   const { name } = await slowly('a standby', async () => (await cluster.rows()).find((row) => role.test(row.role)))
   const other = cluster.members.find((member) => member !== primary && member.name !== name)
   if (!other) throw new Error('the benchmark needs three members')
-  // Every member publishes its state once more.
+  // In this time every member publishes its state once more.
   await sleep(2 * TIMING.loopWait * 1000)
   await slowly('acknowledged writes', async () => writers.times('new connection').length > 0)
   const run = async (...args: string[]): Promise<CtlResult> => {

@@ -9,7 +9,7 @@ import { applicationAt } from './writers.ts'
 
 interface Phase {
   readonly name: string
-  /** Its minutes in a soak of an hour. */
+  /** The length of the phase in a soak of one hour. */
   readonly minutes: number
   readonly begin: (scene: Scene, forMs: number) => Promise<End> | End
 }
@@ -77,7 +77,7 @@ function burnCpu(forMs: number): End {
   }
 }
 
-/** Prints a table row for each phase. @returns whether the same postmaster was primary throughout, with every row */
+/** Prints a table row for each phase. @returns whether the same postmaster was primary throughout, and no row was lost */
 export function soak(minutes: number, options: RunOptions, say: (text: string) => void): Promise<boolean> {
   return withScene({}, options, async (scene) => {
     const { primary, writers, world } = scene

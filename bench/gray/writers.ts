@@ -10,7 +10,7 @@ const PLANS = {
   'new connection': { everyMs: 250, patienceMs: 3000, session: 'single use' },
 } as const
 
-/** Not a superuser: the reserved connection slots are closed to it. */
+/** Clients do not log in as a superuser, so they cannot use the reserved connection slots. */
 export function applicationAt(member: Target): ServerAddress {
   return { ...member.server, user: 'app' }
 }
@@ -25,7 +25,7 @@ export class Writers {
 
   async start(primary: Target, members: readonly Target[]): Promise<void> {
     await this.#ledger.open(primary.server)
-    // md5, because SCRAM would cost more CPU than the rest of the benchmark. A standby's refusals would fill its log.
+    // The role uses md5, because SCRAM would cost more CPU than the rest of the benchmark. A standby's refusals would fill its log.
     const role = `SET password_encryption = md5; CREATE ROLE app LOGIN PASSWORD '${primary.server.password}';
       ALTER ROLE app SET log_min_messages = fatal; GRANT ALL ON written TO app`
     await query(primary.server, role)

@@ -137,7 +137,7 @@ async function runCluster(run: Run, records: LossRecord[]): Promise<void> {
   }
 }
 
-/** @returns `null`: it was interrupted, which is no result */
+/** Returns `null` if the event was interrupted, because that is no result. */
 async function runEvent(stage: Stage, number: number, { series, out, keep, signal }: Run): Promise<LossRecord | null> {
   const { folder, members } = stage.world.cluster
   const plan = planLoss(series.seed, number, series.isMixed)

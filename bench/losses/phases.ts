@@ -26,7 +26,7 @@ export async function writtenPhases(
   }
 }
 
-/** When the first of these members ended each phase, in ms after `lostAt`, a time of the wall clock. */
+/** Returns when each phase first ended on any of these members, in milliseconds after the wall-clock time `lostAt`. */
 function phasesOf(members: readonly Member[], lostAt: number): Partial<Record<Phase, number>> {
   const entries = members
     .flatMap(journalOf)
@@ -48,7 +48,7 @@ function journalOf({ folder }: Member): readonly TimedEntry[] {
   return files.flatMap((name) => parseRecords(readFileSync(join(dir, name), 'utf8'))).flatMap(({ entries }) => entries)
 }
 
-/** As its own log said last. */
+/** Whether the member was the Raft leader, according to the last such line in its own log. */
 export function ledRaft(member: Member): boolean {
   const last = member
     .logSince()

@@ -9,7 +9,7 @@ export interface Mix {
 
 export interface PlannedLoss extends Mix {
   readonly number: number
-  /** From the moment at which all members stream until the loss. */
+  /** The time from the moment at which all members stream until the loss. */
   readonly delayMs: number
 }
 

@@ -10,7 +10,7 @@ export interface Series {
   readonly seed: string
   readonly planned: number
   readonly ttl: number
-  /** `fast_failover_timeout`; `null`: the default. */
+  /** The value of `fast_failover_timeout`, or `null` for the default. */
   readonly timeout: number | null
   readonly isMixed: boolean
   readonly hasHaproxy: boolean
@@ -41,14 +41,14 @@ export interface Outcome {
   readonly forecast: string | null
   /** The longest time without an acknowledged commit. */
   readonly gapMs: Readonly<Partial<Record<Path, number>>>
-  /** The same for a direct client, while the host of the event before came back. */
+  /** The longest such time for a direct client while the host of the previous event came back. */
   readonly gapBeforeMs: number
   readonly rejoinMs: number
   readonly acknowledged: number
   readonly lostCommits: number
-  /** After the loss. */
+  /** When each phase ended, counted from the loss. */
   readonly phasesMs: Readonly<Partial<Record<Phase, number>>>
-  /** The highest of any agent with its guard during this event. */
+  /** The highest memory use of any agent with its guard during this event. */
   readonly pssMb: number
 }
 

@@ -36,7 +36,7 @@ const PATRONI_SETTINGS = {
   postgresql: { use_pg_rewind: true, parameters: { max_connections: 200, ...LITTLE_WAL } },
 }
 
-/** What is known of an event so far, so that one which fails keeps it. */
+/** The facts of an event so far. They are collected step by step, so that a failed event keeps them. */
 export type Notes = { -readonly [Key in keyof Outcome]?: Outcome[Key] }
 
 /** A cluster with its clients, which loses one primary after the other. */
@@ -118,7 +118,7 @@ export class Stage {
       await endAll(...mix)()
       notes.pssMb = Math.ceil(this.#pssKb / 102.4) / 10
     }
-    // Counted before the query: every one of these was acknowledged before its snapshot.
+    // The list is copied before the query, so every row in it was acknowledged before the query's snapshot.
     const acknowledged = [...this.#writers.writes]
     const rows = await (await world.cluster.writable(REJOIN_LIMIT_MS)).sql('SELECT id FROM written')
     const present = new Set(rows.map((row) => Number(row['id'])))
@@ -131,7 +131,7 @@ export class Stage {
     this.#counted = counted
   }
 
-  /** After a failed event. @throws if the cluster does not become healthy */
+  /** Restores the cluster after a failed event. @throws if it does not become healthy */
   async recover(): Promise<void> {
     await boot(this.#dark)
     this.#dark = []
@@ -148,14 +148,14 @@ export class Stage {
     const { world } = this
     const isOurs = this.#series.agent === 'matriarch'
     const survivors = world.cluster.members.filter((member) => member !== primary)
-    // Not the primary: that work would delay its heartbeats right before every loss.
+    // A standby is asked, because that work would delay the primary's heartbeats right before every loss.
     const teller = survivors.find(({ name }) => name !== this.#lastLost)
     const state = isOurs ? await teller?.rest('GET', '/dashboard/state') : null
     notes.forecast = (state?.json as { readonly ifLeaderIsLost?: string } | null | undefined)?.ifLeaderIsLost ?? null
     notes.lost = primary.name
     this.#lastLost = primary.name
     notes.isArmed = isArmed(primary)
-    // The cable first: a kernel that outlived its processes would still acknowledge packets.
+    // The host is unplugged first, because a kernel that outlived its processes would still acknowledge packets.
     await world.network.unplug(primary.name)
     const [lostAt, lostAtDate] = [performance.now(), Date.now()]
     this.#dark = await powerOff(world, [primary])
@@ -214,7 +214,7 @@ function adapt({ config, dynamicConfig }: QuickStartMember, timeout: number | nu
 
 async function streamsToAll({ name, server }: Member): Promise<void> {
   const streaming = "SELECT FROM pg_stat_replication WHERE state = 'streaming' AND application_name ~ '^n[0-9]$'"
-  // One session, because each login would take CPU from the member that rejoins.
+  // A single session is used, because each login would take CPU from the member that rejoins.
   const session = await Session.open(server, REJOIN_LIMIT_MS)
   await until(`both standbys stream from ${name}`, REJOIN_LIMIT_MS, async () => {
     await sleep(70)

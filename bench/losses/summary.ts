@@ -11,7 +11,7 @@ export interface RunOfEvents {
   readonly events: readonly LossRecord[]
 }
 
-/** Matriarch's first, and otherwise in the order in which they began. */
+/** Groups events by run. Matriarch's runs come first, each agent's in the order in which they began. */
 export function runsOf(records: readonly LossRecord[]): readonly RunOfEvents[] {
   const keyOf = ({ agent, startedAt, command }: Series): string => [agent, startedAt, command].join(' ')
   return [...new Map(records.map(({ series }) => [keyOf(series), series]))]
@@ -28,7 +28,7 @@ export function titleOf({ agent, version, ttl, timeout, isMixed, hasHaproxy, wai
   ].join(', ')
 }
 
-/** The time that `status` named, even with a reservation; `null`: it named none. */
+/** Returns the time that `status` named, even with a reservation, or `null` if it named none. */
 export function forecastMs(sentence: string | null | undefined): number | null {
   const [, seconds] = /takes over, (?:after|within) about ([\d.]+) s/.exec(sentence ?? '') ?? []
   return seconds === undefined ? null : Number(seconds) * 1000

@@ -3,7 +3,7 @@ import { Rng } from '../../test/simulation/engine/random.ts'
 
 export interface PlannedFault {
   readonly name: FaultName
-  /** From the settled cluster until the fault, which would otherwise always meet the same moment of the agents' cycle. */
+  /** A random delay before the fault, which would otherwise always meet the same moment of the agents' cycle. */
   readonly delayMs: number
   readonly hitsOtherReplica: boolean
 }
@@ -24,7 +24,7 @@ const DECK: Readonly<Record<FaultName, number>> = {
 
 export const FAULT_NAMES = Object.keys(DECK) as readonly FaultName[]
 
-/** In rounds, so that an interrupted run has each kind. */
+/** The faults are planned in rounds, so that even an interrupted run has each kind. */
 export function planRounds(seed: string, names: readonly FaultName[], rounds: number): readonly PlannedFault[] {
   return planned(seed, Array.from({ length: rounds }, () => names).flat())
 }

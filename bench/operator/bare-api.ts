@@ -32,7 +32,7 @@ export async function withBareApi(
     await api.start()
     await defineKinds(api)
     await nameImage(api)
-    // A kept directory has them already.
+    // A kept directory has the nodes already, so a conflict is ignored.
     for (let i = 0; i < NODES; i++) await api.ask('POST', '/api/v1/nodes', { metadata: { name: `node${i}` } })
     const operator = startOperator(await api.kubeconfig())
     await work(api, operator).finally(() => operator.kill('SIGKILL'))

@@ -9,7 +9,7 @@ import { FAULTS, type Fault, SimulatedCluster } from './simulated-cluster.ts'
 const PER_NAMESPACE = 100
 const AT_ONCE = 12
 const BROKEN_EVERY = 10
-/** A slow machine goes on before the operator has seen every cluster, which makes the rest harder. */
+/** After this time the campaign goes on even if the operator has not seen every cluster, which makes the rest harder. */
 const RESYNC_MS = 180_000
 const CHANGES = 40
 const CHANGE_EVERY_MS = 1500
@@ -74,9 +74,9 @@ async function populate(api: Kubernetes, size: number, say: Say): Promise<readon
   return clusters
 }
 
-/** At a fixed rate: a slow change must not spare the next one its wait. @returns how long each took */
+/** Makes changes at a fixed rate, so that a slow change does not spare the next one its wait. @returns how long each took */
 function changeMany(clusters: readonly SimulatedCluster[]): Promise<readonly number[]> {
-  // Unlike any value of an earlier run in the same directory.
+  // The value differs from those of earlier runs in the same directory.
   const value = `${64 + (Math.floor(Date.now() / 1000) % 1_000_000)}kB`
   const change = async (_: unknown, turn: number): Promise<number> => {
     await sleep(turn * CHANGE_EVERY_MS)

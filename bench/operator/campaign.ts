@@ -19,7 +19,7 @@ export async function createOrders({ lab, major }: OperatorLab, more: object): P
   await lab.api.call('POST', CLUSTERS, manifestOf('orders', major, spec))
 }
 
-/** @throws with the status and the logs, where the work fails */
+/** @throws with the status and the logs if the work fails */
 export async function withPods(work: (place: OperatorLab, orders: ManagedCluster) => Promise<void>): Promise<void> {
   const place = await startOperatorLab()
   const orders = new ManagedCluster(place.lab, 'orders')

@@ -6,7 +6,7 @@ import { type Say, secondsSince } from './campaign.ts'
 import { costOf, startOperator } from './operator-process.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 
-/** Clusters of one namespace; after each namespace the cost is measured. */
+/** The number of clusters in one namespace. The cost is measured after each namespace. */
 const BATCH = 100
 const AT_ONCE = 12
 const CHANGES = 5

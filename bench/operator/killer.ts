@@ -5,7 +5,7 @@ import type { Kubernetes } from '../../test/harness/kubernetes.ts'
 import { TcpRelay } from '../../test/harness/tcp-relay.ts'
 import { nameImage, startOperator } from './operator-process.ts'
 
-/** About two looks at a cluster. */
+/** This is about two reconciles of a cluster. */
 const PACKETS_MAX = 120
 
 /** Runs the operator, kills it at a random packet to the API server, and starts it again. */
@@ -38,7 +38,7 @@ export class Killer {
     this.#run(`${direct}.relayed`)
   }
 
-  /** From now on it kills so often at most. */
+  /** Allows this many more kills. */
   allow(kills: number): void {
     this.#left = kills
     this.#packets = randomInt(1, PACKETS_MAX / 4)
@@ -52,7 +52,7 @@ export class Killer {
   #run(kubeconfig: string): void {
     this.#packets = randomInt(1, PACKETS_MAX)
     this.#child = startOperator(kubeconfig, (line) => {
-      // The operator names a cluster when it is about to change it: the moments that matter most.
+      // The operator logs a cluster's name when it is about to change it, and a kill matters most then.
       if (line.includes('orders') && randomInt(2) === 0) this.#packets = randomInt(1, 4)
     }).once('exit', () => this.#run(kubeconfig))
   }

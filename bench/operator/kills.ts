@@ -7,7 +7,7 @@ import { Killer } from './killer.ts'
 interface Change {
   readonly what: string
   readonly spec: object
-  /** What it needs of the primary. */
+  /** What the change needs to do to the primary. */
   readonly needs: 'nothing' | 'restart' | 'switchover'
   readonly isInForce: (member: string) => Promise<boolean>
 }
@@ -62,7 +62,7 @@ async function carryOut(
   if (needs !== 'switchover') assert.deepEqual(after.pods.slice(0, 2), before.pods.slice(0, 2), `${what}: pods`)
 }
 
-/** Waits until the cluster is as its manifest says. The time limit is for an operator that is left alive. */
+/** Waits until the cluster is as its manifest says. The time limit starts again if the operator was killed meanwhile. */
 async function outlast(orders: ManagedCluster, killer: Killer): Promise<void> {
   const { kills: before } = killer
   try {

@@ -8,7 +8,7 @@ import { sleep, until } from '../../test/harness/wait.ts'
 import { NODES } from './bare-api.ts'
 import { manifestOf } from './campaign.ts'
 
-/** Each with the change of the manifest that it takes. */
+/** The faults, each with the change of the manifest that it needs. */
 export const FAULTS = {
   'an agent that never answers': {},
   'a PostgreSQL that never answers': { users: { app: [] } },
@@ -26,7 +26,7 @@ export class SimulatedCluster {
   readonly #node: string
   /** What a real member begins with for this manifest. */
   #configuration: object = { failsafe_mode: true, synchronous_mode: false, synchronous_mode_strict: false }
-  /** When the operator last asked its agent, by `performance.now`. */
+  /** When the operator last asked this cluster's agent, by `performance.now`. */
   askedAtMs = 0
   #isHanging = false
 
@@ -38,18 +38,18 @@ export class SimulatedCluster {
     this.#address = `127.77.${Math.floor(index / 250)}.${1 + (index % 250)}`
   }
 
-  /** Starts its agent. Enough where the objects are left from an earlier run. */
+  /** Starts the simulated agent. That is enough if the objects are left from an earlier run. */
   async serve(): Promise<void> {
     const server = createServer((request, response) => {
       if (this.#isHanging) return
-      // As a real member without a place for backups.
+      // A real member without a backup repository answers the same.
       if (request.url === '/backups') response.writeHead(404).end()
       else void this.#answer(request).then((body) => response.end(JSON.stringify(body)))
     })
     await once(server.listen(8008, this.#address).unref(), 'listening')
   }
 
-  /** Ends when the operator calls it `Running`. */
+  /** Creates the cluster, and waits until the operator reports it as `Running`. */
   async create(): Promise<void> {
     const name = this.#name
     await this.serve()
@@ -123,7 +123,7 @@ export class SimulatedCluster {
     return `/apis/acid.zalan.do/v1/${this.#place}/postgresqls`
   }
 
-  /** Until it is done: the object may not be there yet, and a busy server may answer too late. */
+  /** Retries until the request succeeds, because the object may not exist yet, and a busy server may answer too late. */
   async #send(method: 'POST' | 'PATCH', path: string, body: object): Promise<void> {
     await until(`${method} ${path}`, SETTLE_MS, async () => {
       const answer = await this.#api.ask(method, path, body)

@@ -1,7 +1,7 @@
 import { HttpRelay, type Upstream } from '../../test/harness/http-relay.ts'
 import { TcpRelay } from '../../test/harness/tcp-relay.ts'
 
-/** Between one member and its store: passes everything on, and counts what the member asks for. */
+/** A relay between one member and its DCS that counts the member's requests. */
 export interface RequestCounter {
   readonly port: number
   readonly counts: Map<string, number>
@@ -33,14 +33,14 @@ function count(counts: Map<string, number>, name: string): void {
   counts.set(name, (counts.get(name) ?? 0) + 1)
 }
 
-/** Without what differs from request to request. */
+/** Names a request without the parts that differ from one request to the next. */
 function nameOf(url: string): string {
   const { pathname, searchParams } = new URL(url, 'http://store')
   const isWait = ['watch', 'wait', 'index'].some((name) => searchParams.has(name))
   return `${pathname.replace(/[0-9a-f]{8}-[0-9a-f-]{27}/g, 'ID')}${isWait ? ' (wait)' : ''}`
 }
 
-/** Messages of ZooKeeper: four bytes with the length, then as many. */
+/** Splits ZooKeeper's stream into messages. Each has a four-byte length, followed by that many bytes. */
 class Frames {
   readonly #tell: (frame: Buffer, at: number) => void
   #rest = Buffer.alloc(0)

@@ -50,7 +50,7 @@ async function main(): Promise<number> {
     timing: { ttl: 3 * loopWait, loopWait, retryTimeout: 10 },
     store,
     purpose: 'requests',
-    // Else its child, which Patroni starts, would look for the store of the lab's own environment.
+    // Each member gets its own KUBECONFIG. It would otherwise inherit that of the lab, and bypass the counter.
     placeOf: (_name, folder) => (store === 'kubernetes' ? { env: { KUBECONFIG: join(folder, 'kubeconfig') } } : {}),
   })
   const counters = new Map<Member, RequestCounter>()
@@ -76,7 +76,7 @@ async function measure(
   }
   await cluster.bootstrap(LIMIT_MS)
   const writer = await Writer.start(cluster)
-  // What follows the beginning is no rest: on Consul members rest after two cycles without news.
+  // The start is not counted, because on Consul members come to rest only after two cycles without news.
   await sleep(5 * loopWait * 1000)
   for (const { counts } of counters.values()) counts.clear()
   await sleep(cycles * loopWait * 1000)
@@ -92,12 +92,12 @@ async function measure(
   }
 }
 
-/** Puts a counter between a member and its store, in the member's configuration. */
+/** Puts a counter between a member and its DCS, by changing the member's configuration. */
 async function between(member: Member, store: Store): Promise<RequestCounter> {
   const counter = await counterFor(store)
   const address = `127.0.0.1:${counter.port}`
   const sections: Readonly<Record<string, ConfigDocument>> = {
-    // As a proxy: else it would ask the servers that the store names.
+    // The counter is configured as a proxy, because the agent would otherwise use the servers that etcd names.
     etcd3: { proxy: `http://${address}` },
     etcd: { proxy: `http://${address}` },
     consul: { host: address },
@@ -124,7 +124,7 @@ function counterFor(store: Store): Promise<RequestCounter> {
   }
 }
 
-/** Over plain HTTP: the counter speaks TLS to the server. */
+/** The member uses plain HTTP, and the counter speaks TLS to the server. */
 function writeKubeconfig(member: Member, path: string, address: string): void {
   const document = JSON.parse(readFileSync(path, 'utf8')) as { clusters: { cluster: ConfigDocument }[] }
   for (const entry of document.clusters) entry.cluster = { server: `http://${address}` }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { accountTable, quantile, type Round } from './account.ts'
 
-test('half of the values, and one of a hundred, exceed the quantiles', () => {
+test('quantile gives the median and the 99th percentile', () => {
   const values = Array.from({ length: 200 }, (_, i) => 200 - i)
   assert.deepEqual([quantile(values, 0.5), quantile(values, 0.99)], [101, 199])
   assert.equal(quantile([7], 0.99), 7)

@@ -3,7 +3,7 @@ import type { Event } from './events.ts'
 
 export const KINDS: readonly ClientKind[] = ['keep', 'new', 'tx']
 
-/** What the clients of one way to the cluster saw of one event. */
+/** What the clients of one route to the cluster saw of one event. */
 export interface Round {
   readonly way: string
   readonly event: Event
@@ -11,11 +11,14 @@ export interface Round {
   readonly errors: number
   /** The longest transaction of each kind of client. */
   readonly longestMs: Readonly<Record<ClientKind, number>>
-  /** From the moment when a server took writes again until a client had committed, and until none hung any more; `null`: this was planned. */
+  /**
+   * The time from when a server took writes again until a client had committed, and until no client hung any more.
+   * It is `null` for a planned event.
+   */
   readonly afterFailoverMs: { readonly committed: number; readonly hung: number } | null
 }
 
-/** @param known errors that were there before the event */
+/** @param known the number of errors before the event */
 export function roundOf(
   clients: CountingClients,
   known: number,
@@ -37,7 +40,7 @@ export function roundOf(
   }
 }
 
-/** @param part from 0 to 1; with 0.99 the value that one of a hundred exceeds */
+/** @param part from 0 to 1; 0.99 gives the 99th percentile */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = values.toSorted((one, other) => one - other)
   return sorted[Math.min(sorted.length - 1, Math.floor(part * sorted.length))] ?? Number.NaN
@@ -58,7 +61,7 @@ export function failoverTable(rounds: readonly Round[]): string {
   return lines.join('')
 }
 
-/** A row for each way, event and number of clients. For each kind of client: median / 99 of 100. */
+/** Prints a row for each route, event and number of clients, with the median and the 99th percentile for each kind of client. */
 export function accountTable(rounds: readonly Round[]): string {
   const groups = new Map<string, Round[]>()
   for (const round of rounds) {

@@ -26,16 +26,16 @@ export interface Place {
 }
 
 const LOOK_MS = 5
-/** As the unit of the package has it. */
+/** The restart delay of the package's systemd unit. */
 const ROUTER_RESTART_MS = 1000
-/** Between two moments of a switchover at which the router is killed. */
+/** Each round kills the router this much later in the switchover. */
 const STEP_MS = 60
 const STEPS = 20
 
 export interface Happened {
-  /** When a server took writes again, on the clock of `performance`; `null`: this was planned. */
+  /** When a server took writes again, on the clock of `performance`, or `null` for a planned event. */
   readonly writableAt: number | null
-  /** Until all members run again. */
+  /** Brings back everything that the event has stopped. */
   readonly mend: () => Promise<void>
 }
 
@@ -59,7 +59,7 @@ export async function happen(event: Event, place: Place): Promise<Happened> {
       const known = pooler.routerLog().length
       await pooler.startRouter()
       await moved
-      // Else the next event begins before it is there.
+      // Without this wait the next event would begin before the router is ready.
       const isThere = (): boolean => pooler.routerLog().slice(known).includes('clients go ')
       return { ...PLANNED, mend: () => until('the router leads clients', place.limitMs, isThere).then(() => undefined) }
     }

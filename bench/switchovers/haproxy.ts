@@ -7,14 +7,14 @@ import { type Program, startProgram } from '../../test/harness/processes.ts'
 import { query, type ServerAddress } from '../../test/harness/sql.ts'
 import { until } from '../../test/harness/wait.ts'
 
-/** Checks of the primary every 3 seconds, as the sample has them that comes with Patroni. */
+/** HAProxy checks the primary every 3 seconds, as in the sample that comes with Patroni. */
 const PACE = 'inter 3s fall 3 rise 2 on-marked-down shutdown-sessions'
 
 const LIMIT_MS = 60_000
-/** So many that lead to the primary one after the other are no chance. */
+/** If this many connections in a row reach the primary, that is not by chance. */
 const CONNECTIONS = 20
 
-/** HAProxy before a cluster, as most people have it. */
+/** HAProxy in front of a cluster, in its usual configuration. */
 export class Haproxy {
   readonly address: ServerAddress
   readonly #program: Program
@@ -50,8 +50,8 @@ ${servers.join('')}`
   }
 
   /**
-   * Until it leads clients to the primary only. To begin with it takes all members for primaries, and after a switchover the old
-   * one for some seconds: clients reach one after the other.
+   * Waits until HAProxy sends clients to the primary only. At first it takes all members for primaries, and after a
+   * switchover it does so with the old one for some seconds, and distributes clients among them.
    */
   async settle(): Promise<void> {
     await until('HAProxy leads to the primary', LIMIT_MS, async () => {

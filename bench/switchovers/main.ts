@@ -30,7 +30,7 @@ const RESTARTS_PER_SWITCHOVER = 0.25
 interface Way {
   readonly name: string
   readonly address: ServerAddress
-  /** Until it has noticed all that happened to the cluster. */
+  /** Waits until the proxy has noticed all that happened to the cluster. */
   readonly settle: () => Promise<void>
 }
 
@@ -104,7 +104,7 @@ async function main(): Promise<number> {
   }
 }
 
-/** @returns by way: acknowledged rows that are not there afterwards */
+/** @returns for each route, the number of acknowledged rows that are missing afterwards */
 async function withClients(
   cluster: Cluster,
   ways: readonly Way[],

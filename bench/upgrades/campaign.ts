@@ -11,7 +11,7 @@ import { findChangedValue } from './verify.ts'
 
 interface Waits {
   readonly what: string
-  /** As `matriarchctl` tells it. */
+  /** How long clients were held, as `matriarchctl` reports it. */
   readonly held: string
   /** The longest transaction of any client, in each move. */
   readonly longest: string
@@ -20,7 +20,7 @@ interface Waits {
 export interface Account extends Waits {
   readonly transactions: number
   readonly errors: readonly string[]
-  /** Acknowledged, and not there. */
+  /** The number of acknowledged transactions that are missing. */
   readonly missing: number
   readonly areSumsEqual: boolean
 }
@@ -30,7 +30,7 @@ const CATCH_UP_MS = 60_000
 const MEGABYTES_PER_SCALE = 14.9
 const CALLED_OFF_MAX = 20
 
-/** @param tables beside those of pgbench; each has a sequence, and gets a row before each move */
+/** @param tables the number of tables beside those of pgbench; each has a sequence, and gets a row before each move */
 export function toAndFro(newer: NewerPostgres, moves: number, tables: number): Promise<Account> {
   const forEachTable = (statement: string): string =>
     `DO $$ BEGIN FOR i IN 1..${tables} LOOP EXECUTE format('${statement}', i); IF i % 100 = 0 THEN COMMIT; END IF; END LOOP; END $$`
@@ -81,7 +81,7 @@ export function inPlace(newer: NewerPostgres, megabytes: number): Promise<Accoun
   })
 }
 
-/** Afterwards every server of both clusters has to have the same sums. */
+/** Runs `work` under load, and then checks that every server of both clusters has the same sums. */
 async function underLoad(
   newer: NewerPostgres,
   scale: number,

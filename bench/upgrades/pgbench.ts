@@ -24,7 +24,7 @@ export async function fill(binDir: string, server: ServerAddress, scale: number)
   await query(server, 'ALTER TABLE pgbench_history REPLICA IDENTITY FULL')
 }
 
-/** Four clients with 100 transactions a second. @returns what ends them */
+/** Starts four clients with 100 transactions a second. @returns a function that stops them */
 export function startPgbench(binDir: string, pooler: ServerAddress): () => Promise<PgbenchAccount> {
   const running = pgbench(binDir, pooler, ['-n', '-c', '4', '-R', '100', '-T', '86400'])
   const ended = running.catch((error: Error & { readonly stdout: string }) => ({
@@ -32,7 +32,7 @@ export function startPgbench(binDir: string, pooler: ServerAddress): () => Promi
     stderr: error.message,
   }))
   return async () => {
-    // As when its time is over: it ends its transactions, and reports.
+    // SIGALRM tells pgbench that its time is over, so it ends its transactions and reports.
     running.child.kill('SIGALRM')
     const { stdout, stderr } = await ended
     return {

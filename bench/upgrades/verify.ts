@@ -4,7 +4,10 @@ import type { UpgradeScene } from '../../test/harness/upgrade/scene.ts'
 
 const LIMIT_MS = 1_800_000
 
-/** Changes one value of a large table on the side that follows. `verify` has to name that row, and nothing else. @returns its seconds */
+/**
+ * Changes one value of a large table on the subscriber. `verify` must name that row, and nothing else.
+ * @returns how many seconds `verify` took
+ */
 export async function findChangedValue(
   { newer, clients }: UpgradeScene,
   leader: Member,

@@ -46,7 +46,7 @@ export class Stage {
     return this.#cluster ? [this.#cluster.folder] : []
   }
 
-  /** Long enough for warming at its limited rate. */
+  /** This is long enough for warming at its limited rate. */
   get #secondsBefore(): number {
     return 25 + Math.ceil((this.#setup.scale * MB_PER_SCALE) / 25)
   }

@@ -37,12 +37,12 @@ export class Volume {
     writeFileSync(join(this.#group, 'blkio.throttle.read_bps_device'), `${numbers} ${BYTES_PER_SECOND}`)
   }
 
-  /** Its later children are limited too. */
+  /** Puts a process and its future children under the limit. */
   limit(pid: number): void {
     writeFileSync(join(this.#group, 'cgroup.procs'), String(pid))
   }
 
-  /** Of this volume's files alone. */
+  /** Drops only this volume's files from the page cache. */
   async dropCache(): Promise<void> {
     await command(['sync', '--file-system', this.path])
     const drop = ['dd', 'if={}', 'iflag=nocache', 'count=0', 'status=none']
