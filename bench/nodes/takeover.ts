@@ -1,5 +1,5 @@
 // A cluster that a release's operator and image have created, taken over by this checkout under writes.
-import { PREVIOUS_RELEASE } from '../../test/harness/checkouts.ts'
+import { RELEASE_5_2 } from '../../test/harness/checkouts.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { imageOf, releaseIn } from '../../test/nodes/images.ts'
 import { installChart, type Lab } from '../../test/nodes/lab.ts'
@@ -21,7 +21,7 @@ export interface Step {
 
 /** First only the operator is upgraded, and then the image of the members and poolers. */
 export async function* takeOver(lab: Lab, folder: string, mode: Mode): AsyncGenerator<Step> {
-  const released = imageOf(PREVIOUS_RELEASE)
+  const released = imageOf(RELEASE_5_2)
   await installChart(releaseIn(folder), released)
   const scene = new Scene(lab, mode)
   await scene.start(DEADLINE_MS, { enableConnectionPooler: true }, releaseIn(folder))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { configure, statusMatches } from '../../harness/cdc.ts'
-import { buildRelease, lacksCommit, PREVIOUS_RELEASE, RELEASE_5_1 } from '../../harness/checkouts.ts'
+import { buildRelease, lacksCommit, PREVIOUS_RELEASE, RELEASE_5_1, RELEASE_5_2 } from '../../harness/checkouts.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { armedPrimary, replaceAgent } from '../../harness/fast-failover.ts'
 import { dualWriteMs } from '../../harness/ledger.ts'
@@ -78,7 +78,7 @@ async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promis
   assertNoBug(cluster)
 }
 
-for (const commit of [FIRST_RELEASE, RELEASE_5_1, PREVIOUS_RELEASE])
+for (const commit of [FIRST_RELEASE, RELEASE_5_1, RELEASE_5_2, PREVIOUS_RELEASE])
   test(`fast failover works in a rolling upgrade from ${commit}, whichever release the lost primary runs`, {
     skip: lacksCommit(commit),
   }, async (t) => {

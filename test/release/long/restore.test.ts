@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../../harness/checkouts.ts'
+import { buildRelease, lacksCommit, RELEASE_5_2 } from '../../harness/checkouts.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { run } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
@@ -22,7 +22,7 @@ async function hasRows(member: Member, ids: string): Promise<void> {
 async function restoreMixedCluster(cluster: Cluster): Promise<void> {
   const [leader, older, delayed] = [cluster.member('n1'), cluster.member('n2'), cluster.member('n3')]
   const release = join(cluster.folder, 'release')
-  await buildRelease(PREVIOUS_RELEASE, release)
+  await buildRelease(RELEASE_5_2, release)
   older.useAgent([join(release, 'bin/matriarch'), '{cfg}'])
   delayed.config['tags'] = { nofailover: true, nosync: true }
   Object.assign(delayed.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
@@ -56,8 +56,8 @@ async function restoreMixedCluster(cluster: Cluster): Promise<void> {
   for (const member of [leader, older]) await hasRows(member, '1 3')
 }
 
-test('restore reinitializes a replica of the previous release and a delayed replica', {
-  skip: lacksCommit(PREVIOUS_RELEASE) || withoutPgBackRest(process.env['PGBIN']),
+test('restore reinitializes a replica of release 5.2 and a delayed replica', {
+  skip: lacksCommit(RELEASE_5_2) || withoutPgBackRest(process.env['PGBIN']),
 }, async (t) => {
   const cluster = await Cluster.create({
     checkout: process.cwd(),
