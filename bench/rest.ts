@@ -2,7 +2,7 @@
  * Measures how many health checks a second one member answers, and how fast, with `wrk` against the REST server of a fake agent.
  * The rate means little on a shared machine, so the output has the CPU time per answer and the rate that a whole core would
  * reach. A bare HTTP server of Node.js is measured for comparison.
- * Usage, in the project's folder: `node bench/rest.js [seconds a round]`; needs wrk.
+ * Usage, in the project's folder, with Node.js 24: `node bench/rest.ts [seconds a round]`; needs wrk.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
