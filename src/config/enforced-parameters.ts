@@ -11,8 +11,6 @@ interface Enforced {
   readonly accepts: (value: Json) => boolean
   /** The accepted values in words, for the error message. */
   readonly expected: string
-  /** The first PostgreSQL version that has the parameter, as `server_version_num`. */
-  readonly since: number
   /** Its name depends on the PostgreSQL version, so it is only written into the file and has no default here. */
   readonly fileOnly?: true
 }
@@ -45,21 +43,21 @@ export function derivedFrom(parameter: string): string | null {
 
 /** The order is that of the postmaster's command line. */
 const ENFORCED: ReadonlyMap<string, Enforced> = new Map<string, Enforced>([
-  ['listen_addresses', { ...NEVER, since: 90100 }],
-  ['port', { ...NEVER, since: 90100 }],
-  ['cluster_name', { ...NEVER, since: 90500 }],
-  ['wal_level', { ...WAL_LEVEL, since: 90100 }],
-  ['hot_standby', { ...ON, since: 90100 }],
-  ['max_connections', { ...atLeast(25), since: 90100 }],
-  ['max_wal_senders', { ...atLeast(3), since: 90100 }],
-  ['wal_keep_segments', { ...atLeast(1), since: 90100, fileOnly: true }],
-  ['wal_keep_size', { ...atLeast(16, 'MB'), since: 130000, fileOnly: true }],
-  ['max_prepared_transactions', { ...atLeast(0), since: 90100 }],
-  ['max_locks_per_transaction', { ...atLeast(32), since: 90100 }],
-  ['track_commit_timestamp', { ...BOOLEAN, since: 90500 }],
-  ['max_replication_slots', { ...atLeast(4), since: 90400 }],
-  ['max_worker_processes', { ...atLeast(2), since: 90400 }],
-  ['wal_log_hints', { ...BOOLEAN, since: 90400 }],
+  ['listen_addresses', NEVER],
+  ['port', NEVER],
+  ['cluster_name', NEVER],
+  ['wal_level', WAL_LEVEL],
+  ['hot_standby', ON],
+  ['max_connections', atLeast(25)],
+  ['max_wal_senders', atLeast(3)],
+  ['wal_keep_segments', { ...atLeast(1), fileOnly: true }],
+  ['wal_keep_size', { ...atLeast(16, 'MB'), fileOnly: true }],
+  ['max_prepared_transactions', atLeast(0)],
+  ['max_locks_per_transaction', atLeast(32)],
+  ['track_commit_timestamp', BOOLEAN],
+  ['max_replication_slots', atLeast(4)],
+  ['max_worker_processes', atLeast(2)],
+  ['wal_log_hints', BOOLEAN],
 ])
 
 export function isEnforced(parameter: string): boolean {
@@ -71,14 +69,6 @@ export const ENFORCED_PARAMETERS: readonly string[] = [...ENFORCED.keys()]
 
 /** The enforced parameters that are passed on the postmaster's command line. */
 export const COMMAND_LINE_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => !ENFORCED.get(name)?.fileOnly)
-
-/** These are derived from other settings. They are neither configured, nor taken from a running server when it is adopted. */
-export const DERIVED_PARAMETERS = ENFORCED_PARAMETERS.filter((name) => enforcedDefault(name) === null)
-
-/** Returns the enforced parameters that this version lacks. `version` is a `server_version_num`, of which only the major part counts. */
-export function unknownEnforced(version: number): readonly string[] {
-  return ENFORCED_PARAMETERS.filter((name) => (ENFORCED.get(name)?.since ?? 0) > version)
-}
 
 /** Returns `null` for a derived parameter. */
 function enforcedDefault(name: string): Json {

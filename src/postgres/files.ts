@@ -100,13 +100,6 @@ export async function exists(path: string): Promise<boolean> {
   )
 }
 
-export async function modifiedAtMs(path: string): Promise<number> {
-  return stat(path).then(
-    (found) => found.mtimeMs,
-    () => 0,
-  )
-}
-
 export async function makeDirectory(path: string, mode: number): Promise<void> {
   await mkdir(path, { recursive: true, mode })
 }

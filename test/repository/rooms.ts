@@ -75,6 +75,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
       'pg-client',
       'terminal',
       'postgres',
+      'postgres/core',
       'pg-tools',
       'backup',
       'backup/core',

@@ -168,6 +168,7 @@ export function configOf(name: string, root: string, port: number, binDir: strin
   return {
     name,
     scope: 'demo',
+    local: {},
     postgresql,
     bootstrap,
     divergedWal: {

@@ -87,7 +87,7 @@ function filesOf(cluster: TestCluster): ServerFiles {
     putRecoverySettings: () => writeFile(join(cluster.dataDir, 'standby.signal'), ''),
     writeServerConfiguration: async () => {},
     pendingRestart: {},
-    recovery: null,
+    hasUpstream: false,
   }
 }
 

@@ -42,6 +42,11 @@ export const PROBLEMS = {
     remedy:
       'Follow the text. Put your own settings into `postgresql.base.conf`, and access rules into `postgresql.pg_hba`.',
   },
+  setting_ignored: {
+    meaning:
+      'A setting [has no effect where it was made](operations.md#settings-without-effect), or the agent has dropped it from a file that it writes. `status` and `doctor` show it as a note.',
+    remedy: 'Move the setting to the place that the text names, or remove it.',
+  },
   manual_recovery: {
     meaning:
       'The member is in a recovery that the agent did not start, such as a PITR by hand. The agent [leaves it alone](operations.md#pause).',
@@ -360,9 +365,9 @@ export const PROBLEMS = {
 export type ProblemCode = keyof typeof PROBLEMS
 export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
 
-/** PostgreSQL has recovered from a crash by itself, so checks and alerts that ask for a person do not count it. */
+/** The member serves as it should despite these, so checks and alerts that ask for a person do not count them. */
 export function needsAction(code: ProblemCode): boolean {
-  return code !== 'backend_crashed'
+  return code !== 'backend_crashed' && code !== 'setting_ignored'
 }
 
 /** The part that an agent publishes. */

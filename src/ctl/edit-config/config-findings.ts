@@ -6,8 +6,13 @@ import { readDynamic } from '../../config/dynamic.ts'
 import type { Finding } from '../../config/sections/section.ts'
 import { similarName } from '../../config/validation/similar-name.ts'
 import type { Log } from '../../ports/log.ts'
-import { knownParameters } from '../../postgres/configuration/parameter-rules.ts'
+import { knownParameters } from '../../postgres/core/parameter-rules.ts'
 import { CtlError } from '../errors.ts'
+
+export interface ServerParameter {
+  readonly name: string
+  readonly isReadOnly: boolean
+}
 
 /**
  * What a change brings with it: what was odd before is none of its business.
@@ -16,7 +21,7 @@ import { CtlError } from '../errors.ts'
 export async function newFindings(
   before: JsonObject,
   after: JsonObject,
-  ofServer: (names: readonly string[]) => Promise<readonly string[]>,
+  ofServer: (names: readonly string[]) => Promise<readonly ServerParameter[]>,
 ): Promise<readonly Finding[]> {
   const old = new Set(findings(before).map(print))
   const earlier = unlistedParameters(before)
@@ -24,7 +29,8 @@ export async function newFindings(
   const existing = await ofServer(added)
   return [
     ...findings(after).filter((one) => !old.has(print(one))),
-    ...added.filter((name) => !existing.includes(name)).map(noSuchParameter),
+    ...added.filter((name) => !existing.some((one) => one.name === name)).map(noSuchParameter),
+    ...existing.filter(({ isReadOnly }) => isReadOnly).map(readOnly),
   ]
 }
 
@@ -46,6 +52,11 @@ function noSuchParameter(name: string): Finding {
   const meant = similarName(name.toLowerCase(), knownParameters())
   const message = `PostgreSQL has no such parameter${meant === null ? '' : `; is ${meant} meant?`}`
   return { severity: meant === null ? 'warning' : 'error', path: ['postgresql', 'parameters', name], message }
+}
+
+function readOnly({ name }: ServerParameter): Finding {
+  const message = 'this parameter is read-only, so members leave it out'
+  return { severity: 'warning', path: ['postgresql', 'parameters', name], message }
 }
 
 /** @throws {CtlError} where members could not use a value of the changed configuration */

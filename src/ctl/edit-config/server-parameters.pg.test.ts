@@ -17,4 +17,6 @@ test('edit-config believes a real server about the parameters that the table lac
   const { err } = await world.run('edit-config', '--force', '--pg', 'Is_Superuser=on', '--pg', 'wrk_mem=8MB')
   assert.match(err, /wrk_mem: PostgreSQL has no such parameter; is work_mem meant\?/)
   assert.doesNotMatch(err, /Is_Superuser|could not be asked/)
+  const readOnly = await world.run('edit-config', '--force', '--pg', 'Server_Encoding=UTF8')
+  assert.match(readOnly.err, /Server_Encoding: this parameter is read-only/)
 })

@@ -4,6 +4,7 @@ import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
+import type { ServerParameter } from './config-findings.ts'
 
 /** The change may be the remedy for a leader that hangs. */
 const ANSWER_MS = 5000
@@ -17,7 +18,7 @@ export async function parametersOfLeader(
   cluster: string,
   group: Group,
   names: readonly string[],
-): Promise<readonly string[]> {
+): Promise<readonly ServerParameter[]> {
   // No parameter has another kind of name, and these need no escaping.
   const possible = names.filter((name) => /^\w+$/.test(name))
   if (possible.length === 0) return []
@@ -29,14 +30,19 @@ export async function parametersOfLeader(
   }
 }
 
-async function ask(session: Session, cluster: string, group: Group, names: readonly string[]): Promise<string[]> {
+async function ask(
+  session: Session,
+  cluster: string,
+  group: Group,
+  names: readonly string[],
+): Promise<ServerParameter[]> {
   // pg_settings hides some parameters.
-  const sql = `SELECT name FROM pg_catalog.unnest(ARRAY['${names.join("', '")}']) name
-    WHERE pg_catalog.current_setting(name, true) IS NOT NULL`
+  const sql = `SELECT n, (SELECT context FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) = pg_catalog.lower(n))
+    FROM pg_catalog.unnest(ARRAY['${names.join("', '")}']) n WHERE pg_catalog.current_setting(n, true) IS NOT NULL`
   const server = leaderServer(session, cluster, group)
   const rows = await withBudget(session.clock, ANSWER_MS, session.signal, ({ signal }) =>
     Promise.race([server.rows('postgres', sql), aborted(signal)]),
   ).finally(() => server.close())
   if (rows === null) throw new CtlError(`no answer within ${ANSWER_MS / 1000} s`)
-  return rows.flatMap(([name]) => name ?? [])
+  return rows.flatMap(([name, context]) => (name ? [{ name, isReadOnly: context === 'internal' }] : []))
 }

@@ -1080,6 +1080,15 @@ test('the crash of a backend is a note, also where all members report it, and hi
   )
 })
 
+test('a setting without effect is a note', () => {
+  const n1 = leader({ problems: [{ code: 'setting_ignored', text: 'jit is dropped' }] })
+  const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
+  assert.deepEqual(
+    problems.map(({ severity, member, text }) => `${severity} ${member}: ${text}`),
+    ['note n1: jit is dropped'],
+  )
+})
+
 test('a crash loop gets no second item for its last crash', () => {
   const n1 = leader({ problems: [{ code: 'backend_crashed', text: 'it crashed' }], ...stalled('crash_loop') })
   const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))

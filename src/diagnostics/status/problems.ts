@@ -1,6 +1,7 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isDefect } from '../../cluster/reports/fitness.ts'
+import { needsAction } from '../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
@@ -35,7 +36,7 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (foreign !== null) return [{ code: 'foreign_data', severity: 'error', text: foreign, todo: '' }]
   if (member.report === null) return [silent(facts, member)]
   const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
-  return [...(found.length > 0 ? found : notReady(member)), ...pastCrash(member, facts)]
+  return [...(found.length > 0 ? found : notReady(member)), ...pastCrash(member, facts), ...ignoredSettings(member)]
 }
 
 /** PostgreSQL has recovered by itself, so it does not change the exit code. */
@@ -43,6 +44,11 @@ function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly 
   if (!report || hasStall(report, 'crash_loop')) return []
   const crashes = report.problems.filter(({ code }) => code === 'backend_crashed')
   return crashes.map((one) => ({ ...one, severity: 'note', todo: '', command: logCommand(facts, name) }))
+}
+
+function ignoredSettings({ report }: SeenMember): readonly Found[] {
+  const ignored = report?.problems.filter(({ code }) => code === 'setting_ignored') ?? []
+  return ignored.map((one) => ({ ...one, severity: 'note', todo: '' }))
 }
 
 /** The list of a cluster that does not serve its clients is never empty, even where no check knows the cause. */
@@ -187,7 +193,7 @@ function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): r
   const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
   const isToldWithFigures = report.disks.some(({ retained }) => retained)
   return report.problems
-    .filter(({ code }) => !common.has(code) && code !== 'backend_crashed')
+    .filter(({ code }) => !common.has(code) && needsAction(code))
     .filter(({ code }) => code !== 'wal_retained' || !isToldWithFigures)
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
     .map(({ code, text }) => ({

@@ -43,13 +43,12 @@ test('4.4 the superuser is created or altered only with name and password', () =
   assert.match(statement, /synchronous_commit TO local/)
 })
 
-test('4.4 replicas need a replication user, and from 11 on a rewind user where it is another one', () => {
-  const roles = (users: Parameters<typeof config>[0], version: number) =>
-    replicaUserStatements(config(users), version, plain).map(({ role, statements }) => `${role} ${statements.length}`)
-  assert.deepEqual(roles({}, 150000), ['replicator 6'])
-  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 150000), ['replicator 6', 'rewinder 10'])
-  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }, 100000), ['replicator 6'])
-  assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }, 150000), ['replicator 6'])
+test('4.4 replicas need a replication user, and a rewind user where it is another one', () => {
+  const roles = (users: Parameters<typeof config>[0]) =>
+    replicaUserStatements(config(users), plain).map(({ role, statements }) => `${role} ${statements.length}`)
+  assert.deepEqual(roles({}), ['replicator 6'])
+  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }), ['replicator 6', 'rewinder 10'])
+  assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }), ['replicator 6'])
 })
 
 test('literals are right with any characters', () => {

@@ -1,11 +1,11 @@
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { isTruthy, textForm } from '../../cluster/text/values.ts'
+import { type JsonObject } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import { markNewCluster } from '../../pg-tools/copy-mark.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { Bootstrap } from '../../ports/postgres-data.ts'
-import type { ServerConfiguration } from '../../ports/postgres-settings.ts'
 import { setUpCitus } from '../citus/setup.ts'
+import type { Configuration } from '../configuration/configuration.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { printConninfo } from '../connection/conninfo.ts'
 import { failureText, type SqlConnection, type SqlOutcome, textColumn } from '../connection/sql.ts'
@@ -28,7 +28,7 @@ interface BootstrapParts extends Context {
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly files: ConfigurationFiles
-  readonly configuration: ServerConfiguration
+  readonly configuration: Configuration
 }
 
 const ROLE_LIMIT_MS = 60_000
@@ -63,12 +63,13 @@ export class ClusterBootstrap implements Bootstrap {
     await files.appendBootstrapHba(config.bootstrap?.pgHba ?? [])
     await files.backupConfiguration()
     if (method) files.custom = customBootstrapOf(method)
+    else await files.lastGood.recordInitdb(signal)
     const start = { timeoutMs: null, callback: false, customBootstrap: this.#isCustom }
     return (await lifecycle.start(start, signal)) !== 'failed'
   }
 
   async finish(signal: AbortSignal): Promise<boolean> {
-    const { connector, log, sql: own } = this.#parts
+    const { configuration, connector, lifecycle, sql: own } = this.#parts
     const config = this.#parts.config()
     // A restored database may have event triggers on GRANT, and has no standby yet.
     const options = '-c synchronous_commit=local -c session_replication_role=replica'
@@ -78,20 +79,15 @@ export class ClusterBootstrap implements Bootstrap {
       const superuser = superuserStatements(config, secret)
       if (superuser && !(await this.#ensureRole(sql, superuser, signal))) return false
       if (!(await this.#runScript(config, signal))) return false
-      for (const role of replicaUserStatements(config, own.serverVersion, secret))
+      for (const role of replicaUserStatements(config, secret))
         if (!(await this.#ensureRole(sql, role, signal))) return false
     } finally {
       sql.close()
     }
-    const section = config.document['bootstrap']
-    if (isObject(section) && isTruthy(section['users']))
-      log.error(
-        'User creation is not be supported starting from v4.0.0. ' +
-          'Please use "bootstrap.post_bootstrap" script to create users.',
-      )
     if (!this.#isCustom) return setUpCitus(this.#parts, signal)
     this.#isCustom = false
-    return this.#finishCustom(signal)
+    if (await configuration.applyAfterBootstrap(signal)) return true
+    return (await lifecycle.restart({ timeoutMs: null, callback: false }, signal)) !== 'failed'
   }
 
   /** A data directory that was never finished is of no use to the next agent, if we are killed meanwhile. */
@@ -133,7 +129,7 @@ export class ClusterBootstrap implements Bootstrap {
       server.enters('custom bootstrap failed')
       return false
     }
-    await files.adoptCopy(signal)
+    await files.adoptCopy()
     await files.recoverAsRestored(customBootstrapOf(method))
     return true
   }
@@ -189,17 +185,5 @@ export class ClusterBootstrap implements Bootstrap {
     else if (code !== 0)
       log.error(`The bootstrap fails, because its post_bootstrap script ${command} exited with ${code}`)
     return code === 0
-  }
-
-  async #finishCustom(signal: AbortSignal): Promise<boolean> {
-    const { clock, files, lifecycle, server, sql } = this.#parts
-    const wanted = await files.finishCustomBootstrap(signal)
-    if (wanted === 'restart')
-      return (await lifecycle.restart({ timeoutMs: null, callback: false }, signal)) !== 'failed'
-    server.reload()
-    // the next connection has to log in with the passwords set above, under the rules just written
-    await clock.sleep(1000, signal)
-    sql.heartbeat.close()
-    return true
   }
 }

@@ -1,7 +1,6 @@
 import { dollarQuoted, quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Config, PgUser } from '../../config/types.ts'
 import { isSameUser } from '../connection/credentials.ts'
-import { majorOf, type ServerVersion } from '../version.ts'
 
 /** The rewind user may read what pg_rewind reads, nothing else (spec postgres.md 4.4). */
 const REWIND_FUNCTIONS: readonly string[] = [
@@ -34,12 +33,12 @@ export function superuserStatements(config: Config, secret: Secret): RoleStateme
   return superuser.username && superuser.password !== null ? createOrAlter(superuser, ['SUPERUSER'], secret) : null
 }
 
-/** The users that replicas need. @param version of the server */
-export function replicaUserStatements(config: Config, version: ServerVersion, secret: Secret): RoleStatements[] {
+/** The users that replicas need. */
+export function replicaUserStatements(config: Config, secret: Secret): RoleStatements[] {
   const { replication, rewind, superuser } = config.postgresql
   const wanted: RoleStatements[] = []
   if (replication.username) wanted.push(createOrAlter(replication, ['REPLICATION'], secret))
-  if (rewind?.username && majorOf(version) >= 110000 && !isSameUser(rewind, superuser)) {
+  if (rewind?.username && !isSameUser(rewind, superuser)) {
     const { role, statements } = createOrAlter(rewind, [], secret)
     const grants = REWIND_FUNCTIONS.map(
       (one) => `GRANT EXECUTE ON function pg_catalog.${one} TO ${quoteIdentifier(rewind.username ?? '')}`,

@@ -176,7 +176,7 @@ export class ReplicaCopies implements Copies {
       this.#firstThatWorks(methods, { config, keywords, env, upstream, systemIdentifier }, signal),
     )
     if (done) {
-      await files.adoptCopy(signal)
+      await files.adoptCopy()
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
       if (request.doubt) await writeDoubtNote(dataDir, request.doubt)

@@ -2,6 +2,8 @@ import { appendFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type Role, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
+import { parseBool } from '../../cluster/text/values.ts'
+import { COMMAND_LINE_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { Config } from '../../config/types.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -10,6 +12,7 @@ import { askOnce, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
+import { planSettings, type Setting, settingsToTry, type Verdict } from '../core/settings-plan.ts'
 import {
   inheritsSyncNames,
   type ManagedSyncNames,
@@ -37,30 +40,28 @@ import {
   writeAccessFile,
 } from './access-files.ts'
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './backups.ts'
-import { type BinaryFacts, binaryFacts, refusedParameters } from './binary-facts.ts'
+import { ANSWER_MS, type BinaryFacts, binaryFacts } from './binary-facts.ts'
+import { CONTROL_FILE_MINIMA, limitsToRaise } from './control-file-minima.ts'
 import { checkDirectories } from './directories.ts'
+import { EditWatch } from './edit-watch.ts'
+import { type Following, following } from './following.ts'
 import { InstalledVersion } from './installed-version.ts'
 import { LastGoodParameters } from './last-good.ts'
-import { parseRecoveryFile, printAccessFile } from './layout.ts'
+import { printAccessFile, settingsIn } from './layout.ts'
 import { removeLeftoverBlock } from './leftover-block.ts'
+import type { LiveSettings } from './live-settings.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './main-file.ts'
 import { ManagedFiles } from './managed-files.ts'
 import { ManualRecovery } from './manual-recovery.ts'
-import { type Parameters, valueOf, withParameters } from './parameters.ts'
-import { putRecoveryFiles, removeRecoveryFiles } from './recovery-files.ts'
-import { triggerFileName } from './recovery-names.ts'
-import { followSettings, type RecoverySettings, writtenSettings } from './recovery-settings.ts'
-import { RecoveryWatch } from './recovery-watch.ts'
-import {
-  commandLineOptions,
-  needsColdRecovery,
-  raisedForStandby,
-  type ServerParameters,
-  serverParameters,
-} from './server-parameters.ts'
+import { type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
+import { signalRecovery } from './signal-files.ts'
 import { STANDBY_SLOTS } from './standby-slots.ts'
+import { Trials } from './trials.ts'
+import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted-parameters.ts'
 
 const ASK_MS = 5000
+/** Without an answer about its settings, a start may fail. */
+const TRIAL_BEFORE_START_MS = 30_000
 
 /** What the files are made from. */
 export interface ConfigurationParts extends Context {
@@ -87,21 +88,26 @@ export class ConfigurationFiles implements ServerFiles {
   readonly #binary: BinaryFacts
   readonly managed: ManagedFiles
   readonly accessEdits: AccessEdits
+  readonly edits: EditWatch
   readonly #manual: ManualRecovery
   /** The agent has chosen new recovery settings, which the next write or start brings in. */
   #isTakingOver = false
-  readonly watch: RecoveryWatch
+  readonly trials: Trials
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
   /** What the server runs with or will start with; `null` before it was computed. */
-  effective: ServerParameters | null = null
+  effective: WantedParameters | null = null
   /** Remembered for the next time postgresql.conf is written. */
-  recovery: RecoverySettings | null = null
+  recovery: Parameters | null = null
   syncNames: ManagedSyncNames = undefined
   /** A `synchronous_standby_names` under which this primary has run, and which the agent had not set. */
   syncOverride: string | null = null
-  /** What this agent last wrote into postgresql.conf. */
+  /** What this agent last wrote into postgresql.conf, or else what the server that it found has from there. */
   written: Parameters = new Map()
+  /** What the running server last reported; `null`: nothing since its start. */
+  live: LiveSettings | null = null
+  /** The last plan. */
+  verdicts: readonly Verdict[] = []
   /** Whether postgresql.conf includes the standby's names; `null`: this agent has not written it yet. */
   #includesStandbyNames: boolean | null = null
   forcedForSlots: Readonly<Record<string, string>> = {}
@@ -127,11 +133,12 @@ export class ConfigurationFiles implements ServerFiles {
 
   constructor(parts: ConfigurationParts) {
     this.#parts = parts
-    this.#binary = binaryFacts(parts.commands, parts.clock)
+    this.#binary = binaryFacts(parts.commands)
     this.managed = new ManagedFiles(parts)
     this.accessEdits = new AccessEdits(this.managed)
+    this.edits = new EditWatch(parts, this.managed)
     this.#manual = new ManualRecovery(parts)
-    this.watch = new RecoveryWatch(parts)
+    this.trials = new Trials(parts, async (signal) => majorOf(await this.#binary.version(signal)) === this.majorVersion)
     this.lastGood = new LastGoodParameters(parts)
     this.installed = new InstalledVersion(parts, this.#binary)
   }
@@ -161,13 +168,13 @@ export class ConfigurationFiles implements ServerFiles {
     return major === 0 || majorOf(installed) === major ? installed : major
   }
 
-  compute(role = this.#parts.server.role): ServerParameters {
+  compute(role = this.#parts.server.role): WantedParameters {
     const computed = this.#configured(role)
     return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
   }
 
-  #configured(role: Role): ServerParameters {
-    return serverParameters({ ...this.syncFacts(role), config: this.config(role), version: this.majorVersion })
+  #configured(role: Role): WantedParameters {
+    return wantedParameters({ ...this.syncFacts(role), config: this.config(role), version: this.majorVersion })
   }
 
   syncFacts(role = this.#parts.server.role): SyncNamesFacts {
@@ -189,9 +196,13 @@ export class ConfigurationFiles implements ServerFiles {
     return Object.keys(replaced).length === 0 ? parameters : withParameters(parameters, replaced)
   }
 
-  get inForce(): ServerParameters {
+  get inForce(): WantedParameters {
     this.effective ??= this.compute()
     return this.effective
+  }
+
+  get hasUpstream(): boolean {
+    return Boolean(this.recovery && valueOf(this.recovery, 'primary_conninfo'))
   }
 
   async isInManualRecovery(): Promise<boolean> {
@@ -211,7 +222,7 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** The parameters in force, with nothing changed but what follows from `syncNames`. */
-  withSyncNames(): ServerParameters {
+  withSyncNames(): WantedParameters {
     const { parameters } = this.compute()
     const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
     return { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
@@ -224,13 +235,15 @@ export class ConfigurationFiles implements ServerFiles {
     const reason = this.#takeReason('start')
     if (this.majorVersion === 0) return null
     // A requested restart has only the remembered upstream, which does not show that there is a leader now.
-    const forbidden = await guard.startForbidden(reason === 'takeover' && this.recovery?.primaryConninfo != null)
+    const forbidden = await guard.startForbidden(reason === 'takeover' && this.hasUpstream)
     if (forbidden) {
       log.error(forbidden)
       return null
     }
     if (this.trust === 'start failed') this.trust = 'accepted only'
     this.raised = {}
+    this.live = null
+    this.trials.forget('all')
     await this.recallSyncNames(role)
     const computed = this.compute(role)
     const parameters = await this.#raisedFor(role, computed.parameters, signal)
@@ -244,10 +257,13 @@ export class ConfigurationFiles implements ServerFiles {
       return null
     }
     await this.writeServerConfiguration(signal, role, reason)
-    if (this.trust === 'accepted only') await this.#leaveOutRefused(role, signal)
     await this.writeAccess({ role })
     await this.removeLeftoverBlock()
-    return { options: commandLineOptions(parameters), ...listeningBy(parameters) }
+    const planned = valuesOf(await this.plan(signal, role))
+    const options = COMMAND_LINE_PARAMETERS.filter((name) => planned.has(name)).map(
+      (name) => `--${name}=${valueOf(planned, name)}`,
+    )
+    return { options, ...listeningBy(planned) }
   }
 
   async hasChangedParameters(): Promise<boolean> {
@@ -268,8 +284,7 @@ export class ConfigurationFiles implements ServerFiles {
   /** An agent that could not ask its primary yet must not drop the standbys that the last one made it wait for. */
   async recallSyncNames(role = this.#parts.server.role): Promise<void> {
     if (!inheritsSyncNames(this.syncFacts(role))) return
-    const lines = (await readText(mainFilePath(this.config(role))))?.split('\n')
-    const written = parseRecoveryFile(lines?.findLast((line) => line.startsWith(SYNC_NAMES)) ?? '')?.get(SYNC_NAMES)
+    const written = settingsIn(await readText(mainFilePath(this.config(role)))).get(SYNC_NAMES)
     if (written) this.syncNames ??= written
   }
 
@@ -290,30 +305,40 @@ export class ConfigurationFiles implements ServerFiles {
   /** A standby starts with no less than its primary had. */
   async #raisedFor(role: Role, parameters: Parameters, signal: AbortSignal): Promise<Parameters> {
     if (roleClass(role) === 'primary') return parameters
-    const control = await this.#parts.dataDirectory.controlData(signal)
-    const raised = raisedForStandby(parameters, control?.items ?? {}, this.majorVersion)
-    for (const { level, text } of raised.messages) this.#parts.log[level](text)
-    this.raised = raised.pendingRestart
-    const isCold = this.custom !== null && needsColdRecovery(this.custom, this.majorVersion)
-    return isCold ? withParameters(raised.parameters, { hot_standby: 'off' }) : raised.parameters
-  }
-
-  /** The program reads the file as the server would, and names the values that it cannot use. */
-  async #leaveOutRefused(role: Role, signal: AbortSignal): Promise<void> {
-    const { parameters, recoveryConf } = this.inForce
-    const names = await refusedParameters(this.config(role), this.#parts.commands, signal)
-    const refused = names.filter((name) => valueOf(parameters, name) !== undefined)
-    if (refused.length === 0) return
-    for (const name of refused) {
-      this.refusedValues.set(name.toLowerCase(), { value: valueOf(parameters, name) ?? '', accepted: null })
-      this.#parts.log.error(`PostgreSQL refuses the value of ${name}: it is started without it`)
+    const { dataDirectory, log } = this.#parts
+    const control = (await dataDirectory.controlData(signal))?.items ?? {}
+    for (const { item } of CONTROL_FILE_MINIMA)
+      if (!(item in control)) log.warning(`pg_controldata does not show '${item}', so its minimum is not checked`)
+    this.raised = limitsToRaise(parameters, control)
+    const changes: Record<string, string> = this.custom && promotesItself(this.custom) ? { hot_standby: 'off' } : {}
+    for (const [name, { old_value, new_value }] of Object.entries(this.raised)) {
+      changes[name] = old_value
+      log.info(
+        `PostgreSQL starts with ${name} = ${old_value} instead of ${new_value}, because recovery needs the value in pg_control. A restart is pending for the configured value`,
+      )
     }
-    const without = Object.fromEntries(refused.map((name) => [name, null]))
-    this.effective = { parameters: withParameters(parameters, without), recoveryConf }
-    await this.writeServerConfiguration(signal, role)
+    return withParameters(parameters, changes)
   }
 
   // -- postgresql.conf
+
+  /** What the file and the server need so that the parameters in force and the remembered recovery settings count. */
+  async plan(signal: AbortSignal, role = this.#parts.server.role): Promise<readonly Verdict[]> {
+    const version = await this.exactVersion(signal)
+    // The temporary rules of a custom bootstrap must be the ones that count, wherever the user's are.
+    const forced = { ...this.forcedForSlots, ...(this.custom && { hba_file: null }) }
+    const wanted = [...new Map([...withParameters(this.inForce.parameters, forced), ...(this.recovery ?? [])]).values()]
+    const configured = parametersFrom(this.config(role).postgresql.parameters)
+    // A failover waits for no trial of the agent's own standby names. A trial of data_directory would read the files there.
+    const isTried = ({ name, value }: Setting): boolean =>
+      [SYNC_NAMES, STANDBY_SLOTS].includes(name) ? value === valueOf(configured, name) : !/^data_directory$/i.test(name)
+    const waitMs = this.#parts.server.isAlive() ? ANSWER_MS : TRIAL_BEFORE_START_MS
+    const trials = await this.trials.of(settingsToTry(wanted, version).filter(isTried), waitMs, signal)
+    const told = this.verdicts.map(({ warning }) => warning)
+    this.verdicts = planSettings({ wanted, version, trials, written: this.written, live: this.live })
+    for (const { warning } of this.verdicts) if (warning && !told.includes(warning)) this.#parts.log.warning(warning)
+    return this.verdicts
+  }
 
   async writeServerConfiguration(
     signal: AbortSignal,
@@ -333,7 +358,7 @@ export class ConfigurationFiles implements ServerFiles {
       // sync-enforcement.ts has to see empty names before they are gone.
       if (isInDoubt) await sql.look(signal)
       try {
-        return await this.#writeMainFile(role, scope, signal)
+        return await this.edits.during(this.config(role), () => this.#writeMainFile(role, scope, signal))
       } finally {
         if (isInDoubt) await this.#noteSyncOverride(names, signal)
       }
@@ -352,28 +377,19 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   async #writeMainFile(role: Role, scope: WriteScope, signal: AbortSignal): Promise<string> {
-    const { originalUmask, passwordFile, log } = this.#parts
-    const { forcedForSlots, custom: customBootstrap, isReadElsewhere } = this
-    const version = await this.exactVersion(signal)
-    const recovery = this.recovery && writtenSettings(this.recovery, version, passwordFile.path)
-    const config = this.config(role)
-    const { parameters } = this.inForce
-    const written = { config, parameters, recovery, version, forcedForSlots, customBootstrap }
+    const { originalUmask, log } = this.#parts
+    const { isReadElsewhere, majorVersion: version } = this
+    const settings = valuesOf(await this.plan(signal, role))
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
     // A server that reads another postgresql.conf gets the agent's settings through postgresql.auto.conf alone.
-    const leavesAutoConf = scope === 'own files' && !isReadElsewhere
+    const leavesAutoConf = (scope === 'own files' && !isReadElsewhere) || this.custom?.keepExistingRecoveryConf === true
     const standbyNames = usesStandbyNames(this.syncFacts(role)) ? standbySyncNames(this.#parts.settings()) : null
-    const text = await writeMainFile(
-      { ...written, originalUmask, isReadElsewhere, standbyNames, ownsSyncNames, leavesAutoConf },
-      this.#binary,
-      log,
-      signal,
-    )
+    const file = { config: this.config(role), settings, version, originalUmask }
+    const text = await writeMainFile({ ...file, isReadElsewhere, standbyNames, ownsSyncNames, leavesAutoConf }, log)
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
-    this.written = parameters
+    this.written = settings
     this.#includesStandbyNames = standbyNames !== null
     this.rewriteAfterJoin = false
-    if (recovery && !leavesAutoConf) await this.watch.wrote(recovery, config, version)
     return text
   }
 
@@ -453,40 +469,40 @@ export class ConfigurationFiles implements ServerFiles {
 
   // -- recovery
 
-  followSettings(upstream: Upstream | null, version: ServerVersion): RecoverySettings {
+  following(upstream: Upstream | null): Following {
     const { useSlots } = this.#parts.settings()
-    return followSettings(upstream, {
-      config: this.config(),
-      recoveryConf: this.inForce.recoveryConf,
-      version,
-      useSlots,
-    })
+    const { recoveryConf } = this.inForce
+    return following(upstream, { config: this.config(), recoveryConf, useSlots, version: this.majorVersion })
   }
 
-  async putRecoverySettings(upstream: Upstream | null, signal: AbortSignal): Promise<void> {
-    const version = await this.exactVersion(signal)
-    const { server, sql } = this.#parts
+  async putRecoverySettings(upstream: Upstream | null): Promise<void> {
+    const { passwordFile, server, sql } = this.#parts
     // A standby drops the names of its time as a leader. A primary that still runs needs them until it has stopped.
     if (this.syncNames && (!server.isAlive() || (server.role === 'replica' && sql.lastObserved?.inRecovery))) {
       this.syncNames = undefined
       this.effective = this.withSyncNames()
     }
-    this.recovery = this.followSettings(upstream, version)
+    const wanted = this.following(upstream)
+    if (wanted.connection) await passwordFile.write(wanted.connection)
+    this.recovery = wanted.settings(passwordFile.path)
+    // In a pause the file may be gone because the DBA is promoting the server.
     const mayBePromoted = this.#parts.settings().paused && server.isAlive()
-    await putRecoveryFiles(this.recovery, this.dataDir, version, this.#parts.passwordFile, mayBePromoted)
+    if (!mayBePromoted || (await exists(join(this.dataDir, 'recovery.signal'))))
+      await signalRecovery(this.dataDir, 'standby.signal')
     this.#isTakingOver = true
   }
 
   /** Writes postgresql.conf as for a standby, but nothing that would make the server one: pg_rewind reads restore_command there. */
   async configureAsStandby(upstream: Upstream, signal: AbortSignal): Promise<void> {
-    this.recovery = this.followSettings(upstream, await this.exactVersion(signal))
+    this.recovery = this.following(upstream).settings(this.#parts.passwordFile.path)
     await this.writeServerConfiguration(signal, this.#parts.server.role, 'takeover')
+    this.edits.forgetFiles()
   }
 
   /** Deletes recovery.conf and both signal files and forgets the settings. */
   async removeRecoverySettings(): Promise<void> {
     this.recovery = null
-    await removeRecoveryFiles(this.dataDir)
+    await signalRecovery(this.dataDir, null)
   }
 
   // -- copies and bootstrap
@@ -510,11 +526,11 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** Brings back missing configuration after a copy, and removes the trigger file that came along (spec 2.1, 4.2). */
-  async adoptCopy(signal: AbortSignal): Promise<void> {
+  async adoptCopy(): Promise<void> {
+    this.edits.forgetFiles()
     await restoreConfiguration(this.#fileSet, this.#parts.originalUmask)
     this.effective = this.compute()
-    const trigger = triggerFileName(await this.exactVersion(signal))
-    const path = valueOf(this.inForce.recoveryConf, trigger) ?? 'promote'
+    const path = valueOf(this.inForce.recoveryConf, 'promote_trigger_file') ?? 'promote'
     await rm(resolve(this.dataDir, path), { force: true }).catch(() => undefined)
   }
 
@@ -528,27 +544,36 @@ export class ConfigurationFiles implements ServerFiles {
   /** The operator's script has made the data: recovers as its section says. */
   async recoverAsRestored({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
     if (recoveryConf) {
-      this.recovery = { values: recoveryConf, primaryConninfo: null }
-      await putRecoveryFiles(this.recovery, this.dataDir, this.majorVersion, this.#parts.passwordFile)
+      this.recovery = withTodaysNames(recoveryConf)
+      const isStandby = parseBool(valueOf(recoveryConf, 'standby_mode'))
+      await signalRecovery(this.dataDir, isStandby ? 'standby.signal' : 'recovery.signal')
     } else if (!keepExistingRecoveryConf) await this.removeRecoverySettings()
   }
 
-  /** Ends a custom bootstrap: writes everything as configured. @returns what makes the server use it */
-  async finishCustomBootstrap(signal: AbortSignal): Promise<'restart' | 'reload'> {
-    const wasRaised = Object.keys(this.pendingRestart).length > 0
-    const wasCold = valueOf(this.inForce.parameters, 'hot_standby') === 'off'
+  /** Takes back what was provisional: the recovery settings, and the rules that let the agent in without a password. */
+  async endCustomBootstrap(): Promise<void> {
     this.custom = null
-    this.effective = this.compute()
     await this.removeRecoverySettings()
-    const files = this.#fileSet
-    const { pgHba, configDir } = this.config().postgresql
-    if (!pgHba?.length) {
-      await rm(join(configDir, 'pg_hba.conf'), { force: true })
-      await restoreConfiguration(files, this.#parts.originalUmask)
+    this.effective = this.compute()
+    const config = this.config()
+    if (this.#fileSet.hbaIsForeign) await rm(accessPath('pg_hba.conf', config), { force: true })
+    else if (!managedLines('pg_hba.conf', config, this.inForce.parameters)) {
+      // A backup of Debian's layout may have brought no rules. The agent's own then ask for the passwords.
+      const own = (await trustLines(config, this.#parts.sql.address)).map((line) => line.replace(/trust$/, 'md5'))
+      const restored = await readText(join(this.dataDir, 'pg_hba.conf.backup'))
+      await this.putAccessFile('pg_hba.conf', config, restored ?? `${own.join('\n')}\n`)
     }
-    await this.writeServerConfiguration(signal)
     await this.writeAccess()
     await this.removeLeftoverBlock()
-    return files.hbaIsForeign || wasRaised || wasCold ? 'restart' : 'reload'
   }
+}
+
+function valuesOf(verdicts: readonly Verdict[]): Parameters {
+  return withParameters(new Map(), Object.fromEntries(verdicts.map(({ name, value }) => [name, value])))
+}
+
+/** Such a server has no use for hot standby, in which its replay would stop at a limit that the source raised later. */
+function promotesItself({ keepExistingRecoveryConf, recoveryConf }: CustomBootstrap): boolean {
+  const action = recoveryConf && valueOf(withTodaysNames(recoveryConf), 'recovery_target_action')
+  return keepExistingRecoveryConf || action?.toLowerCase() === 'promote'
 }

@@ -1,41 +1,31 @@
 import { realpath } from 'node:fs/promises'
+import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { DERIVED_PARAMETERS, ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { PendingRestart, RecoveryDifference, ServerConfiguration } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { parseConninfo } from '../connection/conninfo.ts'
-import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { WriteReason } from '../core/hands-off.ts'
+import { isRecoverySetting } from '../core/recovery-names.ts'
+import { humanForm } from '../core/setting-values.ts'
+import { type LiveSetting, strongestAction, type Verdict } from '../core/settings-plan.ts'
 import { inheritsSyncNames, standbySyncNames, usesStandbyNames } from '../core/sync-names.ts'
-import { errorText } from '../files.ts'
-import { SERVER_SETTINGS } from '../monitoring/server-settings.ts'
+import { errorText, exists } from '../files.ts'
 import { accessFilesOf } from './access-files.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
 import { Drift } from './drift.ts'
+import { type LiveSettings, liveSettings } from './live-settings.ts'
 import { mainFilePath, SYNC_NAMES } from './main-file.ts'
 import { Overrides } from './overrides.ts'
-import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
+import { type Parameters, valueOf } from './parameters.ts'
 import { askPendingRestart, configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 import { RecoveryCheck } from './recovery-check.ts'
-import { hasStandbySignal } from './recovery-files.ts'
-import { isRecoverySetting } from './recovery-names.ts'
-import type { RecoverySettings } from './recovery-settings.ts'
 import { Refusals } from './refusals.ts'
-import { candidateNames, type SettingRow, settingChanges, WAL_BUFFER_FACTS } from './setting-changes.ts'
 import { readsStandbyNames, writeStandbyNames } from './standby-names-file.ts'
 
-const MAIN_FILE = 'config_file'
 const RELOAD_SERIES_MS = 300
-
-const SETTINGS = `SELECT name, setting, unit, vartype, context FROM ${SERVER_SETTINGS} s WHERE pg_catalog.lower(name) = ANY($1)`
-
-/** What somebody set. The environment is left out: nobody takes that away, and before 14 it is said to set max_stack_depth. */
-const LIVE_PARAMETERS = `SELECT name, shown AS value FROM ${SERVER_SETTINGS} s
-WHERE source = 'command line' OR sourcefile = $1 OR name = ANY($2)`
 
 /** Brings configuration into a server that may be running (spec configuration.md 7.4). */
 export class Configuration implements ServerConfiguration {
@@ -84,16 +74,15 @@ export class Configuration implements ServerConfiguration {
     const { server, sql } = this.#parts
     if (isStarting(server.state) && !(await this.#isStartingStandby())) return 'none'
     const seen = await sql.observe(signal)
-    const version = await this.#files.exactVersion(signal)
-    const wanted = this.#files.followSettings(upstream, version)
-    return this.#recovery.difference(wanted, version, seen.kind === 'observed' ? seen.observation : null, signal)
+    const observation = seen.kind === 'observed' ? seen.observation : null
+    return this.#recovery.difference(this.#files.following(upstream), observation, signal)
   }
 
   /** A postmaster that has not yet written its status may have no handler for the signal of a reload. */
   async #isStartingStandby(): Promise<boolean> {
     const { server, files } = this.#parts
     if (files.custom || files.isReadElsewhere || server.isShuttingDown || !server.file()?.status) return false
-    return hasStandbySignal(files.dataDir, files.majorVersion)
+    return exists(join(files.dataDir, 'standby.signal'))
   }
 
   /** The user's own value only counts without synchronous mode (spec 8.4). */
@@ -127,6 +116,7 @@ export class Configuration implements ServerConfiguration {
    */
   async apply({ force }: { readonly force: boolean }, signal: AbortSignal): Promise<void> {
     const files = this.#files
+    if (force) files.trials.forget('refusals')
     if (files.custom) {
       this.#parts.log.info('The configuration is applied after the custom bootstrap has finished.')
       files.effective = files.compute()
@@ -141,6 +131,21 @@ export class Configuration implements ServerConfiguration {
       files.effective = files.compute()
       if (force) await this.#writeWhileNotRunning(signal)
     }
+  }
+
+  /** Ends a custom bootstrap, and brings the configuration into the server. @returns false: that takes a restart */
+  async applyAfterBootstrap(signal: AbortSignal): Promise<boolean> {
+    const { clock, files, server, sql } = this.#parts
+    await files.endCustomBootstrap()
+    const live = await this.#askSettings(signal)
+    const verdicts = (await files.plan(signal)).filter(({ name }) => !isRecoverySetting(name))
+    await files.writeServerConfiguration(signal)
+    const before = await configurationLoadedAt(sql, signal)
+    if (!live || strongestAction(verdicts) === 'restart' || !server.reload()) return false
+    await waitForLoad(sql, before, clock, signal)
+    // The next login shows whether the configured password works under the final rules.
+    sql.close()
+    return true
   }
 
   /** Takes over a server that ran before this agent, and looks after the configuration from now on. */
@@ -176,6 +181,9 @@ export class Configuration implements ServerConfiguration {
     await this.#catchUp(until)
     if (!this.#postponed) await this.#drift.check(seen, this.#recovery.isLeft, until)
     await this.#noticeReload(loadedAt, until)
+    const { custom, edits, inForce, isReadElsewhere, rewriteAfterJoin, written } = this.#files
+    if (loadedAt !== null && !custom && !isReadElsewhere && !rewriteAfterJoin && !this.#postponed)
+      await edits.check(loadedAt, { recoveryConf: inForce.recoveryConf, written }, until)
   }
 
   /** The restored files are as old as their backup, so the server is then treated like one that ran before this agent. */
@@ -220,34 +228,28 @@ export class Configuration implements ServerConfiguration {
 
   async #joinRunning(signal: AbortSignal): Promise<void> {
     const files = this.#files
-    const { log, server, sql } = this.#parts
+    const { log, server } = this.#parts
     const ownFile = mainFilePath(files.config())
-    const rows = await sql.rows(LIVE_PARAMETERS, [ownFile, [...ENFORCED_PARAMETERS, MAIN_FILE]], signal)
-    if (!rows) {
+    const live = await this.#askSettings(signal)
+    if (!live) {
       log.error('The running server does not report its parameters; its configuration is left as it is for now')
       this.#postponed = { step: 'join', server: server.identity }
       return
     }
-    const live = new Map(
-      rows.map((row): [string, Parameter] => {
-        const name = textColumn(row, 'name')
-        return [name.toLowerCase(), { name, value: textColumn(row, 'value') }]
-      }),
-    )
-    files.isReadElsewhere = !(await isSameFile(valueOf(live, MAIN_FILE) ?? ownFile, ownFile))
-    live.delete(MAIN_FILE)
+    files.isReadElsewhere = !(await isSameFile(live.get('config_file')?.setting ?? ownFile, ownFile))
+    files.written = settingsFrom(live, ({ source }) => source === 'agent' || source === 'command line')
+    files.edits.forgetFiles()
     await this.#overrides.adopt(signal)
     await this.#followPause()
-    this.#takeOverSyncNames(valueOf(live, SYNC_NAMES))
+    this.#takeOverSyncNames(valueOf(files.written, SYNC_NAMES))
     // A strict primary without names has acknowledged commits alone.
     if (this.#isSyncUnknown() && this.#parts.settings().synchronousModeStrict) files.syncOverride ??= ''
-    const computed = files.compute()
-    files.effective = { ...computed, parameters: running(live, computed.parameters) }
+    files.effective = files.compute()
     const rewritten = await files.writeAccess({ keepsEdits: true })
-    if (files.majorVersion < 120000 || roleClass(server.role) === 'primary')
-      return this.apply({ force: rewritten }, signal)
-    files.recovery = recoveryFrom(new Map([...live].filter(([name]) => isRecoverySetting(name))))
-    files.effective = computed
+    if (roleClass(server.role) === 'primary') return this.apply({ force: rewritten }, signal)
+    // Until the agent has chosen an upstream, a write must not take the present one away.
+    const own = files.isReadElsewhere ? 'alter system' : 'agent'
+    files.recovery = settingsFrom(live, ({ name, source }) => source === own && isRecoverySetting(name))
     files.rewriteAfterJoin = true
     if (rewritten) this.#reload()
   }
@@ -305,28 +307,25 @@ export class Configuration implements ServerConfiguration {
   async #applyToRunning(force: boolean, signal: AbortSignal): Promise<void> {
     const files = this.#files
     const { log } = this.#parts
-    const previous: Parameters = files.effective?.parameters ?? new Map()
     await this.#followPause()
     await this.#refusals.leaveOutLibraries(signal)
-    const names = [...candidateNames(files.compute().parameters, previous), SYNC_NAMES, ...WAL_BUFFER_FACTS]
-    const rows = await this.#settingRows(names, signal)
-    if (!rows && this.#isSyncUnknown()) {
+    const live = await this.#askSettings(signal)
+    if (!live && this.#isSyncUnknown()) {
       log.warning('The configuration was not applied: the server does not report for which standbys it waits')
       return
     }
-    this.#takeOverSyncNames(rows?.find((row) => row.name === SYNC_NAMES)?.setting)
-    const computed = files.compute()
-    const changes = rows && settingChanges(computed.parameters, previous, rows)
-    for (const { level, text } of changes?.messages ?? []) log[level](text)
-    const unknown = Object.fromEntries((changes?.unknown ?? []).map((name) => [name, null]))
-    files.effective = { ...computed, parameters: withParameters(computed.parameters, unknown) }
-    // Nobody to ask: better write and reload once too often than not.
-    const differs = (changes?.changed ?? true) || files.isIncludeOutdated
-    const isRepair = [previous, files.written].every((one) => isDeepStrictEqual(one, files.inForce.parameters))
+    this.#takeOverSyncNames(live?.get(SYNC_NAMES)?.setting)
+    files.effective = files.compute()
+    // Each start decides on hot_standby, and the cycle on the recovery settings.
+    const verdicts = (await files.plan(signal)).filter(({ name }) => name !== 'hot_standby' && !isRecoverySetting(name))
+    const expected = this.#announce(live ? verdicts : [])
+    // Without an answer it is better to write and reload once too often than not.
+    const differs = !live || strongestAction(verdicts) !== 'nothing' || files.isIncludeOutdated
+    const isRepair = verdicts.every(({ name, value }) => value === (valueOf(files.written, name) ?? null))
     const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
     const accessChanged = await files.writeAccess({ keepsEdits: !force })
-    if (settingsChanged || accessChanged || force) return this.#reloadAndAsk(changes?.pendingRestart ?? {}, signal)
+    if (settingsChanged || accessChanged || force) return this.#reloadAndAsk(expected, signal)
     log.info('PostgreSQL already has this configuration, and needs no reload.')
     const pending = await this.#askPendingRestart(signal)
     if (pending) files.pendingRestart = { ...files.raised, ...pending }
@@ -340,10 +339,6 @@ export class Configuration implements ServerConfiguration {
     log.info('The agent tells PostgreSQL to reload its configuration files.')
     const before = await configurationLoadedAt(sql, signal)
     if (!this.#reload()) return
-    if (files.majorVersion < 90500) {
-      files.pendingRestart = expected
-      return
-    }
     await waitForLoad(sql, before, clock, signal)
     files.raised = {}
     this.#askedFor = await configurationLoadedAt(sql, signal)
@@ -353,7 +348,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   #askPendingRestart(signal: AbortSignal): Promise<PendingRestart | null> {
-    return askPendingRestart(this.#parts.sql, this.#files.config(), this.#parts.commands, signal)
+    return askPendingRestart(this.#parts.sql, this.#files.config(), this.#files.written, this.#parts.commands, signal)
   }
 
   #tellForeign(expected: PendingRestart): void {
@@ -365,16 +360,25 @@ export class Configuration implements ServerConfiguration {
       )
   }
 
-  async #settingRows(names: readonly string[], signal: AbortSignal): Promise<readonly SettingRow[] | null> {
-    const rows = await this.#parts.sql.rows(SETTINGS, [names], signal)
-    const setting = (row: SqlRow): SettingRow => ({
-      name: textColumn(row, 'name'),
-      setting: textColumn(row, 'setting'),
-      unit: nullableText(row, 'unit'),
-      vartype: textColumn(row, 'vartype'),
-      context: textColumn(row, 'context'),
-    })
-    return rows && rows.map(setting)
+  async #askSettings(signal: AbortSignal): Promise<LiveSettings | null> {
+    const { files, sql } = this.#parts
+    const live = await liveSettings(sql, mainFilePath(files.config()), null, signal)
+    if (live) files.live = live
+    return live
+  }
+
+  /** Logs each change. @returns those that will wait for a restart */
+  #announce(verdicts: readonly Verdict[]): PendingRestart {
+    const expected: Record<string, PendingRestart[string]> = {}
+    for (const { action, replaces, value } of verdicts) {
+      if (!replaces) continue
+      const { name, vartype, unit, setting } = replaces
+      const [from, to] = [humanForm(vartype, unit, setting), humanForm(vartype, unit, value)]
+      const note = action === 'restart' ? ' (restart might be required)' : ''
+      this.#parts.log.info(`Changed ${name} from '${from}' to '${to}'${note}`)
+      if (action === 'restart') expected[name] = { old_value: from, new_value: to }
+    }
+    return expected
   }
 
   /** An agent that was restarted maintains nothing yet, while its primary waits for standbys all the same. */
@@ -392,17 +396,7 @@ async function isSameFile(one: string, other: string): Promise<boolean> {
   return first === second
 }
 
-/** What the server was started with by somebody else, with what is always derived as it is configured here. */
-function running(live: Parameters, computed: Parameters): Parameters {
-  const plain = [...live].filter(([name]) => !DERIVED_PARAMETERS.includes(name) && !isRecoverySetting(name))
-  return new Map([...plain, ...[...computed].filter(([name]) => DERIVED_PARAMETERS.includes(name))])
-}
-
-/** A standby that was running before us: so that a rewrite of its file loses nothing. */
-function recoveryFrom(values: Parameters): RecoverySettings {
-  const conninfo = valueOf(values, 'primary_conninfo')
-  return {
-    values: withParameters(values, { primary_conninfo: null, standby_mode: 'on' }),
-    primaryConninfo: conninfo ? parseConninfo(conninfo) : null,
-  }
+function settingsFrom(live: LiveSettings, isTaken: (row: LiveSetting) => boolean): Parameters {
+  const taken = [...live].filter(([, row]) => isTaken(row))
+  return new Map(taken.map(([key, { name, setting }]) => [key, { name, value: setting }]))
 }

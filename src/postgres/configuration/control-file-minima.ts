@@ -1,4 +1,6 @@
-import type { ServerVersion } from '../version.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
+import type { PendingRestart } from '../../ports/postgres-settings.ts'
+import { type Parameters, valueOf } from './parameters.ts'
 
 /**
  * Settings of the control file that a hot standby may not go below: it would refuse to
@@ -7,11 +9,23 @@ import type { ServerVersion } from '../version.ts'
 export const CONTROL_FILE_MINIMA: readonly {
   readonly name: string
   readonly item: string
-  readonly since: ServerVersion
 }[] = [
-  { name: 'max_connections', item: 'max_connections setting', since: 90300 },
-  { name: 'max_prepared_transactions', item: 'max_prepared_xacts setting', since: 90300 },
-  { name: 'max_locks_per_transaction', item: 'max_locks_per_xact setting', since: 90300 },
-  { name: 'max_worker_processes', item: 'max_worker_processes setting', since: 90400 },
-  { name: 'max_wal_senders', item: 'max_wal_senders setting', since: 120000 },
+  { name: 'max_connections', item: 'max_connections setting' },
+  { name: 'max_prepared_transactions', item: 'max_prepared_xacts setting' },
+  { name: 'max_locks_per_transaction', item: 'max_locks_per_xact setting' },
+  { name: 'max_worker_processes', item: 'max_worker_processes setting' },
+  { name: 'max_wal_senders', item: 'max_wal_senders setting' },
 ]
+
+/**
+ * The limits that a recovery needs higher than they are configured. It starts with `old_value`, and `new_value` waits for a restart.
+ * @param control the items of pg_controldata
+ */
+export function limitsToRaise(configured: Parameters, control: Readonly<Record<string, string>>): PendingRestart {
+  const raised = CONTROL_FILE_MINIMA.flatMap(({ name, item }) => {
+    const [least, value = ''] = [parseInteger(control[item]), valueOf(configured, name)]
+    const isEnough = least === undefined || (parseInteger(value) ?? -1) >= least
+    return isEnough ? [] : [[name, { old_value: String(least), new_value: value }] as const]
+  })
+  return Object.fromEntries(raised)
+}

@@ -85,6 +85,52 @@ test('an edit on which HA does not depend stays and is reported, also when a pau
   await cyclesUntil(isRepaired)
 })
 
+const ignored = (): string => member.problems.list.find(({ code }) => code === 'setting_ignored')?.text ?? ''
+const restart = (): Promise<unknown> => member.lifecycle.restart({ timeoutMs: null }, never)
+
+for (const [what, more, drop] of [
+  ['a repair', 'wal_level = logical\n', cycle],
+  ['a restart', '', restart],
+  ['a new agent', '', () => replaceAgent()],
+] as const)
+  test(`settings that ${what} drops from postgresql.conf are reported until they are configured or given up`, async () => {
+    await rm(`${main}.replaced`, { force: true })
+    await cyclesUntil(() => ignored() === '')
+    await appendFile(main, `jit = off\ntuner.workers = '16'\n${more}`)
+    await drop()
+    await cyclesUntil(() => /^jit, tuner.workers.* in postgresql.conf: dropped .* edit-config/.test(ignored()))
+    member.change({ dynamic: STRICT, parameters: { ...parameters, jit: false } })
+    await member.configuration.apply({ force: false }, never)
+    await cyclesUntil(() => ignored().startsWith('tuner.workers'))
+    assert.match(await textOf(`${main}.replaced`), /tuner.workers/)
+    await rm(`${main}.replaced`)
+    await cyclesUntil(() => ignored() === '')
+    member.change({ dynamic: STRICT, parameters })
+    await member.configuration.apply({ force: false }, never)
+  })
+
+test('an edit of postgresql.base.conf or by ALTER SYSTEM is reported while it has no effect, or takes that of another', async () => {
+  const base = join(member.dataDir, 'postgresql.base.conf')
+  const good = await textOf(base)
+  await appendFile(base, 'work_mem = 9MB\nfsync = false\njit = off\n').then(reload)
+  await cyclesUntil(() => /^work_mem in postgresql.base.conf: no effect.*edit-config --pg$/.test(ignored()))
+  await writeFile(base, good)
+  for (const [name, value, told] of [
+    ['max_connections', '300', /^max_connections of ALTER SYSTEM: no effect. Use matriarchctl edit-config/],
+    ['work_mem', '9MB', /^work_mem in postgresql.parameters: no effect until ALTER SYSTEM RESET/],
+  ] as const) {
+    await member.ask(`ALTER SYSTEM SET ${name} = '${value}'`).then(reload)
+    await cyclesUntil(() => told.test(ignored()))
+    assert.equal(member.configuration.pendingRestart[name], undefined, 'no restart would apply it')
+    await member.ask(`ALTER SYSTEM RESET ${name}`)
+  }
+  await member.ask("ALTER SYSTEM SET recovery_min_apply_delay = '1h'")
+  await member.configuration.apply({ force: true }, never)
+  await cyclesUntil(() => /^recovery_min_apply_delay in postgresql.auto.conf: dropped.*recovery_conf/.test(ignored()))
+  await rm(join(member.dataDir, 'postgresql.auto.conf.replaced'))
+  await cyclesUntil(() => ignored() === '')
+})
+
 const REJECT = 'host all leaked 127.0.0.0/8 reject\n'
 const hba = (): string => join(member.dataDir, 'pg_hba.conf')
 

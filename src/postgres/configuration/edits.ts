@@ -1,15 +1,10 @@
 import { ENFORCED_PARAMETERS } from '../../config/enforced-parameters.ts'
-import { parseRecoveryFile } from './layout.ts'
-import { isRecoverySetting } from './recovery-names.ts'
+import { isRecoverySetting } from '../core/recovery-names.ts'
+import { HEADER, settingsIn } from './layout.ts'
 import { STANDBY_SLOTS } from './standby-slots.ts'
 
 const FOR_HA = [...ENFORCED_PARAMETERS, STANDBY_SLOTS, 'hot_standby_feedback', 'sync_replication_slots']
 const FOR_SYNC_MODE = ['synchronous_standby_names', 'synchronous_commit', 'restart_after_crash']
-
-/** The last value of each of PostgreSQL's own parameters in one file. It skips other lines, and follows no include. */
-export function settingsIn(text: string | null): ReadonlyMap<string, string> {
-  return new Map((text ?? '').split('\n').flatMap((line) => [...(parseRecoveryFile(line) ?? [])]))
-}
 
 /** The settings on which HA depends, as far as an edit of postgresql.conf has changed them. */
 export function editedHaSettings(written: string, present: string | null, isSyncMode: boolean): readonly string[] {
@@ -17,6 +12,24 @@ export function editedHaSettings(written: string, present: string | null, isSync
   return [...new Set([...before.keys(), ...after.keys()])]
     .filter((name) => before.get(name) !== after.get(name))
     .filter((name) => isRecoverySetting(name) || FOR_HA.includes(name) || (isSyncMode && FOR_SYNC_MODE.includes(name)))
+}
+
+/**
+ * What another program has added to a postgresql.conf of Patroni or of an earlier agent. Both write quoted values in the order of their
+ * names, and after those only the access files and the recovery settings.
+ */
+export function addedSettings(text: string | null): ReadonlyMap<string, string> {
+  if (!text?.startsWith(HEADER)) return new Map()
+  let last = ''
+  const added = text.split('\n').filter((line) => {
+    const name = /^([\w.]+) = '.*'$/.exec(line)?.[1]
+    if (name === undefined) return !line.startsWith('include')
+    const isAtEnd = isRecoverySetting(name) || (/^(hba|ident|hosts)_file$/.test(name) && name < last)
+    if (name < last && !isAtEnd) return true
+    last = isAtEnd ? '~' : name
+    return false
+  })
+  return settingsIn(added.join('\n'))
 }
 
 /** The lines of an access file, without comments and spacing. */

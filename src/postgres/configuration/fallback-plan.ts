@@ -1,8 +1,9 @@
-import { parseBool, parseInteger } from '../../cluster/text/values.ts'
+import { parseInteger } from '../../cluster/text/values.ts'
+import { isEnforced } from '../../config/enforced-parameters.ts'
+import { isRecoverySetting } from '../core/recovery-names.ts'
+import { isEquivalent } from '../core/setting-values.ts'
 import { CONTROL_FILE_MINIMA } from './control-file-minima.ts'
 import { type Parameters, valueOf } from './parameters.ts'
-import { isRecoverySetting } from './recovery-names.ts'
-import { isEquivalent } from './setting-values.ts'
 
 /*
  * Invariant: a fallback gives the server nothing but what it already ran with. It covers parameters that only a start changes, so
@@ -36,6 +37,17 @@ export function mayFallBack(name: string): boolean {
   return !NEVER.test(name) && !isRecoverySetting(name)
 }
 
+/** Without these, a new cluster would lack its archive, or `post_bootstrap` would fail for a reason that hides the true one. */
+const KEPT_IN_NEW_CLUSTER = ['archive_mode', 'shared_preload_libraries', 'dynamic_library_path']
+
+/** A new cluster has only run under initdb, without the agent's values. It keeps those that its standbys need, such as `wal_level`. */
+export function settingsOfInitdb(startParameters: readonly string[]): readonly GoodSetting[] {
+  return [...startParameters, ...CHECKED_AT_START]
+    .filter((name) => !isEnforced(name) || CONTROL_FILE_MINIMA.some((one) => one.name === name))
+    .filter((name) => !KEPT_IN_NEW_CLUSTER.includes(name))
+    .map((name) => ({ name, setting: '', unit: null, vartype: 'string', isManaged: false }))
+}
+
 /**
  * The values that replace changed ones, by name; `null`: the parameter was not set.
  * @param control the items of pg_controldata
@@ -60,8 +72,6 @@ export function planFallback(
 
 export function isUnchanged({ setting, unit, vartype, isManaged }: GoodSetting, value: string | undefined): boolean {
   if (value === undefined) return !isManaged
-  // PostgreSQL shows what it has chosen for -1, and `on` for an enum that YAML has made `True`.
-  if (value === '-1' && !isManaged) return true
-  const isSameSwitch = vartype === 'enum' && parseBool(value) !== undefined && parseBool(value) === parseBool(setting)
-  return isSameSwitch || isEquivalent(vartype, unit, setting, value)
+  // PostgreSQL shows what it has chosen for -1.
+  return (value === '-1' && !isManaged) || isEquivalent(vartype, unit, setting, value)
 }

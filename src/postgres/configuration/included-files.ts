@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { readText } from '../files.ts'
-import { settingsIn } from './edits.ts'
+import { settingsIn } from './layout.ts'
 
 const MOST_PATHS = 200
 

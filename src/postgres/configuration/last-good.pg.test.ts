@@ -72,3 +72,10 @@ test("a server that cannot start with TLS stays down, with PostgreSQL's reason",
   assert.equal(await restart(), 'failed')
   assert.match(problems(), /^cannot_start: .*FATAL: could not load server certificate file "missing.crt"[^\n]*$/)
 })
+
+test('a new cluster that cannot start with its parameters runs with those of initdb', async () => {
+  const parameters = { ...BAD, archive_mode: 'on', wal_level: 'logical' }
+  member = await herd.primary('node-2', { parameters })
+  assert.deepEqual([await member.ask('SHOW wal_level'), await member.ask('SHOW archive_mode')], ['logical', 'on'])
+  assert.match(problems(), /^parameters_reverted: .*superuser_reserved_connections.*must be less than/)
+})

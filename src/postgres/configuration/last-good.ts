@@ -4,11 +4,19 @@ import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { SqlRow } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
+import { humanForm } from '../core/setting-values.ts'
 import { dataDirectoryModes, errorText, readText, updateFile } from '../files.ts'
-import { CHECKED_AT_START, type GoodSetting, isUnchanged, mayFallBack, planFallback } from './fallback-plan.ts'
+import { startParameters } from './binary-facts.ts'
+import {
+  CHECKED_AT_START,
+  type GoodSetting,
+  isUnchanged,
+  mayFallBack,
+  planFallback,
+  settingsOfInitdb,
+} from './fallback-plan.ts'
 import { mainFilePath } from './main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
-import { humanForm } from './setting-values.ts'
 
 const FILE = 'postgresql.parameters.accepted'
 
@@ -25,7 +33,7 @@ interface Fallback {
   readonly values: Readonly<Record<string, string | null>>
 }
 
-type Parts = Pick<Context, 'config' | 'log' | 'problems'> & { readonly sql: Pick<SqlSessions, 'rows'> }
+type Parts = Pick<Context, 'commands' | 'config' | 'log' | 'problems'> & { readonly sql: Pick<SqlSessions, 'rows'> }
 
 /** The parameters with which PostgreSQL last started, and their use in place of those with which it does not. */
 export class LastGoodParameters {
@@ -59,14 +67,26 @@ export class LastGoodParameters {
       if ((await this.#read()).startTime !== startTime) {
         const rows = await sql.rows(STARTED_WITH, [mainFilePath(config()), CHECKED_AT_START], signal)
         if (!rows) return
-        const settings = rows.filter(({ name }: SqlRow) => mayFallBack(String(name)))
-        const { file } = await dataDirectoryModes(config().postgresql.dataDir)
-        await updateFile(this.#path, `${JSON.stringify({ start_time: startTime, settings })}\n`, file)
+        await this.#save(
+          startTime,
+          rows.filter(({ name }: SqlRow) => mayFallBack(String(name))),
+        )
       }
     } catch (error) {
       log.warning(`The parameters of the running server could not be saved in ${this.#path}: ${errorText(error)}`)
     }
     this.#recordedFor = startTime
+  }
+
+  /** After initdb, so that the first start has something to fall back to. */
+  async recordInitdb(signal: AbortSignal): Promise<void> {
+    const good = settingsOfInitdb(await startParameters(this.#parts.commands, signal))
+    await this.#save(null, good)
+  }
+
+  async #save(startTime: string | null, settings: readonly object[]): Promise<void> {
+    const { file } = await dataDirectoryModes(this.#parts.config().postgresql.dataDir)
+    await updateFile(this.#path, `${JSON.stringify({ start_time: startTime, settings })}\n`, file)
   }
 
   async differFrom(wanted: Parameters): Promise<boolean> {

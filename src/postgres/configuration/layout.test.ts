@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseRecoveryFile, printAccessFile, printMainFile, printRecoveryFile, withRecoverySettings } from './layout.ts'
+import { isRecoverySetting } from '../core/recovery-names.ts'
+import { printAccessFile, printMainFile, printSettings, settingsIn, withRecoverySettings } from './layout.ts'
 import { parametersFrom, sortedParameters } from './parameters.ts'
-import { isRecoverySetting } from './recovery-names.ts'
 
 test('2.4 the file has its header, include, sorted and quoted parameters, access files and recovery settings', () => {
   const text = printMainFile({
@@ -41,15 +41,15 @@ test('2.6 access files hold the lines as they are', () => {
   )
 })
 
-test('2.8 recovery.conf is read as it is written', () => {
-  const settings = { primary_conninfo: "host='a' \\", standby_mode: 'on', restore_command: '' }
-  const read = parseRecoveryFile(printRecoveryFile(sortedParameters(parametersFrom(settings))))
-  assert.deepEqual(Object.fromEntries(read ?? []), settings)
-  assert.deepEqual(
-    Object.fromEntries(parseRecoveryFile("# x\n\nStandby_Mode = on # yes\nrestore_command 'cp %f'\n") ?? []),
-    { standby_mode: 'on', restore_command: 'cp %f' },
-  )
-  assert.equal(parseRecoveryFile('what is this'), null)
+test('settings are read as they are written', () => {
+  const settings = { primary_conninfo: "host='a' \\", 'my.own': 'on', restore_command: '' }
+  const read = settingsIn(printSettings(sortedParameters(parametersFrom(settings))))
+  assert.deepEqual(Object.fromEntries(read), settings)
+  assert.deepEqual(Object.fromEntries(settingsIn("# x\n\nStandby_Mode = on # yes\nrestore_command 'cp %f'\n")), {
+    standby_mode: 'on',
+    restore_command: 'cp %f',
+  })
+  assert.equal(settingsIn('what is this').size, 0)
 })
 
 test('2.12 recovery settings are taken out of postgresql.auto.conf, everything else stays as it was', () => {
@@ -66,8 +66,8 @@ test('2.12 recovery settings are taken out of postgresql.auto.conf, everything e
 
 test('a value stays on its line, whatever it holds, and is read again as it was', () => {
   for (const value of ['%m [%p]\n', 'a\r\nb', "tab\t'quote'\n\\", 'x\by\fz']) {
-    const text = printRecoveryFile([{ name: 'archive_cleanup_command', value }])
-    assert.equal(text.trimEnd().split('\n').length, 3, text)
-    assert.equal(parseRecoveryFile(text)?.get('archive_cleanup_command'), value)
+    const text = printSettings([{ name: 'archive_cleanup_command', value }])
+    assert.equal(text.trimEnd().split('\n').length, 1, text)
+    assert.equal(settingsIn(text).get('archive_cleanup_command'), value)
   }
 })

@@ -14,7 +14,7 @@ export interface MainFile {
   readonly hbaFile: string | null
   readonly identFile: string | null
   readonly hostsFile: string | null
-  /** From 12 on; `null`: no such section. */
+  /** `null`: no such section. */
   readonly recovery: readonly Parameter[] | null
 }
 
@@ -29,9 +29,8 @@ export function printMainFile(file: MainFile): string {
   return `${HEADER}${lines.join('\n')}\n`
 }
 
-/** Text of recovery.conf, before 12. */
-export function printRecoveryFile(settings: readonly Parameter[]): string {
-  return `${HEADER}${settings.map((one) => `${printParameter(one)}\n`).join('')}`
+export function printSettings(settings: readonly Parameter[]): string {
+  return settings.map((one) => `${printParameter(one)}\n`).join('')
 }
 
 /** Text of pg_hba.conf, pg_ident.conf or pg_hosts.conf. */
@@ -60,13 +59,12 @@ function quoted(value: string): string {
   return `'${value.replaceAll('\0', '').replace(/['\\\n\r\t\b\f]/g, (c) => ESCAPED.get(c) ?? c + c)}'`
 }
 
-/** Reads recovery.conf of a server before 12; `null` where a line cannot be understood. */
-export function parseRecoveryFile(text: string): Map<string, string> | null {
+/** The last value of each setting in one file, by lower-case name. It skips lines that it cannot read, and follows no include. */
+export function settingsIn(text: string | null): ReadonlyMap<string, string> {
   const settings = new Map<string, string>()
-  for (const line of text.split('\n')) {
-    if (/^\s*(#|$)/.test(line)) continue
-    const match = /^\s*(\w+)\s*(?:=\s*|\s)(?:'((?:[^'\\]|''|\\.)*)'|([^\s#']+))\s*(?:#.*)?$/.exec(line)
-    if (!match?.[1]) return null
+  for (const line of (text ?? '').split('\n')) {
+    const match = /^\s*([\w.]+)\s*(?:=\s*|\s)(?:'((?:[^'\\]|''|\\.)*)'|([^\s#']+))\s*(?:#.*)?$/.exec(line)
+    if (!match?.[1]) continue
     const value = match[2]?.replace(/''|\\(.)/g, (pair, escaped: string | undefined) =>
       escaped === undefined ? pair.slice(1) : (UNESCAPED.get(escaped) ?? escaped),
     )
@@ -76,7 +74,7 @@ export function parseRecoveryFile(text: string): Map<string, string> | null {
 }
 
 /**
- * The text of postgresql.auto.conf with these recovery settings and no others: since 12 a forgotten one there would beat
+ * The text of postgresql.auto.conf with these recovery settings and no others: a forgotten one there would beat
  * ours (spec postgres.md 2.12).
  */
 export function withRecoverySettings(
@@ -89,5 +87,5 @@ export function withRecoverySettings(
     return name === undefined || !isRecoverySetting(name)
   })
   const end = kept.at(-1) === '' || settings.length === 0 ? '' : '\n'
-  return `${kept.join('\n')}${end}${settings.map((one) => `${printParameter(one)}\n`).join('')}`
+  return `${kept.join('\n')}${end}${printSettings(settings)}`
 }

@@ -3,13 +3,12 @@ import { join } from 'node:path'
 import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
+import { isRecoverySetting } from '../core/recovery-names.ts'
 import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } from '../files.ts'
-import { majorOf, type ServerVersion } from '../version.ts'
+import { type ServerVersion } from '../version.ts'
 import { accessFilesOf } from './access-files.ts'
 import { HEADER, printMainFile, withRecoverySettings } from './layout.ts'
-import { checkRecoverySettings, checkServerParameters, unknownNames } from './parameter-rules.ts'
-import { type Parameter, type Parameters, valueOf, withParameters } from './parameters.ts'
-import { isRecoverySetting } from './recovery-names.ts'
+import { type Parameter, type Parameters, sortedParameters, valueOf } from './parameters.ts'
 import { STANDBY_NAMES_PATH, writeStandbyNames } from './standby-names-file.ts'
 
 export const SYNC_NAMES = 'synchronous_standby_names'
@@ -22,13 +21,9 @@ export interface CustomBootstrap {
 
 export interface MainFileContent {
   readonly config: Config
-  readonly parameters: Parameters
-  /** As `writtenSettings` gives them; `null`: none are remembered. */
-  readonly recovery: Parameters | null
-  /** Exact where it is known. */
+  /** As planned, with the recovery settings. */
+  readonly settings: Parameters
   readonly version: ServerVersion
-  readonly forcedForSlots: Readonly<Record<string, string>>
-  readonly customBootstrap: CustomBootstrap | null
   readonly originalUmask: number
   /** The running server was started by somebody else and reads another postgresql.conf until it is restarted: Debian's in /etc. */
   readonly isReadElsewhere: boolean
@@ -52,63 +47,35 @@ export function autoConfPath(config: Config): string {
  * the settings that only the agent may make out of postgresql.auto.conf. A server that does not read our file finds them there instead.
  * @returns the text of postgresql.conf
  */
-export async function writeMainFile(
-  content: MainFileContent,
-  binary: {
-    parameterNames(
-      wanted: readonly string[],
-      version: ServerVersion,
-      signal: AbortSignal,
-    ): Promise<ReadonlySet<string> | null>
-  },
-  log: Log,
-  signal: AbortSignal,
-): Promise<string> {
-  const { config, version, customBootstrap } = content
+export async function writeMainFile(content: MainFileContent, log: Log): Promise<string> {
+  const { config, settings, version } = content
   const { postgresql } = config
-  const parameters = fileParameters(content)
-  const recovery = majorOf(version) >= 120000 && content.recovery ? content.recovery : null
-  const unknown = unknownNames(new Map([...parameters, ...(recovery ?? [])]), version)
-  const available = unknown.length === 0 ? null : await binary.parameterNames(unknown, version, signal)
-  const checked = checkServerParameters(parameters, version, available)
-  const checkedRecovery = recovery && checkRecoverySettings(recovery, version, available)
-  for (const warning of [...checked.warnings, ...(checkedRecovery?.warnings ?? [])]) log.warning(warning)
-
+  const parameters = sortedParameters(settings).filter(({ name }) => !isRecoverySetting(name))
+  const recovery = sortedParameters(settings).filter(({ name }) => isRecoverySetting(name))
   const path = mainFilePath(config)
   const mode = await fileModeFor(path, postgresql.dataDir, content.originalUmask)
   if (postgresql.customConf === null) await keepOriginal(config, mode)
   const ownFile = (name: string, file: string): string | null =>
-    valueOf(parameters, name) === undefined ? join(postgresql.configDir, file) : null
+    valueOf(settings, name) === undefined ? join(postgresql.configDir, file) : null
   if (content.standbyNames !== null) await writeStandbyNames(postgresql.dataDir, content.standbyNames)
   const text = printMainFile({
     include: postgresql.customConf ?? `${postgresql.configBaseName}.base.conf`,
     includeIfExists: content.standbyNames === null ? null : STANDBY_NAMES_PATH,
-    parameters: checked.parameters,
+    parameters,
     hbaFile: ownFile('hba_file', 'pg_hba.conf'),
     identFile: ownFile('ident_file', 'pg_ident.conf'),
-    hostsFile: accessFilesOf(majorOf(version)).includes('pg_hosts.conf')
-      ? ownFile('hosts_file', 'pg_hosts.conf')
-      : null,
-    recovery: checkedRecovery?.parameters ?? null,
+    hostsFile: accessFilesOf(version).includes('pg_hosts.conf') ? ownFile('hosts_file', 'pg_hosts.conf') : null,
+    recovery: recovery.length > 0 ? recovery : null,
   })
   await updateFile(path, text, mode)
-  if (majorOf(version) < 120000 || content.leavesAutoConf || customBootstrap?.keepExistingRecoveryConf) return text
-  const syncNames = checked.parameters.filter(({ name }) => content.ownsSyncNames && isSyncNames(name))
-  await replaceInAutoConf(content, [...(checkedRecovery?.parameters ?? []), ...syncNames], log)
+  if (content.leavesAutoConf) return text
+  const syncNames = parameters.filter(({ name }) => content.ownsSyncNames && isSyncNames(name))
+  await replaceInAutoConf(content, [...recovery, ...syncNames], log)
   return text
 }
 
 function isSyncNames(name: string): boolean {
   return name.toLowerCase() === SYNC_NAMES
-}
-
-function fileParameters(content: MainFileContent): Parameters {
-  const { parameters, forcedForSlots, customBootstrap } = content
-  return withParameters(parameters, {
-    ...forcedForSlots,
-    // the temporary rules must be the ones that count, wherever the user's are
-    ...(customBootstrap ? { hba_file: null } : {}),
-  })
 }
 
 /**

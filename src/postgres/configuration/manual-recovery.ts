@@ -5,7 +5,7 @@ import { peekClusterState } from '../control-data.ts'
 import { isManualRecovery, type RecoveryFacts } from '../core/hands-off.ts'
 import { exists, readText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { settingsIn } from './edits.ts'
+import { settingsIn } from './layout.ts'
 import { autoConfPath, mainFilePath } from './main-file.ts'
 
 type Parts = Pick<Context, 'config' | 'settings' | 'clock' | 'log' | 'problems'> & {

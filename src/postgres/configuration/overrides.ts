@@ -26,12 +26,11 @@ type OverrideParts = Pick<RunningParts, 'clock' | 'files' | 'log' | 'problems' |
 
 /**
  * postgresql.auto.conf (ALTER SYSTEM) takes precedence over the agent's file. `synchronous_standby_names` is removed from it in
- * synchronous mode, except in a pause. Other overrides may be deliberate: they stay, and are reported.
+ * synchronous mode, except in a pause. Other overrides may be deliberate: they stay, and idle-edits.ts reports them.
  */
 export class Overrides {
   readonly #parts: OverrideParts
   #checked = ''
-  #logged = ''
   #failedAt: string | null = null
   /** A pause has kept the agent from removing `synchronous_standby_names`. */
   isLeft = false
@@ -114,9 +113,5 @@ export class Overrides {
     const later = this.isLeft ? `. The agent removes ${SYNC_NAMES} when the pause ends` : ''
     const text = `postgresql.auto.conf overrides ${unsafe.join(', ')}. Use ALTER SYSTEM RESET and reload${later}`
     if (problems.report('parameter_overridden', unsafe.length > 0 ? text : null)) log.error(text)
-    const configured = [...altered.keys()].filter((name) => name !== SYNC_NAMES && parameters.has(name)).join(', ')
-    if (configured !== '' && configured !== this.#logged)
-      log.warning(`postgresql.auto.conf (ALTER SYSTEM) takes precedence over the configured value of: ${configured}`)
-    this.#logged = configured
   }
 }

@@ -22,5 +22,5 @@ for (const { title, file, expected } of [
     const sql = { rows } as unknown as SqlSessions
     const commands = { tool } as unknown as Commands
     const config = { postgresql: { configDir: '/data', configBaseName: 'postgresql' } } as unknown as Config
-    assert.deepEqual(await askPendingRestart(sql, config, commands, new AbortController().signal), expected)
+    assert.deepEqual(await askPendingRestart(sql, config, new Map(), commands, new AbortController().signal), expected)
   })

@@ -1,15 +1,17 @@
 import { realpath } from 'node:fs/promises'
 import { later } from '../../cluster/time.ts'
+import { COMMAND_LINE_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { Config } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { nullableText, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
+import { RECOVERY_NAMES } from '../core/recovery-names.ts'
+import { humanForm, isEquivalent } from '../core/setting-values.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { configuredValue } from './binary-facts.ts'
 import { mainFilePath } from './main-file.ts'
-import { RECOVERY_NAMES } from './recovery-names.ts'
-import { humanForm } from './setting-values.ts'
+import { type Parameters, valueOf } from './parameters.ts'
 
 const LOADED = 'SELECT pg_catalog.pg_conf_load_time()::text AS loaded'
 const LOAD_LIMIT_MS = 1000
@@ -41,10 +43,11 @@ export async function waitForLoad(
   }
 }
 
-/** What waits for a restart by the server's own word (9.5+); `null` where it cannot be asked. */
+/** What waits for a restart by the server's own word; `null` where it cannot be asked. */
 export async function askPendingRestart(
   sql: SqlSessions,
   config: Config,
+  written: Parameters,
   commands: Commands,
   signal: AbortSignal,
 ): Promise<PendingRestart | null> {
@@ -53,11 +56,14 @@ export async function askPendingRestart(
   const reasons: Record<string, PendingRestart[string]> = {}
   for (const row of found) {
     const name = textColumn(row, 'name')
+    // The next start gets these on its command line, whatever ALTER SYSTEM has set.
+    const own = COMMAND_LINE_PARAMETERS.includes(name) ? valueOf(written, name) : undefined
+    const [vartype, unit, current] = [textColumn(row, 'vartype'), nullableText(row, 'unit'), textColumn(row, 'current')]
+    if (own !== undefined && isEquivalent(vartype, unit, current, own)) continue
     const value = await configuredValue(name, config, commands, signal)
-    const shown = value === null ? '?' : humanForm(textColumn(row, 'vartype'), nullableText(row, 'unit'), value)
+    const shown = value === null ? '?' : humanForm(vartype, unit, value)
     // PostgreSQL keeps the flag of a parameter that was added and removed again.
-    if (shown === textColumn(row, 'current')) continue
-    reasons[name] = { old_value: textColumn(row, 'current'), new_value: shown }
+    if (shown !== current) reasons[name] = { old_value: current, new_value: shown }
   }
   return { ...reasons, ...(await otherFile(sql, config, signal)) }
 }

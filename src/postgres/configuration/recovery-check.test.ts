@@ -3,58 +3,71 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { ClusterSettings } from '../../cluster/settings/settings.ts'
-import type { Instant } from '../../cluster/time.ts'
-import type { Clock } from '../../ports/clock.ts'
-import type { PasswordFile } from '../connection/password-file.ts'
-import type { ConfigurationFiles } from './configuration-files.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { recoveryByLines } from '../core/recovery-difference.ts'
+import { wrapped } from '../restore-command/wrapper.ts'
+import type { Following } from './following.ts'
 import { parametersFrom } from './parameters.ts'
 import { RecoveryCheck } from './recovery-check.ts'
-import type { CurrentRecovery } from './recovery-comparison.ts'
-import type { RecoverySettings } from './recovery-settings.ts'
 
 const never = new AbortController().signal
-const pg15 = 150000
 
-/** A standby whose files say `recovery_target_timeline = latest`, with a clock to turn. */
+const RIGHT = 'user=r passfile=/pgpass host=a port=1'
+const LOGIN = { user: 'r', password: 'secret', host: 'a', port: '1' }
+
+/** A standby of PostgreSQL 15 with `archive_cleanup_command = old`, with a clock to turn. */
 function standby(t: { after(end: () => void): void }) {
   const dataDir = mkdtempSync(join(tmpdir(), 'matriarch-recovery-check-'))
   t.after(() => rmSync(dataDir, { recursive: true }))
   const signalFile = join(dataDir, 'standby.signal')
   writeFileSync(signalFile, '')
-  const world = { looks: 0, nowMs: 0, postmaster: '7@1', rewriteAfterJoin: false, target: 'latest', paused: false }
-  const watch = {
-    get server() {
-      return world.postmaster
-    },
-    current(): Promise<CurrentRecovery> {
-      world.looks += 1
-      const setting = { value: world.target, needsRestart: false, isForeign: false }
-      return Promise.resolve(new Map([['recovery_target_timeline', setting]]))
-    },
+  const live: Record<string, string> = {
+    archive_cleanup_command: 'old',
+    primary_conninfo: RIGHT,
+    primary_slot_name: 'n',
   }
+  const world = {
+    looks: 0,
+    nowMs: 0,
+    paused: false,
+    live,
+    passwords: 'a:1:*:r:secret\n',
+    written: null as string | null,
+  }
+  const server = { identity: '7@1', state: 'running', reloadedAt: null as number | null }
   const files = {
     dataDir,
+    majorVersion: 150000,
+    rewriteAfterJoin: false,
+    recovery: new Map(),
+    managed: { textOf: () => world.written },
     config: () => ({ postgresql: { dataDir, configDir: dataDir, configBaseName: 'postgresql' } }),
     scopeOf: async () => 'all files',
-    watch,
-    get rewriteAfterJoin() {
-      return world.rewriteAfterJoin
-    },
-  } as unknown as ConfigurationFiles
-  const clock = { now: () => world.nowMs as Instant } as Clock
-  const passwordFile = { path: join(dataDir, 'pgpass'), read: async () => null } as unknown as PasswordFile
-  const settings = () => ({ paused: world.paused }) as ClusterSettings
-  const check = new RecoveryCheck({ files, passwordFile, clock, settings })
-  const difference = (target = 'latest') => {
-    const wanted: RecoverySettings = {
-      values: parametersFrom({ recovery_target_timeline: target }),
-      primaryConninfo: null,
-    }
-    return check.difference(wanted, pg15, null, never)
   }
-  return { world, difference, forgetStandby: () => rmSync(signalFile) }
+  const rows = async () => {
+    world.looks += 1
+    return recoveryByLines(new Map(Object.entries(live)), files.majorVersion).map((row) => ({
+      ...row,
+      changed_by: row.changedBy,
+    }))
+  }
+  const check = new RecoveryCheck({
+    files,
+    server,
+    sql: { rows },
+    passwordFile: { path: '/pgpass', read: async () => world.passwords },
+    clock: { now: () => world.nowMs },
+    settings: () => ({ paused: world.paused }),
+  } as unknown as ConstructorParameters<typeof RecoveryCheck>[0])
+  const difference = (changes: Record<string, string> = {}, walReceiver: object | null = null) => {
+    const settings = { archive_cleanup_command: 'old', primary_conninfo: RIGHT, primary_slot_name: 'n', ...changes }
+    const wanted: Following = { connection: LOGIN, settings: () => parametersFrom(settings) }
+    return check.difference(wanted, server.state === 'running' ? ({ walReceiver } as Observation) : null, never)
+  }
+  return { world, server, files, difference, forgetStandby: () => rmSync(signalFile) }
 }
+
+const NEW = { archive_cleanup_command: 'new' }
 
 test('the files of a standby that follows as wanted are looked at once a minute, not in each cycle', async (t) => {
   const { world, difference } = standby(t)
@@ -67,10 +80,10 @@ test('the files of a standby that follows as wanted are looked at once a minute,
 test('a change by hand is seen within a minute: of a setting, or that the server would not be a standby', async (t) => {
   const { world, difference, forgetStandby } = standby(t)
   assert.equal(await difference(), 'none')
-  world.target = 'current'
+  world.live['archive_cleanup_command'] = 'new'
   world.nowMs = 60_000
   assert.notEqual(await difference(), 'none')
-  world.target = 'latest'
+  world.live['archive_cleanup_command'] = 'old'
   assert.equal(await difference(), 'none')
   forgetStandby()
   world.nowMs = 120_000
@@ -80,22 +93,61 @@ test('a change by hand is seen within a minute: of a setting, or that the server
 test('in a pause a vanished standby.signal calls for no restart, even with a new upstream', async (t) => {
   const { world, difference, forgetStandby } = standby(t)
   world.paused = true
-  assert.equal(await difference('current'), 'reload')
+  assert.equal(await difference(NEW), 'reload')
   forgetStandby()
-  assert.equal(await difference('current'), 'none')
+  assert.equal(await difference(NEW), 'none')
   world.paused = false
-  assert.equal(await difference('current'), 'restart')
+  assert.equal(await difference(NEW), 'restart')
 })
 
 test('what is wanted anew, another postmaster and a rewrite that waits are seen at once', async (t) => {
-  const { world, difference } = standby(t)
+  const { world, server, files, difference } = standby(t)
   assert.equal(await difference(), 'none')
-  assert.notEqual(await difference('current'), 'none')
+  assert.notEqual(await difference(NEW), 'none')
   assert.equal(await difference(), 'none')
   const { looks } = world
-  world.postmaster = '8@2'
+  server.identity = '8@2'
   assert.equal(await difference(), 'none')
   assert.equal(world.looks, looks + 1)
-  world.rewriteAfterJoin = true
+  files.rewriteAfterJoin = true
   assert.equal(await difference(), 'reload')
 })
+
+const LINES = `primary_conninfo = '${RIGHT}'\nprimary_slot_name = n\narchive_cleanup_command = new\n`
+
+test('one change causes one reload, and a reload that has changed nothing is repeated', async (t) => {
+  const { world, server, difference } = standby(t)
+  world.written = LINES
+  server.reloadedAt = 0
+  assert.equal(await difference(NEW), 'none')
+  world.nowMs = 1000
+  assert.equal(await difference(NEW), 'reload')
+})
+
+test('a standby that still starts is judged by its file', async (t) => {
+  const { world, server, files, difference } = standby(t)
+  server.state = 'starting'
+  writeFileSync(join(files.dataDir, 'postgresql.conf'), LINES)
+  assert.deepEqual([await difference(NEW), await difference(), world.looks], ['none', 'reload', 0])
+})
+
+test('a WAL receiver with another host or slot counts, although the settings are right', async (t) => {
+  const { difference } = standby(t)
+  const of = (host: string, slotName: string | null) => difference({}, { sender: { host, port: '1' }, slotName })
+  assert.deepEqual([await of('a', 'n'), await of('b', 'n'), await of('a', null)], ['none', 'reload', 'reload'])
+})
+
+for (const [version, forWrapper, forCommand] of [
+  [120000, 'none', 'restart'],
+  [130000, 'none', 'restart'],
+  [140000, 'reload', 'reload'],
+] as const)
+  test(`on ${version} the wrapper of restore_command needs ${forWrapper}, and a new password only a reload`, async (t) => {
+    const { world, files, difference } = standby(t)
+    files.majorVersion = version
+    world.live['restore_command'] = 'fetch'
+    assert.equal(await difference({ restore_command: wrapped('fetch', version) }), forWrapper)
+    assert.equal(await difference({ restore_command: wrapped('other', version) }), forCommand)
+    world.passwords = 'a:1:*:r:former\n'
+    assert.equal(await difference({ restore_command: 'fetch' }), 'reload')
+  })

@@ -1,32 +1,38 @@
+import { join } from 'node:path'
+import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { passwordLines } from '../connection/password-file.ts'
 import { isPromotedByHand } from '../core/hands-off.ts'
-import { mustRestartToFollow, withInheritedFile } from '../core/recovery-difference.ts'
-import { readText } from '../files.ts'
+import { differenceOf, mustRestartToFollow, recoveryByLines, withInheritedFile } from '../core/recovery-difference.ts'
+import { isRecoverySetting, RECOVERY_NAMES } from '../core/recovery-names.ts'
+import type { LiveSetting } from '../core/settings-plan.ts'
+import { exists, readText } from '../files.ts'
 import { isUnprepared } from '../former-primary/prepare-standby.ts'
 import { promotionSigns } from '../lifecycle/promotion-signs.ts'
-import type { ServerVersion } from '../version.ts'
+import { unwrapped } from '../restore-command/wrapper.ts'
 import type { RunningParts } from './configuration-files.ts'
-import { settingsIn } from './edits.ts'
+import { connectsAlike, type Following } from './following.ts'
+import { settingsIn } from './layout.ts'
+import { liveSettings } from './live-settings.ts'
 import { autoConfPath, mainFilePath } from './main-file.ts'
-import { compareRecovery, type ReceiverFact } from './recovery-comparison.ts'
-import { hasStandbySignal } from './recovery-files.ts'
-import { isRecoverySetting } from './recovery-names.ts'
-import type { RecoverySettings } from './recovery-settings.ts'
+import { valueOf } from './parameters.ts'
 
 /** The files belong to the user as well, but looking at them has its price: that nothing differs is good for so long. */
 const NOTHING_DIFFERS_MS = 60_000
+/** For so long a session and the WAL receiver may still show the settings from before a reload. */
+const RELOAD_MS = 1000
 
-type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile' | 'settings'>
+type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile' | 'server' | 'settings' | 'sql'>
+type Receiver = Pick<NonNullable<Observation['walReceiver']>, 'sender' | 'slotName'>
 
 /** Compares what a running standby recovers with and what it should. */
 export class RecoveryCheck {
   readonly #parts: CheckParts
   #settled: { readonly question: string; readonly at: Instant } | null = null
   /** What was last wanted of this postmaster, and whether a difference from it can only be the DBA's work. */
-  #wish: { readonly server: string | null; readonly text: string; isByHand: boolean } | null = null
+  #wish: { readonly server: string; readonly text: string; isByHand: boolean } | null = null
   /** A pause has kept the agent from undoing such a difference. */
   isLeft = false
 
@@ -35,33 +41,35 @@ export class RecoveryCheck {
   }
 
   /** What it would take that the running server follows as wanted. `none` where it cannot be asked. */
-  async difference(
-    wanted: RecoverySettings,
-    version: ServerVersion,
-    observation: Observation | null,
-    signal: AbortSignal,
-  ): Promise<RecoveryDifference> {
-    const { clock, files, settings } = this.#parts
-    const { rewriteAfterJoin, watch } = files
-    const receiver = receiverOf(observation)
-    const values = [...wanted.values]
-    const question = JSON.stringify([{ ...wanted, values }, receiver, rewriteAfterJoin, watch.server])
+  async difference(wanted: Following, seen: Observation | null, signal: AbortSignal): Promise<RecoveryDifference> {
+    const { clock, files, passwordFile, settings } = this.#parts
+    const receiver = seen?.walReceiver
+      ? { sender: seen.walReceiver.sender ?? null, slotName: seen.walReceiver.slotName }
+      : null
+    const wish = JSON.stringify([wanted.connection, ...wanted.settings(passwordFile.path)])
+    const question = JSON.stringify([wish, receiver, files.rewriteAfterJoin, this.#server, seen?.configurationLoadedAt])
     const settled = this.#settled
     if (settled?.question === question && elapsedMs(settled.at, clock.now()) < NOTHING_DIFFERS_MS) return 'none'
-    const found = await this.#look(wanted, version, receiver, signal)
+    const found = await this.#look(wanted, seen !== null, receiver, signal)
     this.#settled = found === 'none' ? { question, at: clock.now() } : null
     if (found === 'unknown') return 'none'
-    const isByHand = await this.#isByHand(JSON.stringify({ ...wanted, values }), found)
+    const isByHand = await this.#isByHand(wish, found)
     this.isLeft = found !== 'none' && isByHand && (await files.scopeOf('repair')) === 'nothing'
     if (this.isLeft || found === 'none') return 'none'
     // A promotion removes standby.signal, which would otherwise call for a restart.
     return isPromotedByHand(await promotionSigns(files.dataDir), settings().paused) ? 'none' : found
   }
 
+  /** A postmaster counts anew when it opens, because only then it can be asked. */
+  get #server(): string {
+    const { identity, state } = this.#parts.server
+    return `${identity} ${isStarting(state)}`
+  }
+
   /** A new leader or a changed configuration is followed also in a pause. */
   async #isByHand(text: string, found: RecoveryDifference): Promise<boolean> {
     const { files } = this.#parts
-    const { server } = files.watch
+    const server = this.#server
     if (this.#wish?.server !== server) {
       const altered = settingsIn(files.isReadElsewhere ? null : await readText(autoConfPath(files.config())))
       const isEdited = this.#wish?.text === text && this.#wish.isByHand && (await this.#hasOwnFile())
@@ -79,35 +87,66 @@ export class RecoveryCheck {
   }
 
   async #look(
-    wanted: RecoverySettings,
-    version: ServerVersion,
-    receiver: ReceiverFact | null,
+    wanted: Following,
+    isOpen: boolean,
+    receiver: Receiver | null,
     signal: AbortSignal,
   ): Promise<RecoveryDifference | 'unknown'> {
     const { files, passwordFile } = this.#parts
     const found = {
-      hasStandbySignal: await hasStandbySignal(files.dataDir, version),
+      hasStandbySignal: await exists(join(files.dataDir, 'standby.signal')),
       isUnprepared: await isUnprepared(files.dataDir),
     }
-    if (mustRestartToFollow(found, Boolean(wanted.primaryConninfo))) return 'restart'
-    const current = await files.watch.current(files.config(), version, signal)
-    if (current === 'restart' || current === 'unknown') return current
-    const lines = wanted.primaryConninfo ? passwordLines(wanted.primaryConninfo) : []
-    const present = await passwordFile.read()
-    const difference = compareRecovery({
-      wanted,
-      current,
-      receiver,
-      version,
-      passfileFits: (path) => path === passwordFile.path && present !== null && sameLines(present, lines),
-    })
-    return withInheritedFile(difference, files.rewriteAfterJoin)
+    if (mustRestartToFollow(found, wanted.connection !== null)) return 'restart'
+    const difference = await this.#ofSettings(wanted, isOpen, receiver, signal)
+    if (difference !== 'none' && difference !== 'on its way') return difference
+    // libpq reads the file at each attempt, so no version needs a restart for a new password.
+    const lines = passwordLines(wanted.connection ?? {})
+    if (lines.length > 0 && !sameLines((await passwordFile.read()) ?? '', lines)) return 'reload'
+    return difference === 'none' ? withInheritedFile(difference, files.rewriteAfterJoin) : 'unknown'
   }
-}
 
-function receiverOf(observation: Observation | null): ReceiverFact | null {
-  const receiver = observation?.walReceiver
-  return receiver ? { slotName: receiver.slotName, conninfo: receiver.conninfo ?? null } : null
+  /** The server's word counts. The file stands in for a server that cannot answer, and for a reload that is on its way. */
+  async #ofSettings(
+    wanted: Following,
+    isOpen: boolean,
+    receiver: Receiver | null,
+    signal: AbortSignal,
+  ): Promise<RecoveryDifference | 'on its way' | 'unknown'> {
+    const { clock, files, server, sql } = this.#parts
+    const path = mainFilePath(files.config())
+    const ofText = (text: string | null): RecoveryDifference | 'unknown' =>
+      text === null ? 'unknown' : this.#compare(wanted, recoveryByLines(settingsIn(text), files.majorVersion), null)
+    // A standby that still starts may be waiting for WAL from a leader that is gone.
+    if (isStarting(server.state)) return ofText((await readText(path)) ?? '')
+    const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
+    const live = isOpen ? await liveSettings(sql, path, RECOVERY_NAMES, signal) : null
+    const written = ofText(files.recovery && files.managed.textOf(path))
+    if (!live) return written === 'none' ? 'on its way' : written
+    const difference = this.#compare(wanted, [...live.values()], receiver)
+    return difference === 'reload' && isReloading && written === 'none' ? 'on its way' : difference
+  }
+
+  #compare(wanted: Following, present: readonly LiveSetting[], receiver: Receiver | null): RecoveryDifference {
+    const { files, passwordFile } = this.#parts
+    const { connection } = wanted
+    const settings = wanted.settings(passwordFile.path)
+    const { host, port } = receiver?.sender ?? connection ?? {}
+    const isConnectedRight = !connection || (host === connection['host'] && port === connection['port'])
+    /** The wanted text where the server's has the same effect. */
+    const inEffect = ({ name, setting, changedBy }: LiveSetting): string => {
+      const value = valueOf(settings, name) ?? ''
+      if (name === 'primary_conninfo' && !isConnectedRight) return `host=${host} port=${port}`
+      if (name === 'primary_conninfo' && connectsAlike(setting, value, connection?.['password'], files.majorVersion))
+        return value
+      if (name === 'primary_slot_name' && setting === value && value !== '' && receiver) return receiver.slotName ?? ''
+      // The wrapper alone is not worth a restart.
+      if (name === 'restore_command' && changedBy === 'restart' && unwrapped(setting) === unwrapped(value)) return value
+      return setting
+    }
+    const rows = present.map((row) => ({ ...row, setting: inEffect(row) }))
+    return differenceOf([...settings.values()], rows, files.majorVersion)
+  }
 }
 
 function sameLines(text: string, lines: readonly string[]): boolean {

@@ -107,17 +107,42 @@ test('misspelled parameters and unreadable values are told as long as they last'
   assert.deepEqual(problems(member), [])
 })
 
-test('a value that came while the server was down costs one start; it then runs without it', async () => {
+test('a value that came while the server was down costs no start', async () => {
   const member = await herd.primary('node-1')
   await look(member)
   await stop(member)
   member.change({ parameters: { log_timezone: 'Mars/Nowhere', work_mem: '7MB' } })
   await member.configuration.apply({ force: false }, never)
-  assert.equal(await start(member), 'failed')
   assert.equal(await start(member), 'running')
   await look(member)
   assert.equal(await member.ask('SHOW work_mem'), '7MB')
   assert.match(problems(member)[0] ?? '', /^PostgreSQL refuses log_timezone = 'Mars\/Nowhere'/)
+})
+
+test('a read-only parameter is named at once, and a restart leaves it out', async () => {
+  const member = await herd.primary('node-1')
+  member.change({ parameters: { server_encoding: 'UTF8', block_size: 8192, is_superuser: 'on' } })
+  await member.configuration.apply({ force: false }, never)
+  const told = ['no effect, for these parameters are read-only: block_size, is_superuser, server_encoding']
+  const atOnce = problems(member)
+  assert.equal(await member.lifecycle.restart({ timeoutMs: null, callback: false }, never), 'running')
+  await look(member)
+  assert.deepEqual([atOnce, problems(member)], [told, told])
+})
+
+test('a new cluster starts without what PostgreSQL refuses, also where its message names no parameter', async () => {
+  const refused = { default_with_oids: 'on', timezone_abbreviations: 'Mars', max_stack_depth: '1TB', lc_time: 'xx_XX' }
+  const together = { log_parser_stats: 'on', log_statement_stats: 'on' }
+  const parameters = { ...refused, ...together, server_encoding: 'UTF8', include: '/dev/null', work_mem: '7MB' }
+  const member = await herd.primary('node-1', { parameters })
+  await look(member)
+  assert.deepEqual([await member.ask('SHOW work_mem'), await member.ask('SHOW log_parser_stats')], ['7MB', 'on'])
+  for (const name of ['default_with_oids', 'timezone_abbreviations', 'lc_time', 'log_statement_stats', 'include'])
+    assert.ok(
+      member.log.lines.some((line) => line.startsWith(`WARNING ${name} = `)),
+      name,
+    )
+  assert.match(problems(member).join(), /^PostgreSQL refuses default_with_oids = 'on', timezone_abbreviations/)
 })
 
 test('a mistake in a file of the operator is told before the next start fails on it', async () => {

@@ -1,21 +1,20 @@
 import { inOneLine } from '../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
+import type { LeftOut } from '../core/settings-plan.ts'
 import { errorText, readText, replaceFile } from '../files.ts'
 import { type AccessFile, acceptedPath, accessFilesOf, accessPath, lastAccepted, managedLines } from './access-files.ts'
 import { confirmedErrors } from './binary-facts.ts'
 import type { RunningParts } from './configuration-files.ts'
 import { HEADER } from './layout.ts'
 import { mainFilePath } from './main-file.ts'
-import { checkServerParameters } from './parameter-rules.ts'
-import { sortedParameters, valueOf } from './parameters.ts'
+import { valueOf } from './parameters.ts'
 import { librariesIn, MISSING_LIBRARIES, PRELOAD_PARAMETERS, withoutLibraries } from './preload-libraries.ts'
-import { isRecoverySetting } from './recovery-names.ts'
 
 /** From this version on the server shows what it thinks of each line. `parsed` is a column that is null in a line that it refuses. pg_hosts.conf has no view. */
 const VIEWS: Readonly<
   Partial<Record<AccessFile, { readonly name: string; readonly since: number; readonly parsed: string }>>
 > = {
-  'pg_hba.conf': { name: 'pg_hba_file_rules', since: 100000, parsed: 'type' },
+  'pg_hba.conf': { name: 'pg_hba_file_rules', since: 0, parsed: 'type' },
   'pg_ident.conf': { name: 'pg_ident_file_mappings', since: 150000, parsed: 'map_name' },
 }
 
@@ -34,8 +33,6 @@ FROM pg_catalog.pg_file_settings f LEFT JOIN pg_catalog.pg_settings s ON pg_cata
 WHERE f.error IS NOT NULL AND (f.sourcefile IS NOT NULL OR f.error NOT LIKE '%without restarting the server')
   AND (s.name IS NULL OR f.sourcefile <> $1 AND NOT s.pending_restart AND s.context <> 'internal')
 ORDER BY f.seqno LIMIT 3`
-
-const KNOWN_NAMES = `SELECT pg_catalog.lower(name) AS name FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) = ANY($1)`
 
 type RefusalParts = Pick<RunningParts, 'clock' | 'commands' | 'files' | 'log' | 'problems' | 'sql'>
 
@@ -56,31 +53,25 @@ export class Refusals {
 
   /** Asks the running server, before it gets its parameters, whether all libraries in them are installed. */
   async leaveOutLibraries(signal: AbortSignal): Promise<void> {
-    if (this.#files.majorVersion < 90600) return
     for (const name of PRELOAD_PARAMETERS) await this.#leaveOutMissing(name, signal)
   }
 
   /** Asks the running server, after each time that it has read its files. */
   async check(signal: AbortSignal): Promise<void> {
-    const { custom, refusedAccess, refusedValues } = this.#files
+    const { custom, refusedAccess } = this.#files
     const { log, problems } = this.#parts
     if (custom) return
     let broken: string | null = null
-    let ignored: string | null = null
     try {
       for (const file of accessFilesOf(this.#files.majorVersion)) await this.#checkAccessFile(file, signal)
       await this.#checkSettings(signal)
       broken = await this.#brokenFiles(signal)
-      ignored = await this.#leftOut(signal)
     } catch (error) {
       log.error(`What PostgreSQL refuses could not be taken out of its files: ${errorText(error)}`)
     }
     const rules = [...refusedAccess.values()].map((one) => one.complaint)
     problems.report('access_file_refused', rules.length === 0 ? null : rules.join('; '))
-    const names = [...refusedValues].map(([name, { value }]) => `${name} = '${value}'`)
-    const values = `PostgreSQL refuses ${names.join(', ')}; the last good values stay in force`
-    const told = [...(names.length === 0 ? [] : [values]), ignored].filter((text) => text !== null)
-    const isNews = problems.report('parameter_refused', broken ?? (told.length === 0 ? null : told.join('; ')))
+    const isNews = problems.report('parameter_refused', broken ?? this.#leftOut())
     if (isNews && broken !== null) log.error(broken)
   }
 
@@ -119,7 +110,6 @@ export class Refusals {
   }
 
   async #checkSettings(signal: AbortSignal): Promise<void> {
-    if (this.#files.majorVersion < 90500) return
     if ((await this.#files.managed.stateOf(mainFilePath(this.#files.config()))) === 'changed') return
     const refused = await this.#errors(REFUSED_SETTINGS, signal)
     for (const row of refused) {
@@ -137,7 +127,6 @@ export class Refusals {
 
   /** @returns what a person has to mend; `null`: nothing, or the server does not tell */
   async #brokenFiles(signal: AbortSignal): Promise<string | null> {
-    if (this.#files.majorVersion < 90500) return null
     const broken = await this.#errors(BROKEN_LINES, signal)
     if (broken.length === 0) return null
     const lines = broken.map((row) => {
@@ -166,20 +155,28 @@ export class Refusals {
     this.#parts.log.error(`${name}: ${inOneLine(names, 200)} is not installed on this host, and left out`)
   }
 
-  /** Misspelled names and unreadable values never reach PostgreSQL's files: nobody else would tell of them. */
-  async #leftOut(signal: AbortSignal): Promise<string | null> {
-    const version = this.#files.majorVersion
-    const { parameters } = this.#files.compute()
-    const names = sortedParameters(parameters)
-      .map(({ name }) => name)
-      .filter((name) => !isRecoverySetting(name))
-    const known = await this.#parts.sql.rows(KNOWN_NAMES, [names.map((name) => name.toLowerCase())], signal)
-    if (!known) return null
-    const usable = new Set(checkServerParameters(parameters, version, null).parameters.map(({ name }) => name))
-    const isKnown = (name: string): boolean =>
-      name.includes('.') || known.some((row) => textColumn(row, 'name') === name.toLowerCase())
-    const out = names.filter((name) => !usable.has(name) || !isKnown(name))
-    return out.length === 0 ? null : `no effect, for PostgreSQL has no such parameter or value: ${out.join(', ')}`
+  /** What the plan leaves out never reaches PostgreSQL's files, so its log says nothing of it. */
+  #leftOut(): string | null {
+    const { refusedValues, verdicts } = this.#files
+    const leftOut = (...reasons: readonly LeftOut[]) =>
+      verdicts.flatMap(({ name, leftOut: why }) => (why && reasons.includes(why.reason) ? [{ name, ...why }] : []))
+    const refused = [
+      ...Array.from(refusedValues, ([name, { value }]) => ({ name, value })),
+      ...leftOut('refused value'),
+    ]
+    const values = refused.map(({ name, value }) => `${name} = '${value}'`).join(', ')
+    const names = (...reasons: readonly LeftOut[]): string =>
+      leftOut(...reasons)
+        .map(({ name }) => name)
+        .sort()
+        .join(', ')
+    const [unknown, readOnly] = [names('unknown name', 'unconfirmed name', 'invalid value'), names('read-only')]
+    const told = [
+      values && `PostgreSQL refuses ${values}; the last good values stay in force`,
+      unknown && `no effect, for PostgreSQL has no such parameter or value: ${unknown}`,
+      readOnly && `no effect, for these parameters are read-only: ${readOnly}`,
+    ]
+    return told.filter(Boolean).join('; ') || null
   }
 }
 

@@ -3,6 +3,8 @@
  * The files are judged first, because reading the settings costs a query.
  */
 import type { RecoveryDifference } from '../../ports/postgres-settings.ts'
+import { isRecoverySetting, RECOVERY_NAMES } from './recovery-names.ts'
+import { type LiveSetting, planSettings, type Setting, strongestAction } from './settings-plan.ts'
 
 export interface StandbyFiles {
   readonly hasStandbySignal: boolean
@@ -15,15 +17,43 @@ export function mustRestartToFollow(files: StandbyFiles, wantsUpstream: boolean)
   return !files.hasStandbySignal || (wantsUpstream && files.isUnprepared)
 }
 
-/** A slot means nothing without an upstream. `null`: no slot. */
-export function slotFits(present: string | null, wanted: string | null, wantsUpstream: boolean): boolean {
-  return !wantsUpstream || (present ?? '') === (wanted ?? '')
+const UNSET: Readonly<Record<string, string>> = { recovery_min_apply_delay: '0', recovery_target_timeline: 'latest' }
+/** The version from which a reload changes the setting. It changes no target, and all others in every version. */
+const RELOADED_FROM: Readonly<Record<string, number>> = {
+  primary_conninfo: 130000,
+  primary_slot_name: 130000,
+  restore_command: 140000,
 }
 
-/** @param differing the settings whose values are not the wanted ones */
-export function differenceOf(differing: readonly { readonly needsRestart: boolean }[]): RecoveryDifference {
-  if (differing.length === 0) return 'none'
-  return differing.some(({ needsRestart }) => needsRestart) ? 'restart' : 'reload'
+/** What pg_settings shows of recovery on a server that has loaded these lines of the agent. */
+export function recoveryByLines(lines: ReadonlyMap<string, string>, version: number): readonly LiveSetting[] {
+  return RECOVERY_NAMES.map((name) => ({
+    name,
+    setting: lines.get(name) ?? UNSET[name] ?? '',
+    ...(name === 'recovery_min_apply_delay' ? { vartype: 'integer', unit: 'ms' } : { vartype: 'string', unit: null }),
+    changedBy: name.startsWith('recovery_target') || version < (RELOADED_FROM[name] ?? 0) ? 'restart' : 'reload',
+    source: 'agent',
+  }))
+}
+
+/** Only what changes the recovery counts: not the text of a file, nor a slot without an upstream, nor what would happen at a target. */
+export function differenceOf(
+  wanted: readonly Setting[],
+  present: readonly LiveSetting[],
+  version: number,
+): RecoveryDifference {
+  const hasUpstream = wanted.some(({ name, value }) => name === 'primary_conninfo' && value !== '')
+  const counts = ({ name }: { readonly name: string }): boolean =>
+    isRecoverySetting(name) && !/_(action|inclusive)$/.test(name) && (hasUpstream || name !== 'primary_slot_name')
+  const rows = present.filter(counts).map((row): [string, LiveSetting] => {
+    const isSet = row.setting !== (UNSET[row.name] ?? '')
+    // The agent also takes recovery settings out of postgresql.auto.conf.
+    const source = isSet ? (row.source === 'alter system' ? 'agent' : row.source) : 'other'
+    return [row.name, { ...row, source }]
+  })
+  const facts = { wanted: wanted.filter(counts), version, live: new Map(rows), trials: new Map(), written: new Map() }
+  const action = strongestAction(planSettings(facts).filter(({ replaces }) => replaces !== null))
+  return action === 'nothing' ? 'none' : action
 }
 
 /** An adopted standby runs with the file of its former agent, which may be another release or Patroni. It is rewritten once. */

@@ -228,7 +228,7 @@ export class Lifecycle implements ServerLifecycle {
     const { server, files, log } = this.#parts
     if (!server.isAlive()) await this.#hooks.beforeFollowing(signal, upstream !== null)
     try {
-      await files.putRecoverySettings(upstream, signal)
+      await files.putRecoverySettings(upstream)
       return true
     } catch (error) {
       log.error(`The recovery settings cannot be written: ${errorText(error)}`)

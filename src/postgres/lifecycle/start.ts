@@ -7,7 +7,6 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/postgres.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import type { RecoverySettings } from '../configuration/recovery-settings.ts'
 import { withDataDirectory } from '../configuration/standby-names-file.ts'
 import type { Listening } from '../connection/local-address.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -51,12 +50,12 @@ export interface ServerFiles {
   /** Copies the configuration files to `.backup` (spec 2.1). */
   backupConfiguration(): Promise<void>
   /** Builds the recovery settings for `upstream` and puts them in place: remembered, signal file (spec 2.8). */
-  putRecoverySettings(upstream: Upstream | null, signal: AbortSignal): Promise<void>
+  putRecoverySettings(upstream: Upstream | null): Promise<void>
   /** For a reload. */
   writeServerConfiguration(signal: AbortSignal): Promise<void>
   readonly pendingRestart: PendingRestart
-  /** The recovery settings of the next start. */
-  readonly recovery: RecoverySettings | null
+  /** The recovery settings of the next start name a server. */
+  readonly hasUpstream: boolean
 }
 
 export interface LaunchPlan extends Listening {
@@ -152,7 +151,7 @@ async function prepareData(
   if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
   else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
     // A restart names no upstream, and keeps the one in the recovery settings.
-    const hasUpstream = Boolean(following?.upstream ?? files.recovery?.primaryConninfo)
+    const hasUpstream = Boolean(following?.upstream) || files.hasUpstream
     const isGivenUp = (): boolean =>
       launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
     await prepareStandby(parts, { ...serverCommand(parts, plan), isGivenUp, hasUpstream }, signal)

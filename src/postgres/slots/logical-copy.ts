@@ -9,7 +9,6 @@ import type { WantedSlot } from '../core/wanted-slots.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
 import type { ServerVersion } from '../version.ts'
 import type { Original } from './copy-limits.ts'
-import type { Horizon } from './readiness.ts'
 
 type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 
@@ -18,6 +17,11 @@ export interface SlotCopy {
   readonly name: string
   readonly state: Uint8Array
   readonly original: Original
+}
+
+export interface PrimarySlot extends Original {
+  readonly type: 'logical' | 'physical'
+  readonly catalogXmin: string | null
 }
 
 const ANSWER_LIMIT_MS = 3000
@@ -112,7 +116,7 @@ export async function readOriginals(
   names: readonly string[],
   version: ServerVersion,
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, Original & Horizon> | null> {
+): Promise<ReadonlyMap<string, PrimarySlot> | null> {
   const sql = `SELECT slot_name::text AS name, slot_type AS type, catalog_xmin::text AS catalog_xmin, ${positionColumns(version)},
 pg_catalog.pg_is_in_recovery() AS recovering FROM pg_catalog.pg_get_replication_slots() WHERE slot_name = ANY($1)`
   const outcome = await askLeader(context, leader, { sql, parameters: [names] }, signal)

@@ -1,30 +1,31 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SlotFact } from '../../ports/postgres-sql.ts'
-import { CopyReadiness, type Horizon } from './readiness.ts'
+import { type Readiness, readinessOf } from './readiness.ts'
 
-test('a copy that is not wanted any more is not waited for', () => {
-  const quiet = assert.fail
-  const readiness = new CopyReadiness({ debug: quiet, info: quiet, warning: quiet, error: quiet, critical: quiet })
-  readiness.add(['kept', 'removed'])
-  readiness.keepOnly((name) => name === 'kept')
-  assert.deepEqual(readiness.unsafe, ['kept'])
-})
+type Xmin = number | null
+type Look = readonly [copy: Xmin, original: Xmin, physical: Xmin]
 
-test('a copy is safe once it has reached the horizon of its original, however old another slot is', () => {
-  const quiet = (): void => {}
-  const unsafeAt = (catalogXmin: string, original: string, held: string): readonly string[] => {
-    const readiness = new CopyReadiness({ debug: quiet, info: quiet, warning: quiet, error: quiet, critical: quiet })
-    readiness.add(['l'])
-    const horizons = new Map<string, Horizon>([
-      ['n2', { type: 'physical', catalogXmin: held }],
-      ['l', { type: 'logical', catalogXmin: original }],
-    ])
-    readiness.judge('n2', horizons, [{ name: 'l', catalogXmin } as SlotFact], false)
-    return readiness.unsafe
-  }
-  assert.deepEqual(unsafeAt('900', '900', '700'), [])
-  assert.deepEqual(unsafeAt('899', '900', '700'), ['l'])
-  assert.deepEqual(unsafeAt('900', '900', '901'), ['l'])
-  assert.deepEqual(unsafeAt('5', '4294967290', '5'), [], 'after a wraparound')
-})
+const CASES: readonly (readonly [what: string, isReady: boolean, ...looks: Look[]])[] = [
+  ['it has reached the original, and an older need is held', true, [900, 900, 700]],
+  ['it is behind the original', false, [899, 900, 700]],
+  ['its rows are not held', false, [900, 900, 901]],
+  ['transaction IDs have wrapped', true, [5, 4294967290, 5]],
+  ['the original has no horizon', false, [900, null, 700]],
+  ['the copy has none', false, [null, 900, 700]],
+  ['the physical slot has none', false, [900, 900, null]],
+  ['a busy original has moved on during the hold', true, [800, 900, 800], [900, 950, 800]],
+  ['the original has moved on before the hold', false, [800, 900, 940], [900, 950, 800]],
+  ['the hold had a gap', false, [800, 900, 800], [800, 920, null], [900, 950, 800]],
+]
+
+for (const [what, isReady, ...looks] of CASES)
+  test(`a copy is ${isReady ? 'ready' : 'unverified'} if ${what}`, () => {
+    const last = looks.reduce<Readiness>(
+      (before, look) => {
+        const [copy = null, original = null, physical = null] = look.map((xmin) => xmin?.toString())
+        return before === 'ready' ? before : readinessOf({ copy, original, physical }, before.goal)
+      },
+      { goal: null },
+    )
+    assert.equal(last === 'ready', isReady)
+  })

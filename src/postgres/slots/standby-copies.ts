@@ -16,39 +16,43 @@ import { LogicalAdvance } from './advance.ts'
 import { CopyPauses, copyObstacle, FETCHED_MOST_BYTES, type WalRange } from './copy-limits.ts'
 import { leaderSession, readOriginals, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
 import { OlderWal } from './older-wal.ts'
-import { CopyReadiness } from './readiness.ts'
+import { type Readiness, readinessOf } from './readiness.ts'
 
 type CopiesParts = Context & { readonly sql: SqlSessions; readonly lifecycle: Lifecycle }
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 const REPLAY_LIMIT_MS = 3000
 const REPLAY_POLL_MS = 100
+const NO_FEEDBACK =
+  'hot_standby_feedback is off, so the logical slots here may be unusable after a failover. Look for an ALTER SYSTEM that overrides it'
 
 /** The logical slots that the agent keeps on a standby: copies them, advances them, and knows which can be trusted. */
 export class StandbyCopies {
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
-  readonly #readiness: CopyReadiness
   readonly #pauses = new CopyPauses()
   /** Those that were there in the last cycle. Any other may be unsafe: of an earlier agent, or from before a crash. */
-  #present = new Set<string>()
+  #readiness = new Map<string, Readiness>()
+  #complaint: string | null = null
   #waiting = new Set<string>()
   #segmentBytes = DEFAULT_SEGMENT_BYTES
 
   constructor(parts: CopiesParts) {
     this.#parts = parts
     this.advance = new LogicalAdvance(parts)
-    this.#readiness = new CopyReadiness(parts.log)
   }
 
   /** Every copy has to be verified again. */
   forget(): void {
-    this.#present.clear()
     this.#readiness.clear()
   }
 
+  get #unverified(): readonly string[] {
+    return [...this.#readiness].flatMap(([name, state]) => (state === 'ready' ? [] : [name]))
+  }
+
   beforePromotion(): void {
-    const { unsafe } = this.#readiness
+    const unsafe = this.#unverified
     this.advance.clear()
     if (unsafe.length > 0)
       this.#parts.log.warning(`These logical slots are not known to be ready for this promotion: ${printNames(unsafe)}`)
@@ -56,39 +60,53 @@ export class StandbyCopies {
 
   /** @param copies the usable slots that the agent, not PostgreSQL, looks after */
   async verify(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<SlotStates> {
+    const names = copies.map(({ name }) => name)
+    this.#readiness = new Map(names.map((name) => [name, this.#readiness.get(name) ?? { goal: null }]))
     const readiness = this.#readiness
-    const names = new Set(copies.map(({ name }) => name))
-    readiness.add([...names].filter((name) => !this.#present.has(name)))
-    readiness.keepOnly((name) => names.has(name))
-    this.#present = names
     await this.#judge(situation, copies, signal)
-    const { unsafe } = readiness
+    const unsafe = names.filter((name) => readiness.get(name) !== 'ready')
     const now = this.#parts.clock.now()
     for (const name of names) if (!unsafe.includes(name)) this.#pauses.ready(name, now)
     const state = (name: string): SlotState => (unsafe.includes(name) ? 'unverified' : 'ready')
-    return Object.fromEntries([...names].map((name) => [name, state(name)]))
+    return Object.fromEntries(names.map((name) => [name, state(name)]))
   }
 
   async #judge(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<void> {
-    const readiness = this.#readiness
     const { view, name: self, version } = situation
     const leader = leaderMember(view)
     const isOpen = ({ name }: SlotFact): boolean =>
-      readiness.unsafe.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
+      this.#unverified.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
     if (!copies.some(isOpen) || !leader || leader.name === self) return
     const physicalName = slotName(topOfChain(situation))
-    const originals = await readOriginals(this.#parts, leader, [physicalName, ...readiness.unsafe], version, signal)
+    const originals = await readOriginals(this.#parts, leader, [physicalName, ...this.#unverified], version, signal)
     if (!originals) return
     const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
     const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
     // The agent itself turns it off when the last logical slot leaves the configuration, a cycle before it drops the copy.
     const lacksFeedback = row?.['value'] === 'off' && needsFeedback(situation)
-    readiness.judge(physicalName, originals, copies, lacksFeedback)
+    const physical = originals.get(physicalName)
+    if (!physical) this.#complain(`The primary has no slot ${physicalName}, which the logical slots here depend on`)
+    else if (physical.catalogXmin !== null) this.#complaint = null
+    else if (lacksFeedback) this.#complain(NO_FEEDBACK)
+    for (const { name, catalogXmin } of copies) {
+      const [before, slot] = [this.#readiness.get(name), originals.get(name)]
+      if (before === undefined || before === 'ready') continue
+      const original = slot?.type === 'logical' ? slot.catalogXmin : null
+      const now = readinessOf({ copy: catalogXmin, original, physical: physical?.catalogXmin ?? null }, before.goal)
+      this.#readiness.set(name, now)
+      if (now === 'ready')
+        this.#parts.log.info(`Logical slot ${name} is ready on this standby, and would survive a failover to it`)
+    }
     // catalog_xmin follows one advance late, and an idle consumer causes no further one. A leader that waits for this copy in a
     // switchover publishes no positions, so its own word counts. PostgreSQL stops the advance at what is replayed.
     for (const { name, database, confirmedFlushLsn } of copies.filter(isOpen))
       if (database !== null && confirmedFlushLsn !== null)
         this.advance.schedule(name, database, maxLsn(confirmedFlushLsn, originals.get(name)?.confirmedFlushLsn))
+  }
+
+  #complain(text: string): void {
+    if (text !== this.#complaint) this.#parts.log.error(text)
+    this.#complaint = text
   }
 
   /** Those of the missing slots whose copy would work now. The log says once why another one waits. */

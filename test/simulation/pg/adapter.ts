@@ -6,7 +6,7 @@ import type { ServerConfiguration } from '../../../src/ports/postgres-settings.t
 import {
   differenceOf,
   mustRestartToFollow,
-  slotFits,
+  recoveryByLines,
   withInheritedFile,
 } from '../../../src/postgres/core/recovery-difference.ts'
 import { wantedSlots } from '../../../src/postgres/core/wanted-slots.ts'
@@ -114,6 +114,9 @@ export class SimCallbacks implements Callbacks {
   }
 }
 
+/** From PostgreSQL 13 on, a reload changes the upstream and the slot. */
+const VERSION = 170000
+
 function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNames): ServerConfiguration {
   const { server } = local
   return {
@@ -126,10 +129,11 @@ function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNam
       const host = upstreamHost(upstream)
       if (mustRestartToFollow({ hasStandbySignal: files.standbySignal, isUnprepared: false }, host !== null))
         return 'restart'
-      const slot = (isUsed: boolean): string | null => (isUsed ? server.member : null)
-      const fits = files.upstream === host && slotFits(slot(files.usesSlot), slot(usesSlot(upstream)), host !== null)
-      // From PostgreSQL 13 on, a reload changes both settings.
-      return withInheritedFile(differenceOf(fits ? [] : [{ needsRestart: false }]), names.isInherited)
+      const lines = (from: string | null, hasSlot: boolean) =>
+        new Map(Object.entries({ primary_conninfo: from ?? '', primary_slot_name: hasSlot ? server.member : '' }))
+      const wanted = Array.from(lines(host, usesSlot(upstream)), ([name, value]) => ({ name, value }))
+      const present = recoveryByLines(lines(files.upstream, files.usesSlot), VERSION)
+      return withInheritedFile(differenceOf(wanted, present, VERSION), names.isInherited)
     },
     isInManualRecovery: async () => names.isInManualRecovery(),
     syncOverride: null,

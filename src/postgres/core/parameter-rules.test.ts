@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseVersion } from '../version.ts'
-import { checkRecoverySettings, checkServerParameters, parseRules, unknownNames } from './parameter-rules.ts'
-import { SERVER_PARAMETERS } from './parameter-table.ts'
-import { parametersFrom } from './parameters.ts'
-
-const check = (name: string, value: string, version: string, available: readonly string[] | null = []) =>
-  checkServerParameters(parametersFrom({ [name]: value }), parseVersion(version), available && new Set(available))
+import { parameterRules } from './parameter-rules.ts'
+import { planSettings } from './settings-plan.ts'
 
 /** [name, value, version, written value or null, warning] */
 const CASES: readonly (readonly [string, string, string, string | null, string?])[] = [
@@ -31,13 +26,6 @@ const CASES: readonly (readonly [string, string, string, string | null, string?]
   ['fsync', 'True', '15', 'True'],
   ['fsync', 'maybe', '15', null, "fsync = 'maybe' is left out: it is no valid bool value for this parameter"],
   ['synchronous_commit', 'Remote_Apply', '15', 'Remote_Apply'],
-  [
-    'synchronous_commit',
-    'remote_apply',
-    '9.5',
-    null,
-    "synchronous_commit = 'remote_apply' is left out: it is no valid enum value for this parameter",
-  ],
   ['wal_level', 'LOGICAL', '15', 'LOGICAL'],
   [
     'log_min_messages',
@@ -67,7 +55,15 @@ const CASES: readonly (readonly [string, string, string, string | null, string?]
   ],
   ['archive_command', "cp '%p' \\x", '15', "cp '%p' \\x"],
   ['pg_stat_statements.max', 'anything', '15', 'anything'],
-  ['primary_conninfo', 'host=a', '15', null],
+  ['recovery_min_apply_delay', '5min', '15', '5min'],
+  ['promote_trigger_file', 'x', '15', 'x'],
+  [
+    'promote_trigger_file',
+    'x',
+    '16',
+    null,
+    "promote_trigger_file = 'x' is left out: this PostgreSQL version has no such parameter",
+  ],
   [
     'wal_keep_segments',
     '8',
@@ -96,49 +92,15 @@ const CASES: readonly (readonly [string, string, string, string | null, string?]
 
 for (const [name, value, version, written, warning] of CASES)
   test(`2.5 ${name} = '${value}' for ${version} is written as ${written}`, () => {
-    const { parameters, warnings } = check(name, value, version)
-    assert.deepEqual(parameters, written === null ? [] : [{ name, value: written }])
-    assert.deepEqual(warnings, warning ? [warning] : [])
+    const [major = 0, minor = 0] = version.split('.').map(Number)
+    const trials = new Map(written === null ? [[name, 'unknown name' as const]] : [])
+    const facts = { wanted: [{ name, value }], version: major * 10_000 + minor, trials, written: new Map(), live: null }
+    const [verdict] = planSettings(facts)
+    assert.deepEqual([verdict?.value, verdict?.warning], [written, warning ?? null])
   })
-
-test('2.5 a name outside the table is kept where the binary lists it, or was not asked', () => {
-  assert.deepEqual(check('vendor_thing', '1', '15', ['vendor_thing']).parameters, [
-    { name: 'vendor_thing', value: '1' },
-  ])
-  assert.deepEqual(check('vendor_thing', '1', '15', null).parameters, [{ name: 'vendor_thing', value: '1' }])
-  assert.deepEqual(unknownNames(parametersFrom({ vendor_thing: '1' }), 150000), ['vendor_thing'])
-  assert.deepEqual(unknownNames(parametersFrom({ work_mem: '1', 'a.b': '1', restore_command: 'x' }), 150000), [])
-})
-
-test('2.8 recovery settings have rules of their own', () => {
-  const check = (settings: Record<string, string>, version: string) => {
-    const { parameters } = checkRecoverySettings(parametersFrom(settings), parseVersion(version), new Set())
-    return Object.fromEntries(parameters.map(({ name, value }) => [name, value]))
-  }
-  const all = {
-    standby_mode: 'on',
-    trigger_file: 'x',
-    promote_trigger_file: 'y',
-    recovery_target: '',
-    restore_command: 'c',
-  }
-  assert.deepEqual(check(all, '15'), { promote_trigger_file: 'y', recovery_target: '', restore_command: 'c' })
-  assert.deepEqual(check(all, '16'), { recovery_target: '', restore_command: 'c' })
-  assert.deepEqual(check(all, '11'), {
-    standby_mode: 'on',
-    trigger_file: 'x',
-    // a name of the list counts as known before 12
-    promote_trigger_file: 'y',
-    recovery_target: '',
-    restore_command: 'c',
-  })
-  assert.deepEqual(check({ recovery_min_apply_delay: '5min', recovery_target: 'now' }, '15'), {
-    recovery_min_apply_delay: '5min',
-  })
-})
 
 test('Appendix A: no two rules for one name hold for the same version', () => {
-  const rules = parseRules(SERVER_PARAMETERS)
+  const rules = parameterRules()
   for (const [name, ranges] of rules)
     for (const [i, one] of ranges.entries()) {
       assert.ok(one.from < one.till, name)

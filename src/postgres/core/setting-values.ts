@@ -14,7 +14,8 @@ export function isEquivalent(type: string, unit: string | null, setting: string,
     case 'real':
       return equalNumbers(parseReal(setting, unit ?? undefined), parseReal(configured, unit ?? undefined))
     case 'enum':
-      return setting.toLowerCase() === configured.toLowerCase()
+      // PostgreSQL shows `on` for what YAML has made `True`.
+      return setting.toLowerCase() === configured.toLowerCase() || isEquivalent('bool', null, setting, configured)
     default:
       return setting === configured
   }

@@ -1,0 +1,89 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Context } from '../context.ts'
+import type { Setting, Trial } from '../core/settings-plan.ts'
+import { inTime } from './binary-facts.ts'
+import { printSettings } from './layout.ts'
+
+/**
+ * Lets the program `postgres` read settings before a server gets them. It reads them from a file of their own, so a fault in the user's
+ * files cannot change the answer, and no secret shows in the process list.
+ */
+export class Trials {
+  readonly #parts: Pick<Context, 'clock' | 'commands'>
+  readonly #fitsData: (signal: AbortSignal) => Promise<boolean>
+  /** By name and value. */
+  readonly #answers = new Map<string, Trial>()
+  #isAsking = false
+
+  /** @param fitsData whether the program has the major version of the data, without which its answers mean nothing */
+  constructor(parts: Pick<Context, 'clock' | 'commands'>, fitsData: (signal: AbortSignal) => Promise<boolean>) {
+    this.#fitsData = fitsData
+    this.#parts = parts
+  }
+
+  /** The answers depend on the host, for example on its locales and on the installed version. */
+  forget(which: 'all' | 'refusals'): void {
+    for (const [key, answer] of this.#answers) if (which === 'all' || answer !== 'accepted') this.#answers.delete(key)
+  }
+
+  /** By lower-case name. Only the first caller waits for a question, and a late answer serves the next ones. */
+  async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
+    const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
+    const open = settings.filter((one) => answerTo(one) === undefined)
+    if (open.length > 0 && !this.#isAsking) {
+      this.#isAsking = true
+      const accepted = settings.filter((one) => answerTo(one) === 'accepted')
+      const asking = this.#fitsData(signal)
+        .then((fits) => (fits ? this.#sift(accepted, open, signal) : undefined))
+        // Without an answer the table decides alone.
+        .catch(() => undefined)
+      await inTime(
+        asking.finally(() => (this.#isAsking = false)),
+        this.#parts.clock,
+        waitMs,
+      )
+    }
+    const answers = new Map<string, Trial>()
+    for (const one of settings) {
+      const answer = answerTo(one)
+      if (answer) answers.set(one.name.toLowerCase(), answer)
+    }
+    return answers
+  }
+
+  /**
+   * Halves `open` until each refusal has its setting, because not every message names one, and some values are refused only together.
+   * @param accepted the program takes these as a whole; what it takes of `open` is added
+   */
+  async #sift(accepted: Setting[], open: readonly Setting[], signal: AbortSignal): Promise<void> {
+    const answer = await this.#try([...accepted, ...open], signal)
+    if (answer !== 'accepted' && open.length > 1) {
+      await this.#sift(accepted, open.slice(0, open.length >> 1), signal)
+      return this.#sift(accepted, open.slice(open.length >> 1), signal)
+    }
+    if (answer === 'accepted') accepted.push(...open)
+    else if ((await this.#try(accepted, signal)) !== 'accepted') throw new Error('postgres fails for another reason')
+    for (const one of open) this.#answers.set(keyOf(one), answer)
+  }
+
+  async #try(settings: readonly Setting[], signal: AbortSignal): Promise<Trial> {
+    // The temporary directory may be on a disk that is full.
+    const directory = await mkdtemp('/dev/shm/matriarch-settings-').catch(() =>
+      mkdtemp(join(tmpdir(), 'matriarch-settings-')),
+    )
+    try {
+      await writeFile(join(directory, 'postgresql.conf'), printSettings(settings))
+      const { code, stderr } = await this.#parts.commands.tool('postgres', ['-C', 'port', '-D', directory], { signal })
+      if (code === 0) return 'accepted'
+      if (code !== 1) throw new Error('postgres has not judged the settings')
+      if (stderr.includes('unrecognized configuration parameter')) return 'unknown name'
+      return stderr.includes('cannot be changed') ? 'read-only' : 'refused value'
+    } finally {
+      await rm(directory, { recursive: true, force: true })
+    }
+  }
+}
+
+const keyOf = ({ name, value }: Setting): string => `${name.toLowerCase()}=${value}`

@@ -1,0 +1,33 @@
+const TARGETS = ['', '_lsn', '_name', '_time', '_xid'].map((kind) => `recovery_target${kind}`)
+
+/** How a standby that follows its source for ever has each setting that decides what it replays. */
+export const STANDBY_DEFAULTS: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(TARGETS.map((name) => [name, ''])),
+  recovery_target_timeline: 'latest',
+  primary_conninfo: '',
+}
+
+/** With the names that only a configuration from before PostgreSQL 12 has. */
+export const RECOVERY_NAMES: readonly string[] = [
+  ...Object.keys(STANDBY_DEFAULTS),
+  'primary_slot_name',
+  'restore_command',
+  'archive_cleanup_command',
+  'recovery_end_command',
+  'recovery_min_apply_delay',
+  'promote_trigger_file',
+  'recovery_target_action',
+  'recovery_target_inclusive',
+  'standby_mode',
+  'trigger_file',
+  'pause_at_recovery_target',
+]
+
+export function isRecoverySetting(name: string): boolean {
+  return RECOVERY_NAMES.includes(name.toLowerCase())
+}
+
+/** What `recovery_conf` may not set for a standby. */
+export function isChosenByAgent(name: string): boolean {
+  return /recovery_target|^primary_(conninfo|slot_name)$|^standby_mode$/i.test(name)
+}

@@ -1,0 +1,148 @@
+/*
+ * What each setting needs so that a server runs as wanted, for server parameters and recovery settings alike.
+ *
+ * Invariants:
+ * - No planned value is one that PostgreSQL is known to refuse, and none has a name that it may lack. One such line keeps a server
+ *   from starting, and an unknown name makes it ignore every reload.
+ * - The plan converges. Once the planned values are written and loaded, the same wishes need nothing more.
+ * - A value that another file gives is the user's. It is overridden where another is wanted, and never counts as one to remove.
+ */
+import { checkByTable } from './parameter-rules.ts'
+import { isRecoverySetting } from './recovery-names.ts'
+import { isEquivalent } from './setting-values.ts'
+
+export interface Setting {
+  readonly name: string
+  readonly value: string
+}
+
+/** A row of pg_settings. */
+export interface LiveSetting {
+  readonly name: string
+  readonly setting: string
+  readonly unit: string | null
+  readonly vartype: string
+  readonly changedBy: 'reload' | 'restart' | 'nothing'
+  readonly source: 'agent' | 'alter system' | 'command line' | 'other'
+}
+
+/** The answer of PostgreSQL's own program to a name with a value. */
+export type Trial = 'accepted' | 'unknown name' | 'read-only' | 'refused value'
+
+export type LeftOut = Exclude<Trial, 'accepted'> | 'invalid value' | 'unconfirmed name'
+
+/** The maps are by lower-case name. */
+export interface SettingsFacts {
+  readonly wanted: readonly Setting[]
+  /** As `server_version_num`. */
+  readonly version: number
+  /** The answers for `settingsToTry`, as far as there are any. */
+  readonly trials: ReadonlyMap<string, Trial>
+  /** What the agent's file has. */
+  readonly written: ReadonlyMap<string, Setting>
+  /** `null`: no server runs, or it was not asked. */
+  readonly live: ReadonlyMap<string, LiveSetting> | null
+}
+
+export interface Verdict {
+  readonly name: string
+  /** What the agent's file is to have; `null`: no line. */
+  readonly value: string | null
+  /** A wish that is left out can still need one, to take an earlier value away. */
+  readonly action: 'nothing' | 'reload' | 'restart'
+  /** The server's row, if it runs with another value. */
+  readonly replaces: LiveSetting | null
+  readonly leftOut: { readonly reason: LeftOut; readonly value: string } | null
+  /** For the log, where `value` is not the wanted one. */
+  readonly warning: string | null
+}
+
+type Choice = Pick<Verdict, 'name' | 'value' | 'leftOut' | 'warning'>
+
+/** One verdict for each wanted setting, in their order, and then for each that is wanted no more. */
+export function planSettings(facts: SettingsFacts): readonly Verdict[] {
+  const choices = new Map(facts.wanted.map((wish) => [wish.name.toLowerCase(), choose(wish, facts)]))
+  const loaded = [...(facts.live ?? [])].filter(([, { source }]) => source === 'agent')
+  for (const [key, { name }] of [...facts.written, ...loaded])
+    if (!choices.has(key)) choices.set(key, { name, value: null, leftOut: null, warning: null })
+  return [...choices].map(([key, choice]) => ({
+    ...choice,
+    ...need(choice.value, facts.written.get(key)?.value ?? null, facts.live?.get(key)),
+  }))
+}
+
+export function strongestAction(verdicts: readonly Verdict[]): Verdict['action'] {
+  return (['restart', 'reload'] as const).find((one) => verdicts.some(({ action }) => action === one)) ?? 'nothing'
+}
+
+/** The wishes that the table lets pass, as they would be written. It has the last word on recovery settings. */
+export function settingsToTry(wanted: readonly Setting[], version: number): readonly Setting[] {
+  return wanted.flatMap(({ name, value: given }) => {
+    const { value } = checkByTable(name, given, version) ?? { value: given }
+    return value === null || isRecoverySetting(name) || isDirective(name) ? [] : [{ name, value }]
+  })
+}
+
+const isDirective = (name: string): boolean => /^include(_dir|_if_exists)?$/i.test(name)
+
+const COMPLAINTS: Readonly<Record<Exclude<LeftOut, 'invalid value'>, string>> = {
+  'unknown name': 'this PostgreSQL version has no such parameter',
+  'unconfirmed name': 'the program postgres did not say whether it has this parameter',
+  'read-only': 'this parameter is read-only',
+  'refused value': 'PostgreSQL refuses this value',
+}
+
+function choose({ name, value }: Setting, facts: SettingsFacts): Choice {
+  const byTable = checkByTable(name, value, facts.version)
+  const told = (complaint: string | null): string | null => complaint && `${name} = '${value}' ${complaint}`
+  if (byTable?.value === null)
+    return { name, value: null, leftOut: { reason: 'invalid value', value }, warning: told(byTable.complaint) }
+  const usable = byTable?.value ?? value
+  const reason = objection(name.toLowerCase(), byTable !== null, facts)
+  if (reason === null) return { name, value: usable, leftOut: null, warning: told(byTable?.complaint ?? null) }
+  // A mistyped time zone should not take the last good one away.
+  const last = facts.written.get(name.toLowerCase())?.value ?? usable
+  const kept = reason === 'refused value' && last !== usable ? last : null
+  return { name, value: kept, leftOut: { reason, value }, warning: told(`is left out: ${COMPLAINTS[reason]}`) }
+}
+
+function objection(key: string, isListed: boolean, { trials, written, live }: SettingsFacts) {
+  const trial = trials.get(key)
+  if (trial !== undefined && trial !== 'accepted') return trial
+  // An extension's parameter is accepted before the extension is loaded.
+  if (key.includes('.')) return null
+  if (live?.get(key)?.changedBy === 'nothing') return 'read-only'
+  if (isListed) return null
+  if (isRecoverySetting(key) || isDirective(key)) return 'unknown name'
+  if (live?.has(key)) return null
+  // After a minor update the program knows more names than the running server.
+  if (live && !written.has(key)) return 'unknown name'
+  return trial === undefined ? 'unconfirmed name' : null
+}
+
+function need(
+  value: string | null,
+  written: string | null,
+  live: LiveSetting | undefined,
+): Pick<Verdict, 'action' | 'replaces'> {
+  const quietly = (isSettled: boolean) => ({ action: isSettled ? 'nothing' : 'reload', replaces: null }) as const
+  if (!live) return quietly(value === written)
+  // A change that is taken back before its restart leaves the server right, and the file wrong.
+  if (value === null ? live.source !== 'agent' : runsWith(live, value))
+    return quietly(value === null ? written === null : written !== null && runsWith(live, written))
+  const needsRestart = live.changedBy === 'restart' || live.source === 'command line'
+  // The server has been told, and another reload would change nothing.
+  if (value === written && (needsRestart || live.source === 'alter system')) return quietly(true)
+  return { action: needsRestart ? 'restart' : 'reload', replaces: live }
+}
+
+/** With these values PostgreSQL chooses a size itself, and shows that. */
+const AUTOMATIC = /^((wal_buffers|io_max_concurrency)=-1|(commit_timestamp|(sub)?transaction)_buffers=0)$/
+/** PostgreSQL shows these in its own spelling. */
+const RESPELLED = /^(DateStyle|TimeZone|log_timezone|client_encoding)$/
+
+export function runsWith({ name, setting, unit, vartype, source }: LiveSetting, value: string): boolean {
+  if (source === 'other' && AUTOMATIC.test(`${name}=${value}`)) return true
+  const plain = (text: string): string => (RESPELLED.test(name) ? text.toLowerCase().replaceAll(' ', '') : text)
+  return isEquivalent(vartype, unit, plain(setting), plain(value))
+}
