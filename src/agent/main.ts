@@ -13,6 +13,7 @@ import { systemClock } from '../system/clock.ts'
 import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
 import { type Arguments, readArguments, USAGE } from './arguments.ts'
 import { assemble } from './assemble.ts'
+import { firstDynamic } from './first-dynamic.ts'
 import { hasGuard } from './guard.ts'
 import { oldServer } from './installed-postgres.ts'
 import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
@@ -140,7 +141,7 @@ async function run(args: Arguments): Promise<number> {
 async function initialDynamic(config: Config): Promise<{ dynamic: Config['dynamic']; warnings: readonly Problem[] }> {
   const cached = await loadCache(config.postgresql.dataDir)
   if (cached.kind === 'document') return { dynamic: cached.document, warnings: [] }
-  const dynamic = config.bootstrap?.dcs ?? {}
+  const dynamic = await firstDynamic(config)
   if (cached.kind === 'none') return { dynamic, warnings: [] }
   const warning: Problem = { severity: 'error', key: '', message: cached.reason, file: null, line: null }
   return { dynamic, warnings: [warning] }

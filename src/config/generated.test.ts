@@ -11,6 +11,8 @@ describe('10 generated configurations', () => {
   test('10.2 the sample fits the version of the server', () => {
     const sample = (version: number): string => printGenerated(sampleConfiguration(template(HOST, {}), version))
     assert.match(sample(150018), /wal_keep_size: 128MB/)
+    assert.match(sample(180006), /max_locks_per_transaction: 64$/m)
+    assert.match(sample(190000), /max_locks_per_transaction: 128$/m)
     assert.match(sample(150018), /- host all all all scram-sha-256/)
     assert.match(sample(150018), /username: rewind_user/)
     assert.match(sample(120022), /wal_keep_segments: 8/)

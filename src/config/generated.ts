@@ -1,3 +1,4 @@
+import { DEFAULT_LOCKS, MAX_LOCKS, needsMoreLocks } from '../cluster/settings/lock-table.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { checkedDynamicParameters, DEFAULT_PARAMETERS, isEnforced } from './enforced-parameters.ts'
@@ -59,6 +60,7 @@ const PASSWORD_METHOD = 'scram-sha-256'
 /** @param serverVersion e.g. 150018 */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
   const kept = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
+  const locks = needsMoreLocks(null, Math.floor(serverVersion / 10_000)) ? { [MAX_LOCKS]: 2 * DEFAULT_LOCKS } : {}
   const authentication = {
     rewind: { username: 'rewind_user', password: FIXME },
     ...objectAt(objectAt(base, 'postgresql'), 'authentication'),
@@ -70,7 +72,9 @@ export function sampleConfiguration(base: JsonObject, serverVersion: number): Js
   const rules = clients.map((client) => `host ${client} all ${PASSWORD_METHOD}`)
   return mergePatch(base, {
     postgresql: { parameters: { password_encryption: PASSWORD_METHOD }, authentication, pg_hba: rules },
-    bootstrap: { dcs: { postgresql: { use_pg_rewind: true, parameters: { ...kept, wal_level: 'replica' } } } },
+    bootstrap: {
+      dcs: { postgresql: { use_pg_rewind: true, parameters: { ...kept, ...locks, wal_level: 'replica' } } },
+    },
   })
 }
 

@@ -19,6 +19,11 @@ told('in place: clients see no error, and what no replication carries comes alon
   assert.equal(await majorOf(leader), NEWER.major)
   const sql = "SELECT encode(lo_get(object), 'escape') AS text, current_setting('work_mem') AS memory FROM keyless"
   assert.deepEqual(await leader.sql(sql), [{ text: 'large', memory: '7MB' }])
+  // PostgreSQL 19 needs twice the value for as many locks.
+  assert.deepEqual(
+    await leader.sql("SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_locks_per_transaction'"),
+    [{ setting: Number(NEWER.major) >= 19 ? '128' : '64', pending_restart: false }],
+  )
   assert.notDeepEqual(await leader.sql("SELECT FROM pg_stats WHERE tablename = 'keyless'"), [])
   await nothingIsLost(scene)
   assert.deepEqual(clients.errors, [])

@@ -1,5 +1,6 @@
 import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
+import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { noteSystemIdentifier } from '../../ha/bootstrap/bootstrap.ts'
 import { whileClientsWait } from '../../ha/demotion/waiting-clients.ts'
@@ -27,7 +28,11 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   const isAlone = phase === 'upgraded' || phase === 'returned'
   const isStrict = syncMode(c.settings) !== 'off' && c.settings.synchronousModeStrict
   const dynamic = isAlone && isStrict ? { ...config.document, strict_mode_suspended: true } : config.document
-  const document = withInPlaceRecord(dynamic, nextStep(record, changes))
+  // An upgrade that is called off must leave no pending restart behind, so this waits until the data are converted.
+  const isDoubled =
+    record.phase === 'converting' && phase === 'starting' && needsMoreLocks(record.old.major, record.new.major)
+  const sized = isDoubled ? withDoubledLocks(dynamic, 'default only') : dynamic
+  const document = withInPlaceRecord(sized, nextStep(record, changes))
   if ((await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind !== 'done') return false
   if (phase === 'upgraded' || phase === 'returned' || phase === 'called off')
     did(c, 'upgrade in place', { phase, from: record.old.major, to: record.new.major, because: reason })

@@ -313,6 +313,8 @@ export class InPlaceUpgrade {
     const { system } = generationInForce(record)
     if (system === null || !(await claimStore(c, system))) return
     await learnData(c)
+    // The conversion may have raised a parameter, and the agent's loop need not have seen that yet.
+    this.#parts.settings.changeDynamic(c.memory.store.dynamicConfig)
     // The usual cycle starts the replica with the old data, and promotes it.
     if (record.phase === 'returning') await advance(c, record, { phase: 'returned' })
     else if (await advance(c, record, { phase: 'upgraded' })) await startPrimary(c)

@@ -1,4 +1,5 @@
 import { BACKUP_SETTINGS } from '../../cluster/settings/backup-plan.ts'
+import { DEFAULT_LOCKS } from '../../cluster/settings/lock-table.ts'
 import type { FileRule, Setting } from '../../cluster/settings/setting.ts'
 import { POSTGRESQL_SETTINGS, ROUTING_SETTINGS, SETTINGS } from '../../cluster/settings/setting-table.ts'
 import { boolean, booleanLike, type Check, INT_MAX, port, text, whole } from '../validation/check.ts'
@@ -134,7 +135,10 @@ export const CLUSTER_KEYS: readonly Key[] = [
       { default: '128MB', change: 'reload', type: 'string' },
     ],
     max_prepared_transactions: ['Maximum prepared transactions.', { default: 0, check: backends }],
-    max_locks_per_transaction: ['Lock table size per transaction.', { default: 64, check: whole(10, INT_MAX) }],
+    max_locks_per_transaction: [
+      'Lock table size per transaction. PostgreSQL 19 needs twice the value for the same number of locks, so a new cluster on 19 gets 128 in its dynamic configuration.',
+      { default: DEFAULT_LOCKS, check: whole(10, INT_MAX) },
+    ],
     track_commit_timestamp: ['Records commit timestamps.', { default: 'off', type: 'boolean' }],
     max_replication_slots: ['Maximum replication slots.', { default: 10, check: backends }],
     max_worker_processes: ['Maximum background workers.', { default: 8, check: backends }],

@@ -1,7 +1,8 @@
+import { configuredLocks, MAX_LOCKS, needsMoreLocks } from '../../cluster/settings/lock-table.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
-import { count, type Finding, stops } from './finding.ts'
+import { count, differs, type Finding, stops } from './finding.ts'
 
 // Each database needs a slot and a WAL sender on the publisher, and a worker and a replication origin on the subscriber.
 
@@ -66,6 +67,21 @@ export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, param
       null,
       `${ORIGINS} would be ${then} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
       [`Set postgresql.parameters.${ORIGINS} to ${originsFor(needed)}. The agents apply it only to the new version`],
+    ),
+  ]
+}
+
+/** The agents double the default by themselves. A value that the operator has chosen may be doubled already. */
+export function ofLocksInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
+  const locks = configuredLocks(parameters)
+  if (!locks || !needsMoreLocks(Math.floor(source.version / 10_000), target.major)) return []
+  return [
+    differs(
+      null,
+      `${MAX_LOCKS} is ${locks.value}, and with that value PostgreSQL ${target.major} holds about half as many locks`,
+      [
+        `Unless you have doubled it already, run this just before the upgrade, whose restart applies it: matriarchctl edit-config -p ${locks.name}=${2 * locks.value}`,
+      ],
     ),
   ]
 }

@@ -245,3 +245,13 @@ test("an upgrade in place is refused if the new version could not start with the
   assert.deepEqual(blockers(source, NEXT, { slots: [], parameters: { max_active_replication_origins: '11' } }), [])
   assert.deepEqual(blockers(source, TARGET, NOTHING), [])
 })
+
+test('in place, a chosen max_locks_per_transaction gets a warning where PostgreSQL 19 halves its effect', () => {
+  const warnings = (major: number, parameters: Record<string, number>): string =>
+    findingsInPlace(SOURCE, { ...TARGET, major }, { slots: [], parameters })
+      .map(({ severity, text, todo }) => `${severity} ${text} ${todo.join()}`)
+      .join()
+  const chosen = { max_locks_per_transaction: 256 }
+  assert.match(warnings(19, chosen), /^warning max_locks_per_transaction is 256, .*max_locks_per_transaction=512/)
+  assert.deepEqual([warnings(18, chosen), warnings(19, {})], ['', ''])
+})

@@ -1,4 +1,4 @@
-import { ofCapacity, ofOriginsInPlace } from './capacity.ts'
+import { ofCapacity, ofLocksInPlace, ofOriginsInPlace } from './capacity.ts'
 import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
 import { count, differs, type Finding, named, stops } from './finding.ts'
 import { ofCarriedSlots, ofLostSlots, SLOTS_CARRIED_FROM } from './slots.ts'
@@ -45,6 +45,7 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: 
     ...ofAnyWay(source),
     ...(source.version < SLOTS_CARRIED_FROM ? ofLostSlots(source) : ofCarriedSlots(more.slots)),
     ...ofOriginsInPlace(source, target, more.parameters),
+    ...ofLocksInPlace(source, target, more.parameters),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
     ...source.databases.flatMap(ofStoredResults),
     ...(target.major < 17 ? [] : source.databases).flatMap((database) =>

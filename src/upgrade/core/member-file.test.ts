@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { JsonObject } from '../../cluster/text/json.ts'
+import { type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { type NewMember, newMemberDocument } from './member-file.ts'
 
 const OLD: JsonObject = {
@@ -111,4 +111,13 @@ test("the new cluster neither replays nor restores from the old one's archive", 
   const made = newMemberDocument({}, { ...MEMBER, dynamic: { postgresql: { ...archive, use_slots: true } } })
   assert.doesNotMatch(JSON.stringify(made), /restore_command|pgbackrest/)
   assert.match(JSON.stringify(made), /use_slots/)
+})
+
+test('a new cluster on PostgreSQL 19 holds as many locks as the old one', () => {
+  const locks = (to: number, parameters: JsonObject): unknown => {
+    const document = newMemberDocument(OLD, { ...MEMBER, to, dynamic: { postgresql: { parameters } } })
+    return ['bootstrap', 'dcs', 'postgresql', 'parameters'].reduce(sectionOf, document)['max_locks_per_transaction']
+  }
+  const chosen = { max_locks_per_transaction: 500 }
+  assert.deepEqual([locks(19, {}), locks(19, chosen), locks(18, {}), locks(18, chosen)], [128, 1000, undefined, 500])
 })

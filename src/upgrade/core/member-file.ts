@@ -1,3 +1,4 @@
+import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
@@ -77,7 +78,8 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   }
 }
 
-function newDynamic({ dynamic, old, slots, parameters, to }: NewMember): JsonObject {
+function newDynamic({ dynamic: before, old, slots, parameters, from, to }: NewMember): JsonObject {
+  const dynamic = needsMoreLocks(from, to) ? withDoubledLocks(before, 'any value') : before
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
   const postgresql = withoutOld(sectionOf(dynamic, 'postgresql'))
   const origins = to < ORIGINS_FROM ? {} : { [ORIGINS]: originsFor(Object.keys(slots).length) }

@@ -1,0 +1,19 @@
+import { join } from 'node:path'
+import { needsMoreLocks, withDoubledLocks } from '../cluster/settings/lock-table.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
+import type { Config } from '../config/types.ts'
+import { runTool } from '../pg-tools/tool.ts'
+import { dataDirectoryVersion, UNKNOWN_VERSION } from '../postgres/version.ts'
+
+const VERSION_LIMIT_MS = 10_000
+
+/** The dynamic configuration with which this member would found a cluster. A server that exists keeps what it may be running with. */
+export async function firstDynamic({ bootstrap, postgresql }: Config): Promise<JsonObject> {
+  const dynamic = bootstrap?.dcs ?? {}
+  if (dataDirectoryVersion(postgresql.dataDir) !== UNKNOWN_VERSION) return dynamic
+  const program = join(postgresql.binDir, postgresql.binName['postgres'] ?? 'postgres')
+  const signal = new AbortController().signal
+  const told = await runTool([program, '--version'], { limitMs: VERSION_LIMIT_MS, signal })
+  const major = told.kind === 'done' ? Number(/\(PostgreSQL\) (\d+)/.exec(told.output)?.[1]) : 0
+  return needsMoreLocks(null, major) ? withDoubledLocks(dynamic, 'default only') : dynamic
+}

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../text/json.ts'
+import { needsMoreLocks, withDoubledLocks } from './lock-table.ts'
+
+const dynamic = (parameters: JsonObject): JsonObject => ({ ttl: 30, postgresql: { use_slots: true, parameters } })
+
+test('only a cluster that begins on PostgreSQL 19 or later, or moves there, needs more locks', () => {
+  assert.deepEqual([needsMoreLocks(null, 19), needsMoreLocks(12, 20)], [true, true])
+  assert.deepEqual([needsMoreLocks(null, 18), needsMoreLocks(17, 18), needsMoreLocks(19, 20)], [false, false, false])
+})
+
+test('the default is doubled, and a chosen value only on request and under its own spelling', () => {
+  assert.deepEqual(withDoubledLocks({}, 'default only'), {
+    postgresql: { parameters: { max_locks_per_transaction: 128 } },
+  })
+  const chosen = dynamic({ Max_Locks_Per_Transaction: '100', work_mem: '4MB' })
+  assert.equal(withDoubledLocks(chosen, 'default only'), chosen)
+  assert.deepEqual(withDoubledLocks(chosen, 'any value'), dynamic({ Max_Locks_Per_Transaction: 200, work_mem: '4MB' }))
+})
