@@ -8,6 +8,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../files.ts'
+import { dropConflictSlot, hasConflictSlot } from '../slots/conflict-slot.ts'
 import { findLeftovers } from './leftover-files.ts'
 import { type PlannedLaunch, type ReplayParts, replayOwnWal } from './replay.ts'
 
@@ -54,7 +55,8 @@ export async function prepareStandby(
     await replayOwnWal(parts, launch, signal)
     point = 'right'
   }
-  if (point === 'right' && suspects.length === 0) return forgetFormerPrimary(path)
+  if (launch.hasUpstream) await dropConflictSlot(path)
+  if (point === 'right' && suspects.length === 0 && !(await hasConflictSlot(path))) return forgetFormerPrimary(path)
   // A full disk must not keep it from its promotion.
   await writeNote(path, { point, suspects }).catch((error: unknown) => parts.log.warning(errorText(error)))
 }

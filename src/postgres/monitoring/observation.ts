@@ -5,6 +5,7 @@ import { parseTimeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender } from '../../ports/postgres-sql.ts'
 import { parseConninfo } from '../connection/conninfo.ts'
 import type { SqlRow } from '../connection/sql.ts'
+import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
 import type { ServerVersion } from '../version.ts'
 import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
 
@@ -67,7 +68,7 @@ SELECT r.in_recovery,
       xmin::text AS xmin, catalog_xmin::text AS catalog_xmin,
       ${since(130000, 'wal_status', 'NULL::text')} AS wal_status,
       ${since(170000, 'failover', 'false')} AS failover, ${since(170000, 'synced', 'false')} AS synced
-    FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s) AS slots
+    FROM pg_catalog.pg_replication_slots WHERE NOT temporary AND ${NOT_THE_SERVERS_SLOT}) s) AS slots
 FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_stat_get_wal_receiver() w,
   (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FILTER (
       WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')) AS commits_wait_for,
