@@ -27,7 +27,7 @@ type Scope = Terminator &
 const GRACE_MS = 250
 const LOOK_MS = 500
 /** Wait events of the startup process. */
-const CONFLICT = /^(RecoveryConflict|relation$|Buffer(Pin|Cleanup)$)/
+const CONFLICT = /^(RecoveryConflict|relation$|Buffer(Pin|Cleanup)$|ProcSignalBarrier$)/
 const RESTING = /^Recovery(?!Conflict)/
 
 /** Runs in each cycle of every member. */
@@ -43,7 +43,8 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   // PostgreSQL 12 has no wait event for a conflict with a snapshot, nor for a pause.
   const isUnexplained = hasBacklog && wait === '' && !seen.replayPaused
   const mayConflict = CONFLICT.test(wait) || (isUnexplained && sql.serverVersion < 130000)
-  if (!mayConflict && !hasBacklog) return
+  // From 19 on the last step of a promotion can wait for a session too.
+  if (!mayConflict && !hasBacklog && (leader || sql.serverVersion < 190000)) return
   const isAwaited = async (): Promise<boolean> => !leader || (await lacksStandby(c, leader))
   const wasAwaited = await isAwaited()
   // The next conflict may lie further on in the backlog, and a leader that is not promoted yet may come to need this standby.

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { constants } from 'node:os'
 import { after, test } from 'node:test'
 import pg from 'pg'
@@ -92,4 +94,31 @@ test('a cursor that pins a buffer against the replay of VACUUM is ended', async 
   await until(async () => (await standby.sql.unblockReplay(never, 'always')).length === 1, 'the session is terminated')
   await hasReplayed(standby, primary)
   await assert.rejects(reader.query('FETCH open'))
+})
+
+test('clients that are silent in the middle of a login or of a result do not hold up a promotion', async () => {
+  await leaveRoot()
+  const standby = await herd.replicaOf(await herd.primary(), 'node-2')
+  const [idle, reader] = [await clientOf(standby), await clientOf(standby)]
+  reader.query("SELECT repeat('x', 1000) FROM generate_series(1, 1000000)").catch(() => {})
+  reader.connection.stream.pause()
+  const login = connect(standby.port, '127.0.0.1').on('error', () => {})
+  try {
+    const startup = Buffer.from(`\0\0\0\0\0\x03\0\0user\0${reader.user}\0\0`, 'latin1')
+    startup.writeInt32BE(startup.length)
+    login.write(startup)
+    await once(login, 'data')
+    const blocks = "SELECT true FROM pg_stat_activity WHERE wait_event = 'ClientWrite'"
+    await until(async () => (await standby.ask(blocks)) === true, 'the result is not read')
+    await standby.ask('SELECT pg_promote(false)')
+    const isPromoted = async (): Promise<boolean> => {
+      await standby.sql.unblockReplay(never, 'always')
+      return (await standby.ask('SELECT pg_is_in_recovery()')) === false
+    }
+    // Less than `authentication_timeout`.
+    await until(isPromoted, 'the promotion ends', 30_000)
+    await idle.query('SELECT 1')
+  } finally {
+    for (const socket of [login, reader.connection.stream, idle.connection.stream]) socket.destroy()
+  }
 })

@@ -9,11 +9,17 @@ const WAKE_AFTER_MS = [20, 80, 200]
  * Terminates the sessions that the startup process may be waiting for. PostgreSQL names them only for a lock; for the other recovery
  * conflicts these are the sessions with a snapshot or an open transaction. Version 12 has no wait event for a snapshot conflict.
  * Version 19 has renamed the wait for a pinned buffer. pg_blocking_pids() knows nothing of the startup process.
+ *
+ * From 19 on a promotion ends with a barrier, which every process has to accept. A process does not while it waits for a silent client,
+ * in the middle of a login or with a result that the client does not read.
  */
 export const TERMINATE_REPLAY_BLOCKERS = `SELECT a.pid, s.pid AS startup, pg_catalog.pg_terminate_backend(a.pid) AS terminated
 FROM pg_catalog.pg_stat_activity s, pg_catalog.pg_stat_activity a
-WHERE s.backend_type = 'startup' AND a.backend_type = 'client backend' AND a.pid <> pg_catalog.pg_backend_pid()
+WHERE s.backend_type = 'startup' AND a.pid <> pg_catalog.pg_backend_pid()
   AND CASE
+    WHEN s.wait_event = 'ProcSignalBarrier' THEN a.backend_type IN ('client backend', 'walsender')
+      AND (a.state = 'starting' OR a.wait_event = 'ClientWrite')
+    WHEN a.backend_type <> 'client backend' THEN false
     WHEN s.wait_event_type = 'Lock' THEN a.pid IN (
       SELECT held.pid FROM pg_catalog.pg_locks held JOIN pg_catalog.pg_locks wanted USING (locktype, database, relation)
       WHERE wanted.pid = s.pid AND NOT wanted.granted AND held.granted)
