@@ -30,7 +30,10 @@ const PERMITS: readonly Permit[] = [
   // The rule does not apply to this DCS or to this version of PostgreSQL.
   { files: ['src/dcs/kubernetes/contract.kubernetes', 'test/simulation/store/dcs'], reason: /^members are pods/ },
   { files: ['test/patroni/replication'], reason: /^the lab writes keys into etcd v3 only$/ },
-  { files: ['test/acceptance/long/cdc-parameters'], reason: /^this PostgreSQL has no / },
+  {
+    files: ['test/acceptance/long/cdc-parameters', 'test/acceptance/long/postgres-19'],
+    reason: /^this PostgreSQL has no /,
+  },
 
   // The machine decides: only the very compiler that built the lease guard builds the same bytes.
   { files: ['src/fence/guard-binaries'], reason: /-gcc .* is not installed$/ },

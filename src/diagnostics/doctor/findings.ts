@@ -211,6 +211,13 @@ const MEMBER_CHECKS: readonly ((member: Examined, cluster: Cluster) => Found | r
       text: `${name} is off, so a power failure can corrupt its data`,
       todo: `Set ${name} to on in the dynamic configuration, the member's file or postgresql.auto.conf.`,
     })),
+  ({ server: { settings } }) =>
+    (settings['wal_sender_shutdown_timeout'] ?? '-1') !== '-1' && {
+      code: 'unsafe_setting',
+      severity: 'warning',
+      text: `wal_sender_shutdown_timeout is ${settings['wal_sender_shutdown_timeout']}, so a switchover fails if the shutdown checkpoint takes longer`,
+      todo: 'Reset it. The agent itself ends a WAL sender that holds up a shutdown for retry_timeout.',
+    },
   ({ server }, { model }) =>
     Object.entries(model.server.settings)
       .filter(([name, value]) => !DURABILITY.includes(name) && (server.settings[name] ?? value) !== value)

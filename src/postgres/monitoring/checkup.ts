@@ -3,6 +3,7 @@ import type { Clock } from '../../ports/clock.ts'
 import { librariesIn, MISSING_LIBRARIES } from '../configuration/preload-libraries.ts'
 import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
+import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
 
 const LIMIT_MS = 15_000
 const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
@@ -14,10 +15,11 @@ const SERVER = `SELECT split_part(current_setting('server_version'), ' ', 1) AS 
   current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,
   (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings WHERE name IN ('archive_mode', 'fsync',
     'full_page_writes', 'max_connections', 'max_replication_slots', 'max_wal_senders', 'shared_buffers',
-    'shared_preload_libraries', 'ssl', 'wal_level')) AS settings,
+    'shared_preload_libraries', 'ssl', 'wal_level', 'wal_sender_shutdown_timeout')) AS settings,
   current_setting('archive_mode') <> 'off'
     AND current_setting('archive_command') || coalesce(current_setting('archive_library', true), '') <> '' AS archives,
-  to_json(ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary)) AS slots,
+  to_json(ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary
+    AND ${NOT_THE_SERVERS_SLOT})) AS slots,
   to_json(ARRAY(SELECT plugin FROM pg_replication_slots WHERE slot_type = 'logical')) AS plugins,
   (SELECT setting FROM pg_settings WHERE name = 'output_plugin_libraries') AS allowed_plugins,
   to_json(ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
