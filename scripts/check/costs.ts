@@ -46,7 +46,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
     { seconds: 240 },
   ],
   [
-    ['**/life', '**/router', '**/pgbackrest-remote.pg', 'installation:**', 'patroni:**', 'release:**', 'upgrade:**'],
+    ['**/life', '**/router', '**/pgbackrest-remote.pg', 'installation:**', 'patroni:**', 'release:**', '*upgrade:**'],
     { seconds: 150 },
   ],
   [['**/moving', 'acceptance:**/raft', '**/demo', '**/cdc'], { seconds: 120 }],

@@ -16,7 +16,7 @@ import { seaweedFs } from '../provision/conda.ts'
 import { nssWrapper, postgresExporter, rclone, tini } from '../provision/containers.ts'
 import { bootableDebian } from '../provision/emulated-host.ts'
 import { containerRuntime, hasCgroupV1, pauseImage, whyNoNodes } from '../provision/node-runtime.ts'
-import { postgresBin } from '../provision/postgres.ts'
+import { MAJORS, postgresBin } from '../provision/postgres.ts'
 import { pythonEnvironment } from '../python.mjs'
 import { findZooKeeper } from '../zookeeper.mjs'
 import type { Options } from './options.ts'
@@ -63,6 +63,14 @@ const FINDS = {
     const major = String(Math.max(17, own + 1))
     return { variables: { MATRIARCH_NEWER_PG: postgresBin(major), MATRIARCH_NEWER_MAJOR: major } }
   },
+  'the two newest PostgreSQLs'() {
+    const majors = MAJORS.slice(-2)
+    const [old, next] = majors.map((major) => postgresBin(major))
+    return { variables: { PGBIN: old, PG_BIN: old, MATRIARCH_NEWER_PG: next, MATRIARCH_NEWER_MAJOR: majors[1] } }
+  },
+  'every PostgreSQL': () => ({
+    variables: { MATRIARCH_EVERY_PG: MAJORS.map((major) => postgresBin(major)).join(delimiter) },
+  }),
   'PostgreSQL with extensions'() {
     const [old, next] = ['17', '18'].map((major) => postgresBin(major, ['cron', 'pgaudit']))
     return { variables: { PGBIN: old, PG_BIN: old, MATRIARCH_NEWER_PG: next, MATRIARCH_NEWER_MAJOR: '18' } }

@@ -111,6 +111,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'store', tier: 'servers', files: ['**.etcd'], needs: STACK },
   { suite: 'pg', tier: 'servers', files: ['src/backup/**.pg'], needs: [...STACK, 'SeaweedFS'] },
   { suite: 'pg', tier: 'servers', files: ['**.pg'], except: ['test/acceptance/**'], needs: STACK },
+  { suite: 'catalogue', tier: 'long', files: ['test/catalogue/*'], needs: [...MACHINE, 'every PostgreSQL'] },
   {
     // These are untried on other versions than the machine's.
     suite: 'acceptance',
@@ -192,6 +193,13 @@ export const TABLE: readonly Row[] = [
     dcs: 'etcd3',
   },
   { suite: 'upgrade', tier: 'long', files: ['test/upgrade/long/**'], needs: UPGRADE, dcs: 'etcd3' },
+  {
+    suite: 'newest-upgrade',
+    tier: 'long',
+    files: ['test/upgrade/*'],
+    needs: [...MACHINE, 'the two newest PostgreSQLs'],
+    dcs: 'etcd3',
+  },
   {
     suite: 'installation',
     tier: 'servers',

@@ -37,8 +37,8 @@ export interface TestCluster {
   readonly binDir: string
   /** Appends to postgresql.conf. */
   configure(lines: string): Promise<void>
-  /** Starts it by pg_ctl: a server that the code under test did not start. */
-  start(): Promise<void>
+  /** Starts it by pg_ctl: a server that the code under test did not start. @param options for the server's command line */
+  start(options?: string): Promise<void>
   /** Runs SQL by psql over the socket, as superuser `postgres`. @returns the output, unaligned, without headers */
   sql(text: string): Promise<string>
   /** A stopped standby of this running cluster, copied by pg_basebackup; it is removed with this one. */
@@ -90,8 +90,8 @@ async function template(binDir: string): Promise<string> {
   }
 }
 
-export async function newCluster(): Promise<TestCluster> {
-  const binDir = await postgresBinDir()
+export async function newCluster(programs?: string): Promise<TestCluster> {
+  const binDir = programs ?? (await postgresBinDir())
   const from = await template(binDir)
   const root = await mkdtemp('/tmp/mt-')
   const dataDir = join(root, 'data')
@@ -114,8 +114,8 @@ function clusterAt(root: string, dataDir: string, port: number, binDir: string):
     port,
     binDir,
     configure: (lines) => appendFile(join(dataDir, 'postgresql.conf'), lines),
-    async start() {
-      await pgCtl('-w', '-l', join(root, 'log'), 'start')
+    async start(options) {
+      await pgCtl('-w', '-l', join(root, 'log'), ...(options ? ['-o', options] : []), 'start')
     },
     async sql(text) {
       const args = ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', socketDir, '-p', String(port), '-U', 'postgres', '-c', text]
