@@ -21,7 +21,7 @@ interface Versions {
 const STACKS = {
   // Debian 13 changes these programs only for bug fixes, so an old cache and a new machine test the same versions.
   pinned: { postgres: '17', companions: 'trixie', node: shippedNode },
-  newest: { postgres: '18', companions: 'sid', etcd: '3.7.5', node: () => otherNode('26.15.1') },
+  newest: { postgres: '19', companions: 'sid', etcd: '3.7.5', node: () => otherNode('26.15.1') },
   oldest: { postgres: '12', companions: 'bookworm', node: () => otherNode('20.19.0') },
 } as const satisfies Record<string, Versions>
 
