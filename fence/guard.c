@@ -13,7 +13,7 @@
  *   guard --clock          prints CLOCK_BOOTTIME and CLOCK_MONOTONIC in microseconds, see print_clocks
  *
  * Exit codes: 0 the file says that there is nothing to guard any more (or a newer guard took over); 1 the file cannot
- * be used; 2 wrong usage; 3 the server was killed.
+ * be used; 2 wrong usage; 3 the server was killed. A kill that fails ends nothing: it is repeated.
  */
 
 /* Set by build.sh, so that a test can tell an outdated binary without a compiler. */
@@ -115,6 +115,9 @@ __asm__(".globl _start\n_start:\n mov x29, xzr\n mov x0, sp\n bl begin\n");
 #define SIGSTOP 19
 #define EINTR 4
 #define ESRCH 3
+#define ENOMEM 12
+#define ENFILE 23
+#define EMFILE 24
 
 struct timespec { i64 sec; i64 nsec; };
 struct itimerspec { struct timespec interval; struct timespec value; };
@@ -197,16 +200,25 @@ static void append(char *to, const char *s)
     to[at] = 0;
 }
 
-/* Parent and start time of a process, from /proc/PID/stat. 0: there is none. */
+/* Set when /proc could not be read for want of memory or descriptors: a process that was not found may still run. */
+static int was_blind;
+
+static i64 noting_shortage(i64 result)
+{
+    if (result == -ENOMEM || result == -ENFILE || result == -EMFILE) was_blind = 1;
+    return result;
+}
+
+/* Parent and start time of a process, from /proc/PID/stat. 0: none was found. */
 static int process_facts(u64 pid, u64 *parent, u64 *start_ticks)
 {
     char path[64] = "/proc/", text[1024];
     i64 fd, n, i, field;
     append_number(path, pid);
     append(path, "/stat");
-    fd = call(SYS_openat, AT_FDCWD, (i64)path, O_RDONLY | O_CLOEXEC, 0);
+    fd = noting_shortage(call(SYS_openat, AT_FDCWD, (i64)path, O_RDONLY | O_CLOEXEC, 0));
     if (fd < 0) return 0;
-    n = call(SYS_read, fd, (i64)text, sizeof text - 1, 0);
+    n = noting_shortage(call(SYS_read, fd, (i64)text, sizeof text - 1, 0));
     call(SYS_close, fd, 0, 0, 0);
     if (n <= 0) return 0;
     text[n] = 0;
@@ -235,9 +247,9 @@ static int signal_children(u64 postmaster, int signal)
 {
     static char buffer[8192];
     int count = 0;
-    i64 dir = call(SYS_openat, AT_FDCWD, (i64)"/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0), n;
+    i64 dir = noting_shortage(call(SYS_openat, AT_FDCWD, (i64)"/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0)), n;
     if (dir < 0) return 0;
-    while ((n = call(SYS_getdents64, dir, (i64)buffer, sizeof buffer, 0)) > 0) {
+    while ((n = noting_shortage(call(SYS_getdents64, dir, (i64)buffer, sizeof buffer, 0))) > 0) {
         i64 at = 0;
         while (at < n) {
             struct dirent64 *entry = (struct dirent64 *)(buffer + at);
@@ -254,23 +266,53 @@ static int signal_children(u64 postmaster, int signal)
     return count;
 }
 
-static int is_server(const struct record *r)
+enum presence { GONE, RUNS, UNKNOWN };
+
+static enum presence find_server(const struct record *r)
 {
     u64 parent, ticks;
-    return r->pid > 1 && process_facts(r->pid, &parent, &ticks) && ticks == r->start_ticks;
+    was_blind = 0;
+    if (r->pid > 1 && process_facts(r->pid, &parent, &ticks) && ticks == r->start_ticks) return RUNS;
+    return was_blind ? UNKNOWN : GONE;
+}
+
+#define RETRY_MS 20
+
+static void pause_before_retry(void)
+{
+    struct timespec pause = { 0, RETRY_MS * 1000000 };
+    call(SYS_nanosleep, (i64)&pause, 0, 0, 0);
+}
+
+static void note_failed_kill(void)
+{
+    static int is_said;
+    if (!is_said) say("guard: PostgreSQL cannot be killed, and the guard keeps trying\n");
+    is_said = 1;
+    pause_before_retry();
 }
 
 /*
  * Stopped first, so that it starts no more backends; then every backend, busy or not; the postmaster last, so that
- * nothing is orphaned before it is found.
+ * nothing is orphaned before it is found. A process that has got SIGKILL runs no more code, however long it takes to end.
+ * @returns 0: it has failed and changed nothing, so a renewal may still save the server
  */
-static void kill_server(const struct record *r)
+static int kill_server(const struct record *r)
 {
-    int round;
-    if (!is_server(r)) return;
-    call(SYS_kill, r->pid, SIGSTOP, 0, 0);
-    for (round = 0; round < 3 && signal_children(r->pid, SIGKILL) > 0; round++) ;
-    if (is_server(r)) call(SYS_kill, r->pid, SIGKILL, 0, 0);
+    enum presence server;
+    if (find_server(r) != RUNS || call(SYS_kill, r->pid, SIGSTOP, 0, 0) != 0) {
+        note_failed_kill();
+        return 0;
+    }
+    while ((server = find_server(r)) != GONE) {
+        int round;
+        if (server == RUNS) {
+            for (round = 0; round < 3 && signal_children(r->pid, SIGKILL) > 0; round++) ;
+            if (!was_blind && find_server(r) == RUNS && call(SYS_kill, r->pid, SIGKILL, 0, 0) == 0) break;
+        }
+        note_failed_kill();
+    }
+    return 1;
 }
 
 /* After the deed, and without a care whether it succeeds. */
@@ -352,14 +394,15 @@ static void guard(const char *path)
         sleep_until((int)timer, now.deadline_ms < before + LOOK_MS ? now.deadline_ms : before + LOOK_MS);
         /* A file that cannot be read any more moves nothing: the moment that is known holds. */
         if (read_record((int)fd, MAGIC, &next)) {
-            if (next.deadline_ms == 0) end(0);
-            /* A newer guard takes over. It may not be up yet: this one stays until its own moment. */
+            /* A newer guard takes over, unless it has another server. It may not be up yet: this one stays until its own moment. */
+            int is_replaced = next.generation != generation && next.pid == now.pid && next.start_ticks == now.start_ticks;
             if (next.generation == generation) now = next;
-            else if (now.deadline_ms <= clock_ms(CLOCK_BOOTTIME)) end(0);
+            if (now.deadline_ms == 0) end(0);
+            if (is_replaced && (next.deadline_ms == 0 || now.deadline_ms <= clock_ms(CLOCK_BOOTTIME))) end(0);
         }
         if (now.deadline_ms > clock_ms(CLOCK_BOOTTIME)) continue;
-        if (!is_server(&now)) end(0);
-        kill_server(&now);
+        if (find_server(&now) == GONE) end(0);
+        if (!kill_server(&now)) continue;
         leave_mark((int)fd, &now);
         say("guard: the lease has run out, PostgreSQL was killed\n");
         end(3);
@@ -387,9 +430,13 @@ static void guard_peer_lease(void)
     for (;;) {
         /* The clock first: a guard that was held up must not judge an old record by a new time. */
         u64 now = clock_ms(CLOCK_BOOTTIME);
+        enum presence server;
         read_record(0, PEER_MAGIC, &r);
-        if (!is_server(&r)) end(0);
-        if (r.deadline_ms == 0 || r.deadline_ms > now) {
+        server = find_server(&r);
+        if (server == GONE) end(0);
+        if (server == UNKNOWN) {
+            pause_before_retry();
+        } else if (r.deadline_ms == 0 || r.deadline_ms > now) {
             if (suspended) {
                 signal_children(r.pid, SIGCONT);
                 call(SYS_kill, r.pid, SIGCONT, 0, 0);
@@ -398,7 +445,7 @@ static void guard_peer_lease(void)
             if (r.deadline_ms == 0) end(0);
             sleep_until(timer, r.deadline_ms);
         } else if (now - r.deadline_ms >= r.kill_after_ms) {
-            kill_server(&r);
+            if (!kill_server(&r)) continue;
             say("guard: the peer lease is lost, PostgreSQL was killed\n");
             end(3);
         } else {

@@ -41,6 +41,7 @@ export const WITH_TOOLS = [
   'src/ctl/completion',
   'src/fence/guard-binaries',
   'src/fence/guard-clock',
+  'src/fence/guard-failures',
   'src/files/*',
   'src/log/strftime',
   'src/postgres/connection/password-file',

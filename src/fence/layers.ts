@@ -46,8 +46,14 @@ export class FenceLayers implements Fence {
     ])
   }
 
+  async endLostServer(): Promise<boolean> {
+    return (await this.#guard.endLostServer?.()) ?? true
+  }
+
   async disable(): Promise<void> {
     this.#isActivated = false
+    // Where a kill fails, only a reset of the host ends the server.
+    if (!(await this.endLostServer())) return
     await this.#watchdog.disable()
     await this.#guard.disable()
   }

@@ -258,6 +258,52 @@ test('the guard stays armed until a kill of the server has succeeded', { skip },
   assert.equal(deadline(), 0)
 })
 
+test('a guarded server is killed before the guard is disarmed, also if another one runs now', { skip }, async (t) => {
+  const [server, other] = [await fakeServer(t), await fakeServer(t)]
+  const { guard, file } = setUp(t, server)
+  await guard.activate(later(systemClock.now(), 60_000))
+  const tried: number[] = []
+  const second = new LeaseGuard(
+    { program: PROGRAM, file: () => Promise.resolve(file), safetyMarginMs: 0 },
+    {
+      clock: systemClock,
+      log: quiet,
+      problems: new MemberProblems(),
+      postmaster: () => postmaster(other.pid),
+      kill: async ({ pid }) => tried.push(pid) < 0,
+      onDeath: () => {},
+    },
+  )
+  await second.disable()
+  assert.deepEqual(tried, [server.pid])
+  assert.notEqual(parseLeaseRecord(readFileSync(file))?.deadlineMs, 0)
+})
+
+test('a guard whose file is damaged stays armed if the kill of its server fails', { skip }, async (t) => {
+  const server = await fakeServer(t)
+  const { file } = setUp(t, server)
+  let isFound = true
+  const guard = new LeaseGuard(
+    { program: PROGRAM, file: () => Promise.resolve(file), safetyMarginMs: 0 },
+    {
+      clock: systemClock,
+      log: quiet,
+      problems: new MemberProblems(),
+      postmaster: () => (isFound ? postmaster(server.pid) : null),
+      kill: async () => false,
+      onDeath: () => {},
+    },
+  )
+  await guard.activate(later(systemClock.now(), 60_000))
+  writeFileSync(file, 'damaged')
+  isFound = false
+  await guard.disable()
+  assert.ok(guard.isRunning)
+  isFound = true
+  await guard.disable()
+  assert.equal(guard.isRunning, false)
+})
+
 test('a guard whose file cannot be found any more is ended, for nobody would renew its lease', { skip }, async (t) => {
   const server = await fakeServer(t)
   for (const next of ['renewed', 'no primary any more'] as const) {

@@ -20,6 +20,8 @@ export interface LeaseGuardOptions {
   readonly safetyMarginMs: number
 }
 
+type Server = Pick<LeaseRecord, 'pid' | 'startTicks'>
+
 export interface LeaseGuardDeps {
   readonly clock: Clock
   readonly log: Log
@@ -31,9 +33,13 @@ export interface LeaseGuardDeps {
     readonly isLaunchedHere?: true
   } | null
   /** Kills a server that the lease file names, if it still runs. @returns whether it cannot run again */
-  readonly kill?: (server: Pick<LeaseRecord, 'pid' | 'startTicks'>) => Promise<boolean>
+  readonly kill?: (server: Server) => Promise<boolean>
   /** The guard died although there is something to guard. */
   readonly onDeath: () => void
+}
+
+function isSame(one: Server, other: Server | null): boolean {
+  return one.pid === other?.pid && one.startTicks === other.startTicks
 }
 
 /** How long the guard may take to say that it watches. */
@@ -54,6 +60,10 @@ export class LeaseGuard implements Fence {
   readonly #boot: BootClock
   #child: ChildProcess | null = null
   #firesAt: Instant | null = null
+  /** What the guard of this agent goes by, if the file cannot be read any more. */
+  #written: LeaseRecord | null = null
+  /** A killed server can hang in I/O for long, and each kill would wait for it. */
+  #killed: Server | null = null
   #generation = 0
   #sequence = 0
   #activating: Promise<boolean> | null = null
@@ -157,10 +167,25 @@ export class LeaseGuard implements Fence {
     })
   }
 
+  /** A new agent cannot find a server whose data directory has moved or cannot be read, and takes it for stopped. */
+  async endLostServer(): Promise<boolean> {
+    if (this.#activating) await this.#activating
+    if (this.#isDisabled) return true
+    const { kill, log, postmaster } = this.#deps
+    const known = (await this.#file.read().catch(() => null)) ?? this.#written
+    if (!known || known.deadlineMs === 0 || isSame(known, postmaster()) || isSame(known, this.#killed)) return true
+    if ((await kill?.(known)) === false) {
+      log.error(`The agent could not kill PostgreSQL (pid ${known.pid}), so the lease guard stays armed`)
+      return false
+    }
+    this.#killed = known
+    return true
+  }
+
   /** Also of a guard that an earlier agent left behind. */
   async disable(): Promise<void> {
-    // A guard that is still starting would stay armed.
-    if (this.#activating) await this.#activating
+    // That also waits for a guard that is still starting, which would stay armed.
+    if (!(await this.endLostServer())) return
     const child = this.#child
     this.#child = null
     if (this.#isDisabled) return
@@ -170,11 +195,6 @@ export class LeaseGuard implements Fence {
       return null
     })
     if (known && known.deadlineMs !== 0) {
-      // A new agent cannot find a server whose data directory has moved or cannot be read, and takes it for stopped.
-      if (!this.#deps.postmaster() && (await this.#deps.kill?.(known)) === false) {
-        this.#deps.log.error(`The agent could not kill PostgreSQL (pid ${known.pid}), so the lease guard stays armed`)
-        return
-      }
       await this.#file.write({
         ...known,
         deadlineMs: 0,
@@ -182,6 +202,7 @@ export class LeaseGuard implements Fence {
         writtenMs: this.#deps.clock.wallMs(),
       })
     }
+    this.#written = null
     child?.kill('SIGTERM')
     this.#lookForEarlierGuards()
     this.#isDisabled = true
@@ -192,14 +213,16 @@ export class LeaseGuard implements Fence {
     const server = this.#deps.postmaster()
     if (!server) return false
     const firesAt = later(leaseEnd, -this.#options.safetyMarginMs)
-    await this.#file.write({
+    const record = {
       generation: this.#generation,
       deadlineMs: this.#boot.translate(firesAt),
       pid: server.pid,
       startTicks: server.startTicks,
       sequence: ++this.#sequence,
       writtenMs: this.#deps.clock.wallMs(),
-    })
+    }
+    await this.#file.write(record)
+    this.#written = record
     this.#firesAt = firesAt
     return true
   }

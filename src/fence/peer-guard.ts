@@ -20,9 +20,11 @@ interface Binding {
   /** From the agent's clock to the guard's. It is never measured again: after a sleep of the host the lease stays expired. */
   readonly offsetMs: number
   record: PeerRecord
-  /** The record as it was last written; `null`: by an earlier agent, whose lease is never extended. */
+  /** The record as it was last written; `null`: by an earlier agent, or as an order. Such a lease is never extended. */
   printed: DataView | null
   watcher: ChildProcess | null
+  /** Carries out the last order, and repeats a kill until it succeeds. */
+  executor?: ChildProcess
 }
 
 const START_MS = 2000
@@ -144,6 +146,8 @@ export class PeerLeaseGuard implements PeerGuard {
     const binding = this.#binding
     if (!binding) return
     write(binding, order)
+    // If the order fails, no late acknowledgement may resume a server that is to be killed.
+    binding.printed = null
     if (mustAct) await this.#run(binding, 'exit')
     await this.#discard()
   }
@@ -166,10 +170,15 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 
   /** The file is its standard input: the name may have been removed, as systemd's RemoveIPC does. */
-  #run({ file }: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
+  #run(binding: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
     const { program } = this.#options
+    const { file } = binding
     const child = spawn(program, ['--peer'], { detached: true, stdio: [file.fd, 'pipe', 'inherit'], env: {}, cwd: '/' })
     child.unref()
+    if (until === 'exit') {
+      binding.executor?.kill('SIGKILL')
+      binding.executor = child
+    }
     let late: NodeJS.Timeout | undefined
     return new Promise<ChildProcess>((resolve, reject) => {
       late = setTimeout(() => reject(new Error(`${program} did not respond within ${START_MS} ms`)), START_MS)

@@ -371,6 +371,18 @@ test('the lease guard is armed beside a watchdog, is replaced when it dies, and 
   assert.equal(fence.isRunning, false)
 })
 
+test('the watchdog stays armed beside a server that the agent can neither find nor kill', async () => {
+  const { watchdog } = setUp()
+  let isKilled = false
+  const fence = new FenceLayers(watchdog, { ...noFence, endLostServer: async () => isKilled })
+  await fence.activate(LEASE_END, 30_000)
+  await fence.disable()
+  assert.equal(watchdog.isRunning, true)
+  isKilled = true
+  await fence.disable()
+  assert.equal(watchdog.isRunning, false)
+})
+
 test('nothing takes the place of a watchdog that is required', async () => {
   const { guard, told } = fakeGuard()
   const { watchdog, change } = setUp({ mode: 'required' })

@@ -15,6 +15,11 @@ export interface Fence {
   readonly isHealthy: boolean
   /** The lease was confirmed: this server may write until `leaseEnd`. */
   keepAlive(leaseEnd: Instant, termMs: number): Promise<void>
-  /** Disarms the fence, once this server no longer takes writes. */
+  /**
+   * Kills a guarded server that the agent no longer finds, as after a move of its data directory.
+   * @returns false: it may still take writes
+   */
+  endLostServer?(): Promise<boolean>
+  /** Disarms the fence, once this server no longer takes writes. It stays armed where `endLostServer` fails. */
   disable(): Promise<void>
 }

@@ -101,6 +101,17 @@ for (const directory of [{ kind: 'empty' }, { kind: 'inaccessible', reason: 'EIO
     assert.ok(!s.ha.fence.isRunning && s.did('release'))
   })
 
+test('a leader without data keeps its lock until the server that its fence guards has been killed', async () => {
+  const s = new Scene().leader('a').stopped('shut down')
+  s.server.directory = { kind: 'empty' }
+  let isKilled = false
+  Object.assign(s.ha.fence, { endLostServer: async () => isKilled })
+  assert.deepEqual([(await s.cycle()).rule, s.did('release')], ['stop-failed', false])
+  isKilled = true
+  await s.cycle()
+  assert.ok(s.did('release'))
+})
+
 test('a pause disarms the fence of a primary without data even if it cannot be stopped', async () => {
   const s = await unstoppable(new Scene().primary(), { kind: 'empty' })
   await s.config({ pause: true }).cycle()

@@ -63,7 +63,10 @@ export async function handleUnusableData(c: Cycle, { outcome, server, releasesLo
   if (server === 'disown') noteJoinAborted(c.memory)
   // A server that still runs may take writes, so the lock and the fence stay. The fence gets no renewal, and ends it.
   if (server === 'stop' && !(await stopWithoutFiles(c))) return result('stop-failed')
-  if (server === 'stop' || releasesLock) await c.fence.disable()
+  if (server === 'stop' || releasesLock) {
+    if ((await c.fence.endLostServer?.()) === false) return result('stop-failed')
+    await c.fence.disable()
+  }
   if (releasesLock) await releaseLock(c, c.signal)
   return outcome === 'fill' ? fillEmptyDirectory(c) : outcome
 }
