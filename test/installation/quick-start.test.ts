@@ -148,14 +148,18 @@ story('a new version that does not accept the configuration leaves the old agent
   await db3.do('cp -p kept.yml /etc/matriarch/patroni.yml')
 })
 
-story('a package that is purged leaves the database, and nothing of its own', async () => {
-  const db3 = hosts.get('db3')
-  await db3.do('dpkg --purge matriarch')
-  const left =
-    'ls -d /etc/matriarch /var/lib/matriarch /usr/lib/matriarch /usr/bin/patronictl /etc/systemd/system/*/matriarch*'
-  assert.equal(await db3.do(`${left} 2>/dev/null || true`), '')
-  assert.match(
-    await db3.do('cat /var/lib/postgresql/15/orders/PG_VERSION; pgrep -x postgres || echo stopped'),
-    /^15\nstopped/,
-  )
-})
+story(
+  'a package that is purged leaves the database and its certificate, and no program, Raft log or configuration',
+  async () => {
+    const db3 = hosts.get('db3')
+    await db3.do('dpkg --purge matriarch')
+    const left =
+      'ls -d /etc/matriarch/patroni.yml /var/lib/matriarch/raft /usr/lib/matriarch /usr/bin/patronictl /etc/systemd/system/*/matriarch*'
+    assert.equal(await db3.do(`${left} 2>/dev/null || true`), '')
+    await db3.do('cd /etc/matriarch && ls server.crt server.key ca.crt patroni.yml.dpkg-bak')
+    assert.match(
+      await db3.do('cat /var/lib/postgresql/15/orders/PG_VERSION; pgrep -x postgres || echo stopped'),
+      /^15\nstopped/,
+    )
+  },
+)

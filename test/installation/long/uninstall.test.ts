@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { until } from '../../harness/wait.ts'
+import { stepOf } from '../documents.ts'
+import type { DebianHost, Hosts } from '../hosts.ts'
+import { inText } from './life/manual.ts'
+import { HEAL_MS, hostsWithPackage, QUICK_START, settled, start } from './quick-hosts.ts'
+import { install } from './router-host.ts'
+
+const ADDRESSES = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
+const PGBACKREST = 'pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf --stanza=orders'
+/** These hosts cannot reboot. So the server stops, the temporary files go, and systemd starts what it starts at boot. */
+const REBOOT = `set -e; systemctl stop 'postgresql-*'; [ -z "$(pgrep -x postgres)" ]
+  rm -rf /tmp/* /dev/shm/* /run/postgresql; systemd-tmpfiles --create --prefix /run/postgresql
+  systemctl start multi-user.target`
+
+const step = (title: string): string => `set -e; ${stepOf('docs/operations.md', title)[0]}`
+const sql = async (host: DebianHost, text: string): Promise<string> =>
+  (await host.do('cd /; timeout 120 sudo -u postgres psql -XAtq -v ON_ERROR_STOP=1', text)).trim()
+
+/** @returns the primary */
+async function clusterWithBackups(hosts: Hosts): Promise<DebianHost> {
+  const db1 = hosts.get('db1')
+  await db1.do(stepOf(QUICK_START, '3. Write the files')[0] ?? '')
+  for (const host of hosts.all) {
+    await install(host, /^pgbackrest_/)
+    await start(db1, host, `orders/${host.name}`)
+  }
+  await settled(db1, 3)
+  await db1.do('install -d -o postgres -g postgres -m 700 /srv/backups')
+  await db1.do('PGBACKREST_REPO1_CIPHER_PASS=a-passphrase matriarchctl backups --setup /srv/backups', 'y\n')
+  return hosts.get(await settled(db1, 3))
+}
+
+async function tell(hosts: Hosts): Promise<void> {
+  const primary = await clusterWithBackups(hosts)
+  const replicas = hosts.all.filter((host) => host !== primary)
+  const all = [...replicas, primary]
+  await primary.do(step('1. Pause the cluster'))
+  for (const host of all) await host.do(step('2. Stop the agents'))
+  for (const host of all) await host.do(step('3. Give each server a service'))
+  for (const host of replicas) await host.do(step('4. Drop the unused slots'))
+  for (const host of all) await host.do(step('5. Remove the package'), 'y\n')
+
+  for (const host of all) await host.do(REBOOT)
+  for (const host of all) await host.do('systemctl is-active postgresql-orders')
+  await until('both replicas stream over TLS, and confirm commits', HEAL_MS, async () => {
+    const senders = "pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl AND sync_state = 'quorum'"
+    return (await sql(primary, `SELECT count(*) FROM ${senders}`)) === '2'
+  })
+  await sql(primary, 'CREATE TABLE later AS SELECT 1 AS id')
+  for (const host of replicas) {
+    await until('the replica has the row', HEAL_MS, async () => (await sql(host, 'TABLE later')) === '1')
+    assert.equal(await sql(host, 'SELECT slot_name FROM pg_replication_slots'), '')
+  }
+  const segment = await sql(primary, 'SELECT pg_walfile_name(pg_switch_wal())')
+  const fetch = `cd /; sudo -u postgres ${PGBACKREST} archive-get ${segment} /tmp/segment`
+  await until(
+    'the segment is archived, and can be decrypted',
+    HEAL_MS,
+    async () => (await primary.tryTo(fetch)).status === 0,
+  )
+  await primary.do(`cd /; sudo -u postgres ${inText('operations', `${PGBACKREST} backup`)}`)
+}
+
+test("after the manual's uninstall every server starts at boot, replicates and archives", async (t) => {
+  const hosts = await hostsWithPackage(ADDRESSES)
+  if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
+  t.after(() => hosts.close())
+  await tell(hosts).catch(async (error: unknown) => {
+    const tail = "hostname; journalctl -u matriarch -u 'postgresql-*' -o cat | tail -n 20"
+    const logs = await Promise.all(hosts.all.map((one) => one.tryTo(tail)))
+    throw new Error([String(error), ...logs.map(({ output }) => output)].join('\n'), { cause: error })
+  })
+})
