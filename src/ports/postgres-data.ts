@@ -69,6 +69,8 @@ export interface Bootstrap {
   create(signal: AbortSignal): Promise<boolean>
   /** Users, `post_bootstrap`, and what must be done before the new cluster is open. @returns false: it must not be opened */
   finish(signal: AbortSignal): Promise<boolean>
+  /** After a failure: data of `create` that are still in the data directory are deleted, or marked so that no agent starts them. */
+  abandon(): Promise<void>
 }
 
 /** Makes this member a copy of another one (spec postgres.md 5). */

@@ -123,6 +123,9 @@ export type RewindOutcome =
  */
 export type Replacements = 'leader' | 'backup' | 'none' | 'hands off'
 
+/** `setup`: a bootstrap has made a database, and has not finished its roles and `post_bootstrap`. */
+export type MarkedWork = 'copy' | 'rewind' | 'setup'
+
 /** The marker of a copy, a bootstrap or a rewind that was cut off. */
 export interface UnfinishedData {
   isMarked(): Promise<boolean>
@@ -134,5 +137,5 @@ export interface UnfinishedData {
    * Removes a marker that does not describe the data, or data that `replacements` make dispensable.
    * @returns the work whose marker keeps this member down; `null`: the cycle may go on
    */
-  settle(replacements: Replacements): Promise<'copy' | 'rewind' | null>
+  settle(replacements: Replacements): Promise<MarkedWork | null>
 }

@@ -27,6 +27,11 @@ async function controlFile(dataDir: string): Promise<ControlFile | null> {
   }
 }
 
+/** `null`: there is no control file, or nothing identifies it. */
+export async function controlIdentity(dataDir: string): Promise<string | null> {
+  return (await controlFile(dataDir))?.identity ?? null
+}
+
 export async function examineMarked(
   dataDir: string,
   marker: Marker,
@@ -45,6 +50,7 @@ export async function examineMarked(
 
 function writerOf(work: UnfinishedWork): Writer {
   if (work.kind === 'rewind') return 'pg_rewind'
+  if (work.awaitsSetup) return 'setup'
   return work.label === undefined ? (work.by ?? 'unknown') : 'pg_basebackup'
 }
 
@@ -74,7 +80,15 @@ async function originFacts(
     isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
     wasPrimarySince: state === (isRunning ? 'in production' : 'shut down') && isSince(await peekUpdateTime(dataDir)),
     isUnusedInitdb: isSince(initdbAt) && !(await exists(join(dataDir, 'postmaster.opts'))),
+    wasStartedByHandSince: await wasStartedByHand(dataDir, writtenMs),
   }
+}
+
+/** PostgreSQL records its command line at each start, and an agent puts the cluster's name there. */
+async function wasStartedByHand(dataDir: string, sinceMs: number): Promise<boolean> {
+  const path = join(dataDir, 'postmaster.opts')
+  const options = await readText(path)
+  return options !== null && !options.includes('"--cluster_name=') && (await stat(path)).mtimeMs > sinceMs
 }
 
 /**

@@ -18,7 +18,7 @@ import { argumentsOf, executableOf, processIds } from './processes/process-table
  * rewind there is a second one inside: it travels with a volume whose surroundings are made anew, and pg_rewind takes it
  * away only with its last steps.
  *
- * Invariant: the note is on disk before the first change, and goes only when the data are whole and synced, or out of the way.
+ * Invariant: the note is on disk before the first change, and goes only when the data are whole, synced and set up, or out of the way.
  * Only a program's exit status shows that it has finished: its last files can reach the disk before the others.
  *
  * A note can have data deleted. It is believed only where no other user can have written it: a file of our own, in a folder
@@ -36,6 +36,8 @@ export interface CopyWork {
   readonly label?: string
   /** Identifies the control file that the work has made. */
   readonly control?: string
+  /** A bootstrap has made a whole database, and has still to set it up: see bootstrap-marker.ts. */
+  readonly awaitsSetup?: true
 }
 
 export interface Marker {
@@ -183,13 +185,14 @@ function parseWork(text: string, dataDir: string, isTravelling: boolean): Unfini
     return { kind, fingerprint, timeline, ...(typeof boot === 'string' ? { boot } : {}) }
   const places = isTravelling ? [] : parsePlaces(document['places'])
   // Up to release 5.2 a note did not name its writer, but only that of a replica had places.
-  const { by = 'places' in document ? 'replica method' : null, label, control } = document
+  const { by = 'places' in document ? 'replica method' : null, label, control, awaitsSetup } = document
   return {
     kind: 'copy',
     ...(places.length > 0 ? { places } : {}),
     ...(by === 'replica method' || by === 'bootstrap' ? { by } : {}),
     ...(typeof label === 'string' ? { label } : {}),
     ...(typeof control === 'string' ? { control } : {}),
+    ...(awaitsSetup === true ? { awaitsSetup } : {}),
   }
 }
 

@@ -4,7 +4,7 @@
  * Invariants:
  * - Only the member that has created the `initialize` key makes a new cluster.
  * - A new cluster acknowledges no commit before it has the lock. Until then it is worth nothing, and gives way to any sign of real data.
- * - An attempt that fails leaves neither the key nor a data directory, so any member can try again.
+ * - An attempt that fails leaves neither the key nor data that an agent would start, so any member can try again.
  */
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import type { BootstrapObstacle } from './earlier-data.ts'

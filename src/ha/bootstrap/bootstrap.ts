@@ -266,7 +266,8 @@ async function publish(c: Cycle, identifier: string): Promise<CycleResult> {
  * That takes time, in which a member with data may name the cluster, so the DCS is read again before the claim is deleted.
  */
 async function giveUp(
-  c: StoreReader & Pick<Cycle, 'settings' | 'log' | 'lifecycle' | 'actions' | 'dataDirectory' | 'view' | 'signal'>,
+  c: StoreReader &
+    Pick<Cycle, 'settings' | 'log' | 'lifecycle' | 'actions' | 'dataDirectory' | 'bootstrap' | 'view' | 'signal'>,
   reason: string | null,
 ): Promise<CycleResult> {
   const { log } = c
@@ -280,6 +281,9 @@ async function giveUp(
     await inStore(c, (budget) => c.dcs.deleteInitialize(budget))
   }
   await c.dataDirectory.moveAside()
+  // Data that the DCS already names are set up, and no other attempt could take their place.
+  if (c.view.initialize === null || c.view.initialize !== c.memory.bootstrap.systemIdentifier)
+    await c.bootstrap.abandon()
   change(c.memory, { active: false })
   log.error('No cluster was created, and the agent exits. Correct the error above, and start it again')
   return fatal('bootstrap-failed')

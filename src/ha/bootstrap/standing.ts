@@ -8,12 +8,13 @@
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
+import type { MarkedWork } from '../../ports/postgres-recovery.ts'
 import { type CycleResult, fatal, result } from '../messages.ts'
 
 export type Disk =
   | { readonly kind: 'hanging' | 'empty' | 'no database' }
   | { readonly kind: 'inaccessible'; readonly reason: string }
-  | { readonly kind: 'unfinished'; readonly work: 'copy' | 'rewind' }
+  | { readonly kind: 'unfinished'; readonly work: MarkedWork }
   | { readonly kind: 'database'; readonly system: string }
 
 export interface StandingFacts {
@@ -30,7 +31,7 @@ export interface StandingFacts {
 export interface Obstacle {
   /** `fill`: the directory is free for a new cluster or a copy. */
   readonly outcome: CycleResult | 'fill'
-  /** `stop`: its files are gone. `disown`: it keeps running when the agent exits. */
+  /** `stop`: its files are gone, or belong to no cluster. `disown`: it keeps running when the agent exits. */
   readonly server?: 'stop' | 'disown'
   readonly releasesLock?: boolean
 }
@@ -62,15 +63,14 @@ export function standingOf(facts: StandingFacts): Standing {
         obstacle: { outcome: result('system-id-invalid') },
         problem: { code: 'data_unusable', text: INCOMPLETE },
       }
-    case 'unfinished':
-      return {
-        obstacle: paused
-          ? withoutLock(result('paused-lock-removed-not-running'), result('paused-not-running'))
-          : withoutLock(
-              result('lock-removed-start-failed'),
-              result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed'),
-            ),
-      }
+    case 'unfinished': {
+      if (paused)
+        return { obstacle: withoutLock(result('paused-lock-removed-not-running'), result('paused-not-running')) }
+      const next = result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed')
+      const obstacle = withoutLock(result('lock-removed-start-failed'), next)
+      // The server of a bootstrap outlives its agent, and would be a primary beside that of the next attempt.
+      return { obstacle: disk.work === 'setup' ? { ...obstacle, server: 'stop' } : obstacle }
+    }
     case 'empty': {
       const next = paused ? result('paused-directory-empty') : 'fill'
       return { obstacle: { ...withoutLock(result('lock-released-directory-empty'), next), server: 'stop' } }

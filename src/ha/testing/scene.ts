@@ -576,6 +576,7 @@ export class Scene {
         listedMembers: () => [],
         create: async () => act('bootstrap', true),
         finish: async () => act('post bootstrap', true),
+        abandon: async () => act('abandon bootstrap', undefined),
       },
       copies: {
         areMadeWithoutSource: () => false,

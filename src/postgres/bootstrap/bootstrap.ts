@@ -16,6 +16,7 @@ import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { underMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
+import type { StartGuard } from '../rewind/start-guard.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
@@ -25,6 +26,7 @@ import { knownSecret, scramSecret } from './scram.ts'
 
 interface BootstrapParts extends Context {
   readonly server: WatchedServer
+  readonly guard: Pick<StartGuard, 'bootstrap'>
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly files: ConfigurationFiles
@@ -69,6 +71,14 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   async finish(signal: AbortSignal): Promise<boolean> {
+    return (await this.#setUp(signal)) && this.#parts.guard.bootstrap.endSetup()
+  }
+
+  abandon(): Promise<void> {
+    return this.#parts.guard.bootstrap.abandon(this.#parts.server.isAlive())
+  }
+
+  async #setUp(signal: AbortSignal): Promise<boolean> {
     const { configuration, connector, lifecycle, sql: own } = this.#parts
     const config = this.#parts.config()
     // A restored database may have event triggers on GRANT, and has no standby yet.
@@ -92,11 +102,11 @@ export class ClusterBootstrap implements Bootstrap {
 
   /** A data directory that was never finished is of no use to the next agent, if we are killed meanwhile. */
   async #noted(make: () => Promise<boolean>): Promise<boolean> {
-    const { log, note } = this.#parts
+    const { guard, log } = this.#parts
     try {
       if (!(await underMarker(this.#parts, { kind: 'copy', by: 'bootstrap' }, make))) return false
       await syncData(this.#parts)
-      await note().remove()
+      await guard.bootstrap.beginSetup(!this.#isCustom)
       return true
     } catch (error) {
       log.error(errorText(error))

@@ -69,6 +69,10 @@ export async function whyNotKept(dataDir: string, sourceBytes: number, signal: A
   return null
 }
 
+export function oldDataSuffix(kind: 'replaced' | 'kept', wallMs: number): string {
+  return `.${kind}-${new Date(wallMs).toISOString().replace(/[-:.]/g, '')}`
+}
+
 export async function isDiskFull(dataDir: string): Promise<boolean> {
   const spaces = await Promise.all((await directoriesOf(dataDir)).map(readSpace))
   return spaces.some((space) => space !== null && space.freeBytes < FULL_BELOW_BYTES)
@@ -81,7 +85,7 @@ export async function setDataAside(
   wallMs: number,
   log: Log,
 ): Promise<string> {
-  const suffix = `.${kind}-${new Date(wallMs).toISOString().replace(/[-:.]/g, '')}`
+  const suffix = oldDataSuffix(kind, wallMs)
   await noteWalLink(dataDir, log)
   const moved = await renameAside(dataDir, suffix, 'keep')
   await moveLinkedPlaces(moved, dataDir, suffix, 'keep')

@@ -8,8 +8,8 @@
  */
 import type { Replacements } from '../../ports/postgres-recovery.ts'
 
-/** `unknown`: an earlier release or a removal wrote the marker. */
-export type Writer = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'unknown'
+/** `setup`: a bootstrap that has made its database. `unknown`: an earlier release or a removal wrote the marker. */
+export type Writer = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'setup' | 'unknown'
 
 /** What a directory with a control file shows about its origin. "Since" and "older" refer to the time of the marker. */
 export interface OriginFacts {
@@ -24,12 +24,15 @@ export interface OriginFacts {
   readonly wasPrimarySince: boolean
   /** initdb has made the database since, and no server has ever run on it. */
   readonly isUnusedInitdb: boolean
+  readonly wasStartedByHandSince: boolean
 }
 
 export type Origin = 'marked' | 'other' | 'unknown'
 
 export function originOf(facts: OriginFacts): Origin {
   const { writer, label } = facts
+  // Such a database works, so a DBA may have put data into it.
+  if (writer === 'setup') return facts.hasSignOfWork && !facts.wasStartedByHandSince ? 'marked' : 'unknown'
   if (facts.hasSignOfWork) return 'marked'
   const isRestored = label === 'other' || (label === 'none' && facts.wasPrimarySince)
   switch (writer) {
@@ -73,6 +76,10 @@ export function startVerdict(facts: MarkedFacts): StartVerdict {
     return { step: 'forget the marker', because: 'pg_rewind was cut off before it changed anything' }
   if (rewind !== null) return { step: afterRewind(facts), because: 'pg_rewind was cut off while it was changing it' }
   if (content === 'nothing') return { step: 'forget the marker', because: 'the unfinished work has left nothing' }
+  if (facts.writer === 'setup') {
+    const isOwn = origin === 'marked' && facts.replacements !== 'hands off'
+    return { step: isOwn ? 'move aside' : 'leave', because: 'its bootstrap did not finish' }
+  }
   const disposal = content === 'database' ? 'move aside' : 'delete'
   return { step: isDispensable(facts) ? disposal : 'leave', because: 'it was never finished' }
 }

@@ -1,8 +1,10 @@
-import type { Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
+import type { MarkedWork, Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
+import { BootstrapMarker } from '../bootstrap-marker.ts'
+import { oldDataSuffix } from '../clone/old-data.ts'
 import { emptyPlaces } from '../clone/outside-places.ts'
 import type { Context } from '../context.ts'
 import { type StartVerdict, startVerdict } from '../core/start-verdict.ts'
-import { moveDataDirectoryAside } from '../data-change/move-aside.ts'
+import { moveDataDirectoryAside, whyNotMovable } from '../data-change/move-aside.ts'
 import { removeDataDirectory } from '../data-change/remove.ts'
 import { errorText } from '../files.ts'
 import { examineMarked } from '../marked-data.ts'
@@ -18,8 +20,13 @@ const IN_USE: StartVerdict = { step: 'leave', because: 'a program is still writi
 
 type GuardContext = Pick<Context, 'config' | 'note' | 'clock' | 'log' | 'problems'>
 
+function markedWork({ work }: Marker): MarkedWork {
+  return work.kind === 'copy' && work.awaitsSetup ? 'setup' : work.kind
+}
+
 /** Carries out `startVerdict` for a data directory that has the marker of unfinished work. Where a step fails, the marker stays. */
 export class StartGuard implements UnfinishedData {
+  readonly bootstrap: BootstrapMarker
   readonly #context: GuardContext
   readonly #server: Pick<WatchedServer, 'isAlive'>
   /** The last look found a running server and no marker. No work begins beside a server, so the disk need not be asked again. */
@@ -28,6 +35,7 @@ export class StartGuard implements UnfinishedData {
   #isReported = false
 
   constructor(context: GuardContext, server: Pick<WatchedServer, 'isAlive'>) {
+    this.bootstrap = new BootstrapMarker(context)
     this.#context = context
     this.#server = server
   }
@@ -44,7 +52,7 @@ export class StartGuard implements UnfinishedData {
     return isMarked
   }
 
-  async settle(available: Replacements): Promise<'copy' | 'rewind' | null> {
+  async settle(available: Replacements): Promise<MarkedWork | null> {
     const marker = await this.#marker()
     if (!marker) return null
     const replacements = this.#server.isAlive() ? 'hands off' : available
@@ -52,9 +60,10 @@ export class StartGuard implements UnfinishedData {
     if (replacements === 'leader' || (replacements !== 'hands off' && !this.#hasEndedOrphans)) await this.#endOrphans()
     const isInUse = orphanedTools(this.#dataDir).length > 0
     const { step, because } = isInUse ? IN_USE : await this.#carryOut(marker, replacements, false)
-    if (step !== 'leave' || this.#server.isAlive()) return null
+    const work = markedWork(marker)
+    if (step !== 'leave' || (this.#server.isAlive() && work !== 'setup')) return null
     await this.#report(marker, because)
-    return marker.work.kind
+    return work
   }
 
   /** Comes before the first member key, in which a half-made cluster would look like data and keep the others from a bootstrap. */
@@ -106,7 +115,7 @@ export class StartGuard implements UnfinishedData {
    */
   async startForbidden(following: boolean): Promise<string | null> {
     const marker = await this.#marker()
-    if (!marker) return null
+    if (!marker || this.bootstrap.isSettingUp) return null
     await this.#endOrphans()
     const { step, because } = await this.#carryOut(marker, following ? 'leader' : 'hands off', true)
     if (step === 'forget the marker') return null
@@ -133,11 +142,16 @@ export class StartGuard implements UnfinishedData {
     const verdict = startVerdict({ ...found, replacements, isStartAsked })
     const { step, because } = verdict
     if (step === 'leave' || step === 'rewind again') return verdict
+    const isSetup = markedWork(marker) === 'setup'
+    if (isSetup && step === 'move aside' && (await whyNotMovable(this.#dataDir)) !== null)
+      return { step: 'leave', because: `${because}, and it cannot be renamed` }
     if (step === 'forget the marker') log.info(`Removing the marker of ${this.#dataDir}: ${because}`)
     else {
       log.warning(`${this.#dataDir} makes room for new data: ${because}`)
       await note().confirm()
       if (step === 'delete') await removeDataDirectory(this.#dataDir, log)
+      // Its server may have run for long without an agent, so no later failure may replace these data.
+      else if (isSetup) await moveDataDirectoryAside(this.#dataDir, log, oldDataSuffix('kept', marker.writtenMs))
       else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
       if (work.kind === 'copy' && replacements === 'leader') await emptyPlaces(work.places ?? [], log)
     }
@@ -146,10 +160,14 @@ export class StartGuard implements UnfinishedData {
     return verdict
   }
 
-  async #report({ paths }: Marker, because: string): Promise<void> {
+  async #report(marker: Marker, because: string): Promise<void> {
     const { log, problems } = this.#context
-    const words = paths.map((path) => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`))
-    const doubt = `The data directory is not started: ${because}. It needs a leader. Only if you have restored other data there`
+    const words = marker.paths.map((path) => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`))
+    const remedy =
+      markedWork(marker) === 'setup'
+        ? 'For a new attempt, move its files away. To use them without that setup'
+        : 'It needs a leader. Only if you have restored other data there'
+    const doubt = `The data directory is not started: ${because}. ${remedy}`
     const text = `${doubt}, run: rm ${words.join(' ')}`
     this.#isReported = true
     const shown = text.length <= SHOWN_MAX ? text : `${doubt}, run the command in the agent's log`

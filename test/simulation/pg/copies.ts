@@ -20,6 +20,8 @@ export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: 
       await pause(local, 100, signal)
       return postgres.isAlive()
     },
+    // Simulated data can always be moved aside.
+    abandon: async () => {},
   }
 }
 

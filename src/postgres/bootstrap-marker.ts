@@ -1,0 +1,84 @@
+/*
+ * initdb or a restore leaves a database that PostgreSQL would start, although it lacks its roles and the work of `post_bootstrap`,
+ * and perhaps the end of its recovery.
+ *
+ * Invariants:
+ * - The marker stays until that setup has succeeded, and only the agent that has made the data starts them meanwhile.
+ * - Only that agent deletes them, and only if initdb has made them.
+ */
+import { join } from 'node:path'
+import type { Context } from './context.ts'
+import { linkedPlaces } from './data-change/move-aside.ts'
+import { removeSynced } from './data-change/remove.ts'
+import { entriesOf, errorText, inspectDataDirectory } from './files.ts'
+import { controlIdentity } from './marked-data.ts'
+import type { CopyWork } from './unfinished-work.ts'
+
+/** The marker of the database that this agent's own bootstrap has made. */
+export class BootstrapMarker {
+  readonly #context: Pick<Context, 'config' | 'note' | 'log'>
+  #made: { readonly work: CopyWork; readonly isByInitdb: boolean } | null = null
+  #isSettingUp = false
+
+  constructor(context: Pick<Context, 'config' | 'note' | 'log'>) {
+    this.#context = context
+  }
+
+  get isSettingUp(): boolean {
+    return this.#isSettingUp
+  }
+
+  /** For data that are whole and synced. @throws where the marker cannot be written */
+  async beginSetup(isByInitdb: boolean): Promise<void> {
+    const { config, note } = this.#context
+    const control = await controlIdentity(config().postgresql.dataDir)
+    const work = { kind: 'copy', by: 'bootstrap', awaitsSetup: true, ...(control === null ? {} : { control }) } as const
+    await note().write(work)
+    this.#made = { work, isByInitdb }
+    this.#isSettingUp = true
+  }
+
+  /** @returns false: the marker stays, so the cluster must not open */
+  async endSetup(): Promise<boolean> {
+    const { log, note } = this.#context
+    this.#isSettingUp = false
+    try {
+      await note().remove()
+      return true
+    } catch (error) {
+      log.error(`The bootstrap fails, because its marker cannot be removed: ${errorText(error)}`)
+      return false
+    }
+  }
+
+  /** Deals with data that could not be moved aside. */
+  async abandon(isRunning: boolean): Promise<void> {
+    const { config, log, note } = this.#context
+    const { dataDir } = config().postgresql
+    const made = this.#made
+    this.#made = null
+    this.#isSettingUp = false
+    if (!made || (await inspectDataDirectory(dataDir)).kind === 'empty') return
+    try {
+      // A bootstrap can also fail after its setup.
+      await note().write(made.work)
+      const isOwn = made.work.control === (await controlIdentity(dataDir))
+      if (made.isByInitdb && isOwn && !isRunning && (await this.#empty(dataDir))) return await note().remove()
+    } catch (error) {
+      log.error(`The data in ${dataDir} could not be cleared away: ${errorText(error)}`)
+    }
+    log.error(`The data of the failed bootstrap stay in ${dataDir}, and this member stays out until you empty it`)
+  }
+
+  /** The directories stay: they may be mount points, or the targets of links. @returns whether they are empty */
+  async #empty(dataDir: string): Promise<boolean> {
+    const places = await linkedPlaces(dataDir)
+    // initdb has found the other directories empty, but that of a tablespace may have any files.
+    if (places.some(({ link }) => link.startsWith(join(dataDir, 'pg_tblspc')))) return false
+    this.#context.log.info(`Deleting what initdb has made in ${dataDir}, so that the next attempt can begin`)
+    await removeSynced(join(dataDir, 'global', 'pg_control'))
+    for (const directory of [...places.map(({ target }) => target), dataDir])
+      for (const name of await entriesOf(directory)) await removeSynced(join(directory, name))
+    return (await entriesOf(dataDir)).length === 0
+  }
+}
