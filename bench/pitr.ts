@@ -61,7 +61,15 @@ async function restore(table: string): Promise<readonly [number, number]> {
     return performance.now() - recovered
   }
   const began = performance.now()
-  const command = ctl(leader, 'restore', cluster.scope, '--at', String(moment?.['at']), '--force')
+  const command = ctl(
+    leader,
+    'restore',
+    cluster.scope,
+    '--at',
+    String(moment?.['at']),
+    '--force',
+    '--suspend-strict-mode',
+  )
   const times = await Promise.all([firstCommit(), command.then(() => performance.now() - began)])
   rmSync(`${leader.dataDir}.before-restore`, { recursive: true })
   return times

@@ -15,6 +15,7 @@ import {
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
+import { elapsedMs } from '../../cluster/time.ts'
 import { type CopyPlace, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
@@ -36,7 +37,13 @@ import { setPause } from '../failover/pause.ts'
 import { statusOf } from '../follow.ts'
 import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
-import { awaitCommits, suspendStrictMode, suspensionText } from '../recovery/ending.ts'
+import {
+  awaitCommits,
+  SUSPEND_OPTION,
+  settleStrictMode,
+  strictModeText,
+  suspendStrictMode,
+} from '../recovery/ending.ts'
 import { setPasswords, withPrivatePlace } from '../recovery/passwords.ts'
 import { awaitReplicas, copyOlderReplicas } from '../recovery/replicas.ts'
 import type { LocalMember, Session } from '../session.ts'
@@ -58,26 +65,35 @@ export default defineCommand({
     timeline: TIMELINE_OPTION,
     outsideWindow: OUTSIDE_WINDOW_OPTION,
     force: flag('--force', 'Restore without any confirmation prompt'),
+    suspends: SUSPEND_OPTION,
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
-  async run(session, { cluster }, { force, ...given }) {
+  async run(session, { cluster }, { force, suspends, ...given }) {
     if ([given.at, given.lsn, given.restorePoint, given.timeline].every((one) => one === null))
       throw new UsageError("Missing option '--at'.")
     const own = session.config.member
     const asked = JSON.stringify([given.at, given.lsn, given.restorePoint, given.backup, given.timeline])
     const left = own && (await takeUp(session, cluster, own, asked))
-    if (left) return finish(session, cluster, left, 'restored, as the interrupted run was asked')
+    if (left) return finish(session, cluster, left, { state: 'restored, as the interrupted run was asked', suspends })
     const group = await readGroup(session, cluster)
     const leader = localLeader(session, cluster, group)
     const origin = await findOrigin(session, cluster, group, { ...given, tool: null, stanza: null })
-    await replaceData(session, cluster, leader, { origin, asked, force })
-    await finish(session, cluster, leader, untilText(origin.until))
+    await replaceData(session, cluster, leader, { origin, asked, force, suspends })
+    await finish(session, cluster, leader, { state: untilText(origin.until), suspends })
   },
 })
 
 interface Leader {
   readonly own: LocalMember
   readonly target: Target
+}
+
+interface Order {
+  readonly origin: Origin
+  /** The options that say what is restored. */
+  readonly asked: string
+  readonly force: boolean
+  readonly suspends: boolean
 }
 
 async function readGroup(session: Session, cluster: string): Promise<Group> {
@@ -149,7 +165,7 @@ function replaceData(
   session: Session,
   cluster: string,
   { own, target }: Leader,
-  { origin, asked, force }: { readonly origin: Origin; readonly asked: string; readonly force: boolean },
+  { origin, asked, force, suspends }: Order,
 ): Promise<void> {
   const { terminal } = session
   const { dataDir } = own
@@ -160,7 +176,7 @@ function replaceData(
     try {
       await prepare(session, own, place, origin)
       terminal.write(
-        `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(dataDir)}, on this host.\n${suspensionText(target.group.settings)}`,
+        `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(dataDir)}, on this host.\n${strictModeText(target.group.settings, suspends)}`,
       )
       if (!force) await confirmName(terminal, cluster)
       if ((await readGroup(session, cluster)).settings.paused)
@@ -175,7 +191,7 @@ function replaceData(
       await removeCopy(place)
       throw error
     })
-    await exchange(session, cluster, target, own, origin.binDir)
+    await exchange(session, cluster, { own, target }, { origin, suspends })
   })
 }
 
@@ -197,7 +213,12 @@ async function prepare(session: Session, own: LocalMember, place: CopyPlace, ori
 }
 
 /** The replicas rewind only when the pause has ended. */
-async function finish(session: Session, cluster: string, { own, target }: Leader, state: string): Promise<void> {
+async function finish(
+  session: Session,
+  cluster: string,
+  { own, target }: Leader,
+  { state, suspends }: { readonly state: string; readonly suspends: boolean },
+): Promise<void> {
   await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
   const note = await readNote(own.dataDir)
@@ -205,8 +226,10 @@ async function finish(session: Session, cluster: string, { own, target }: Leader
   const copied = note?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
   await resume(session, cluster)
   if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })
+  await settleStrictMode(session, cluster, { group: target.group.number, suspends })
+  const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
-  await awaitCommits(session, cluster, target.group.number)
+  await awaitCommits(session, cluster, target.group.number, elapsedMs(began, session.clock.now()))
   if (areBack) await removeNote(own.dataDir)
   const done = `${cluster} is ${state}`
   session.terminal.write(
@@ -238,15 +261,14 @@ async function pauseUnder(session: Session, cluster: string, { name, group }: Ta
 async function exchange(
   session: Session,
   cluster: string,
-  target: Target,
-  own: LocalMember,
-  binDir: string,
+  { own, target }: Leader,
+  { origin, suspends }: Pick<Order, 'origin' | 'suspends'>,
 ): Promise<void> {
   const { terminal, log } = session
-  const server = { dataDir: own.dataDir, binDir }
+  const server = { dataDir: own.dataDir, binDir: origin.binDir }
   try {
     if (!(await stopCopy(server, 'fast'))) throw new CtlError('the server does not stop')
-    await suspendStrictMode(session, cluster, target.group.number)
+    if (suspends) await suspendStrictMode(session, cluster, target.group.number)
     await swapIn(own.dataDir, session.clock.wallMs())
     await start(session, target, 'restore')
     await awaitLock(session, cluster, target)

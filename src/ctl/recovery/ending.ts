@@ -1,6 +1,9 @@
 /** What follows when a command has replaced the leader's data: at first no standby can confirm its commits. */
-import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
+import type { Member } from '../../cluster/keys/member.ts'
+import { isNostream, isNosync } from '../../cluster/keys/tags.ts'
+import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { flag } from '../cli/options.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
@@ -10,18 +13,40 @@ import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { isStrict } from './verdict.ts'
 
+const SUSPEND_FLAG = '--suspend-strict-mode'
 const COMMITS_LIMIT_MS = 120_000
+/** A standby may first need a copy of the whole database. */
+const STANDBY_LIMIT_MS = 86_400_000
+const STANDBY_POLL_MS = 1000
 const POLL_MS = 500
 
+export const SUSPEND_OPTION = flag(
+  SUSPEND_FLAG,
+  'Suspend synchronous_mode_strict until a standby streams, so that commits have one copy instead of waiting',
+)
+
 /** For the confirmation. */
-export function suspensionText(settings: ClusterSettings): string {
-  return isStrict(settings) || settings.isStrictModeSuspended
-    ? 'synchronous_mode_strict is suspended: commits have only one copy until a standby streams. Then it is in force again.\n'
+export function strictModeText(settings: ClusterSettings, suspends: boolean): string {
+  if (settings.isStrictModeSuspended || (suspends && isStrict(settings)))
+    return 'synchronous_mode_strict is suspended: commits have only one copy until a standby streams. Then it is in force again.\n'
+  return isStrict(settings)
+    ? `synchronous_mode_strict stays in force: commits wait until a standby streams, which may need a new copy. With ${SUSPEND_FLAG} they do not wait, and have only one copy.\n`
     : ''
 }
 
+/** Whether a member that is there now can confirm the commits of `leader` once it has the new data. */
+export function hasFutureStandby(members: readonly Member[], leader: string | null): boolean {
+  return members.some(
+    ({ name, data }) =>
+      name !== leader &&
+      !isNosync(data.tags) &&
+      !isNostream(data.tags) &&
+      !data.problems.some(({ code }) => code === 'way_back'),
+  )
+}
+
 /**
- * For a paused cluster. The leader ends a suspension as soon as the `sync` key has a voter, and it writes back voters that it remembers
+ * The leader ends a suspension as soon as the `sync` key has a voter, and it writes back voters that it remembers
  * into a key that names it. So the key is deleted first: its voters have the data of before.
  */
 export async function suspendStrictMode(session: Session, cluster: string, group: number | null): Promise<void> {
@@ -34,12 +59,58 @@ export async function suspendStrictMode(session: Session, cluster: string, group
   await askStore(session, place, (store, budget) => store.writeConfig(document, config.version, budget))
 }
 
-/** @throws {CtlError} unless the cluster takes commits */
-export async function awaitCommits(session: Session, cluster: string, group: number | null): Promise<void> {
+/** Says what strict mode does to commits from now on. With `suspends` it ends a wait that an earlier run has left. */
+export async function settleStrictMode(
+  session: Session,
+  cluster: string,
+  { group: number, suspends }: { readonly group: number | null; readonly suspends: boolean },
+): Promise<void> {
+  const { terminal } = session
+  const group = (await readSnapshot(session, cluster, number)).groups[0]
+  if (group.settings.isStrictModeSuspended)
+    return terminal.write(
+      `Commits have one copy until a standby streams. To make them wait instead: matriarchctl edit-config ${cluster} -s strict_mode_suspended=null\n`,
+    )
+  if (!lacksStandby(group)) return
+  if (suspends) {
+    terminal.write(strictModeText(group.settings, true))
+    return suspendStrictMode(session, cluster, number)
+  }
+  const wait = expectsStandby(group)
+    ? `This command waits for that for up to ${STANDBY_LIMIT_MS / 3_600_000} hours`
+    : `No member can become one now, so this command fails after ${COMMITS_LIMIT_MS / 1000} s unless one joins`
+  terminal.write(
+    `Commits wait until a synchronous standby streams (synchronous_mode_strict). ${wait}.\n` +
+      `To accept commits with one copy instead, press Ctrl-C, and repeat the command with ${SUSPEND_FLAG}\n`,
+  )
+}
+
+function lacksStandby({ view, settings }: Group): boolean {
+  const isStreaming = (name: string): boolean => memberNamed(view, name)?.data.replicationState === 'streaming'
+  return isStrict(settings) && !view.sync.voters.some(isStreaming)
+}
+
+function expectsStandby(group: Group): boolean {
+  const leader = lockOwner(group.view)
+  return leader !== null && lacksStandby(group) && hasFutureStandby(group.view.members, leader)
+}
+
+/** @param waitedMs how long the command has waited for the replicas already @throws {CtlError} unless the cluster takes commits */
+export async function awaitCommits(
+  session: Session,
+  cluster: string,
+  group: number | null,
+  waitedMs = 0,
+): Promise<void> {
+  const limitMs = Math.max(0, STANDBY_LIMIT_MS - waitedMs)
+  const read = async (): Promise<Group> => (await readSnapshot(session, cluster, group)).groups[0]
+  await withProgress(session, 'Waiting for a synchronous standby', limitMs, () =>
+    poll(session, { everyMs: STANDBY_POLL_MS, limitMs }, async () => !expectsStandby(await read())),
+  )
   let obstacle: string | null = null
   const isOpen = await withProgress(session, 'Waiting until the cluster takes commits', COMMITS_LIMIT_MS, () =>
     poll(session, { everyMs: POLL_MS, limitMs: COMMITS_LIMIT_MS }, async () => {
-      obstacle = await commitObstacle(session, (await readSnapshot(session, cluster, group)).groups[0])
+      obstacle = await commitObstacle(session, await read())
       return obstacle === null
     }),
   )
@@ -47,12 +118,11 @@ export async function awaitCommits(session: Session, cluster: string, group: num
 }
 
 async function commitObstacle(session: Session, group: Group): Promise<string | null> {
-  const { view, settings } = group
-  const member = leaderMember(view)
+  const member = leaderMember(group.view)
   if (!member) return 'it has no leader'
-  const isStreaming = (name: string): boolean => memberNamed(view, name)?.data.replicationState === 'streaming'
   // The health check tolerates waiting commits for a while.
-  if (isStrict(settings) && !view.sync.voters.some(isStreaming)) return 'no synchronous standby streams'
+  if (lacksStandby(group))
+    return `no synchronous standby streams. Start a replica, or repeat this command with ${SUSPEND_FLAG}`
   const call = { method: 'GET', endpoint: 'primary?writable=true', body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, { name: member.name, member }, call)
   if (isAnswer(answer, 200)) return null

@@ -40,7 +40,7 @@ import { withHosts } from '../hosts/member-plan.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirmName } from '../term/prompts.ts'
-import { suspensionText } from './ending.ts'
+import { strictModeText } from './ending.ts'
 import { clusterPrefix, lookForLife, ownRaft } from './look.ts'
 import { leadingKeys, recoveredConfig, withPrefix } from './new-group.ts'
 import { setPasswords, withPrivatePlace } from './passwords.ts'
@@ -80,7 +80,7 @@ export async function recoverFromBackup(
   const found = await dynamicConfig(session, view, copyDir)
   terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${found.source}.
 All later commits are lost. Make sure that the old hosts are off: if they run, this causes split-brain.
-${suspensionText(settingsOf(found.document))}`)
+${strictModeText(settingsOf(found.document), true)}`)
   if (lastWriteMs !== null && clock.wallMs() - lastWriteMs < QUIET_MS)
     terminal.write(`WARNING: ${cluster} has archived WAL at ${printUtcSeconds(lastWriteMs)}, and may still run.\n`)
   try {

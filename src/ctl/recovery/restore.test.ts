@@ -208,3 +208,51 @@ test('restore refuses a backup of PostgreSQL 11 before it asks a member for anyt
   assert.match(err, /The backup is of PostgreSQL 11, and Matriarch needs PostgreSQL 12 or later/)
   assert.deepEqual([code, world.sent, world.written], [1, [], []])
 })
+
+const STRICT = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
+const ALONE = { config: STRICT, sync: { leader: 'db1', sync_standby: 'db2' } }
+
+/** The replicas are gone, and the `sync` key still names one. */
+function withoutReplicas(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
+  const host = afterSwap(t, changes)
+  const { 'members/db2': _db2, 'members/db3': _db3, ...keys } = host.world.clusters.get('orders') ?? {}
+  host.world.clusters.set('orders', keys)
+  return host
+}
+
+test('in strict mode restore waits for a standby that needs long, and says so', async (t) => {
+  const { world } = afterSwap(t, { config: STRICT, sync: { leader: 'db1' } })
+  world.onWait = (waitedMs) => {
+    if (waitedMs > 600_000) world.clusters.set('orders', { ...CURRENT, ...ALONE })
+  }
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.written], [0, []])
+  assert.match(out, /Commits wait .* up to 24 hours.\n.*Ctrl-C, and repeat the command with --suspend-strict-mode/)
+})
+
+test('without a replica restore fails in strict mode, and a repeated run suspends it only with its flag', async (t) => {
+  const { world, dataDir } = withoutReplicas(t, ALONE)
+  const { code, out, err } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.written, existsSync(noteFile(dataDir))], [1, [], true])
+  assert.match(out, /fails after 120 s/)
+  assert.match(err, /takes no commits: no synchronous standby streams.*--suspend-strict-mode/)
+  const suspended = { ...STRICT, strict_mode_suspended: true }
+  world.onWrite = () => world.clusters.set('orders', { ...world.clusters.get('orders'), config: suspended })
+  assert.equal((await world.run(...RESTORE, '--suspend-strict-mode')).code, 0)
+  assert.deepEqual(world.written, [
+    { cluster: 'orders', key: 'sync', value: null },
+    { cluster: 'orders', key: 'config', value: suspended },
+  ])
+})
+
+test('the flag of a repeated run suspends nothing once a standby confirms commits', async (t) => {
+  const { world } = afterSwap(t, ALONE)
+  assert.deepEqual([(await world.run(...RESTORE, '--suspend-strict-mode')).code, world.written], [0, []])
+})
+
+test('a repeated run leaves the suspension that release 5.3 has made, and says how to end it', async (t) => {
+  const { world } = withoutReplicas(t, { config: { ...STRICT, strict_mode_suspended: true } })
+  const { code, out } = await world.run(...RESTORE)
+  assert.deepEqual([code, world.written], [0, []])
+  assert.match(out, /Commits have one copy.*edit-config orders -s strict_mode_suspended=null/)
+})

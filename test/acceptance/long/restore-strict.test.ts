@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from '../../harness/cluster.ts'
 import { type CtlResult, run } from '../../harness/ctl.ts'
 import type { Member } from '../../harness/member.ts'
@@ -67,7 +68,21 @@ before(async () => {
 })
 after(() => cluster?.destroy())
 
-told('a PITR to before a password change rewinds the replica, and strict mode returns', async () => {
+/** Commits until `end` aborts. @returns how many the restored data acknowledged while no standby was synchronous */
+async function unreplicatedCommits(end: AbortSignal): Promise<number> {
+  const commit = `INSERT INTO written SELECT WHERE to_regclass('later') IS NULL
+    RETURNING current_setting('synchronous_standby_names') AS names`
+  let count = 0
+  while (!end.aborted) {
+    const [row] = await leader.sql(commit, [], LIMIT_MS).catch(() => [])
+    if (row?.['names'] === '') count += 1
+    await sleep(50)
+  }
+  return count
+}
+
+told('a PITR to before a password change rewinds the replica, and no commit has only one copy', async () => {
+  await leader.sql('CREATE TABLE written ()')
   await leader.sql('CREATE TABLE kept AS SELECT 1 AS id FROM pg_sleep(2)')
   const roles = await leader.sql('SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL')
   const each = (password: (role: Record<string, unknown>) => unknown): string =>
@@ -78,16 +93,20 @@ told('a PITR to before a password change rewinds the replica, and strict mode re
     PERFORM pg_sleep(0.1); CREATE TABLE later AS SELECT at FROM moment;
     ${each((role) => role['rolpassword'])} INSERT INTO kept VALUES (2); END $$`)
   const [{ at } = {}] = await leader.sql('SELECT at FROM later')
+  const ended = new AbortController()
+  const writing = unreplicatedCommits(ended.signal)
   const { code, stdout, stderr } = await ctl('restore', 'kept', '--at', String(at), '--force')
+  ended.abort()
+  assert.equal(await writing, 0)
   assert.equal(code, 0, stdout + stderr)
-  assert.match(stdout, /synchronous_mode_strict is suspended/)
+  assert.match(stdout, /synchronous_mode_strict stays in force/)
   assert.doesNotMatch(stdout, /reinitialized/)
   await leader.sql('INSERT INTO kept VALUES (3)')
   await isStrictAgain('1 3')
 })
 
 told(
-  'the restored leader commits alone, and a run that is repeated reinitializes a replica that cannot rewind',
+  'with its flag the restored leader commits alone, and a run that is repeated reinitializes a replica that cannot rewind',
   async () => {
     const kept = `${leader.dataDir}.before-restore`
     rmSync(kept, { recursive: true })
@@ -96,7 +115,7 @@ told(
     await leader.sql('INSERT INTO kept VALUES (4)')
     await replica.stop(LIMIT_MS)
     await until('its key has expired', LIMIT_MS, async () => (await cluster.rows()).length === 1)
-    const first = await ctl('restore', 'kept', '--at', at, '--force')
+    const first = await ctl('restore', 'kept', '--at', at, '--force', '--suspend-strict-mode')
     assert.equal(first.code, 0, first.stdout + first.stderr)
     await leader.sql('INSERT INTO kept VALUES (5)')
     assert.equal(await isSuspended(), true)
@@ -119,3 +138,25 @@ told(
     await isStrictAgain('1 3 5')
   },
 )
+
+told('a run that waits for a standby can be ended, and repeated with the flag', async () => {
+  rmSync(`${leader.dataDir}.before-restore`, { recursive: true })
+  const at = await now()
+  await leader.sql('INSERT INTO kept VALUES (6)')
+  await replica.stop(LIMIT_MS)
+  await until('its key has expired', LIMIT_MS, async () => (await cluster.rows()).length === 1)
+  const waiting = ctl('restore', 'kept', '--at', at, '--force')
+  const pid = await until('it has resumed the cluster', LIMIT_MS, () => {
+    const note = JSON.parse(readFileSync(`${leader.dataDir}.restoring`, 'utf8'))
+    return note.hasResumed === true && Number(note.pid)
+  })
+  const commit = leader.sql('INSERT INTO kept VALUES (7)', [], 2 * LIMIT_MS)
+  const held = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+  await until('the commit waits', LIMIT_MS, async () => (await leader.sql(held)).length > 0)
+  process.kill(pid, 'SIGINT')
+  assert.notEqual((await waiting).code, 0)
+  const { code, stdout, stderr } = await ctl('restore', 'kept', '--at', at, '--force', '--suspend-strict-mode')
+  assert.equal(code, 0, stdout + stderr)
+  await commit
+  assert.equal(await isSuspended(), true)
+})
