@@ -121,8 +121,7 @@ function inPlace(): void {
       await ends(run(cluster, cluster.programs.ctl, restore), 1, /from before a major upgrade.*matriarchctl clone/)
 
       pointAt(cluster, 'orders', kept)
-      await ends(newer.upgrade('back', '--force'), 0, /synchronous_mode_strict stays in force[^]*is back on/)
-      assert.doesNotMatch(kept.logSince(), /synchronous_mode_strict is in force again/)
+      await ends(newer.upgrade('back', '--force'), 0, /synchronous_mode_strict is suspended[^]*is back on/)
       await clients.goOn(LIMIT_MS)
       await hasEarlierBackups(cluster, 2)
       assert.deepEqual(await marksAt(cluster, old), [{ id: 1 }])
