@@ -284,9 +284,11 @@ static void pause_before_retry(void)
     call(SYS_nanosleep, (i64)&pause, 0, 0, 0);
 }
 
-static void note_failed_kill(void)
+static void note_failed_kill(const struct record *r)
 {
     static int is_said;
+    /* The agent or another guard may have been faster. */
+    if (find_server(r) == GONE) return;
     if (!is_said) say("guard: PostgreSQL cannot be killed, and the guard keeps trying\n");
     is_said = 1;
     pause_before_retry();
@@ -301,7 +303,7 @@ static int kill_server(const struct record *r)
 {
     enum presence server;
     if (find_server(r) != RUNS || call(SYS_kill, r->pid, SIGSTOP, 0, 0) != 0) {
-        note_failed_kill();
+        note_failed_kill(r);
         return 0;
     }
     while ((server = find_server(r)) != GONE) {
@@ -310,7 +312,7 @@ static int kill_server(const struct record *r)
             for (round = 0; round < 3 && signal_children(r->pid, SIGKILL) > 0; round++) ;
             if (!was_blind && find_server(r) == RUNS && call(SYS_kill, r->pid, SIGKILL, 0, 0) == 0) break;
         }
-        note_failed_kill();
+        note_failed_kill(r);
     }
     return 1;
 }
