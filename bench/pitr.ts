@@ -33,7 +33,7 @@ async function ctl(leader: Member, ...args: readonly string[]): Promise<void> {
   if (code !== 0) throw new Error(`${args.join(' ')} failed:\n${stdout}${stderr}${cluster.logTails(30)}`)
 }
 
-/** @returns the leader, when strict mode is in force and no backup is under way */
+/** Waits until strict mode is in force and no backup is under way. @returns the leader */
 async function settled(): Promise<Member> {
   const leader = await cluster.healthy(LIMIT_MS)
   await until('the cluster is at rest', LIMIT_MS, async () => {

@@ -75,7 +75,7 @@ async function main(): Promise<number> {
   return outcomes.every((one) => one !== null && one.lost === 0 && one.byDeposedPrimary === 0) ? 0 : 1
 }
 
-/** @returns `null`: the user asks for help */
+/** Returns `null` if the user asks for help. */
 function parseRun(): Run | null {
   const { values } = parseArgs({ options: OPTIONS })
   if (values.help) return null

@@ -8,7 +8,7 @@ import { type Mode, type Outcome, POOLER, Scene } from '../../test/nodes/scene.t
 
 /** A slow answer is no error here; the time without writes shows it. */
 const DEADLINE_MS = 30_000
-/** For a step that the new operator would take only at a later reconcile. */
+/** The time to watch for a step that the new operator would take only at a later reconcile. */
 const WATCH_MS = 30_000
 
 export interface Step {

@@ -19,17 +19,16 @@ import { oldServer } from './installed-postgres.ts'
 import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
 import { survivor } from './survival.ts'
 
-/** Exit code: the log hangs and its queue is full. */
+/** The exit code for a log that hangs with a full queue. */
 const LOG_IS_STUCK = 5
 
 const AS_ROOT = `matriarch: PostgreSQL refuses to run as root, so the agent must not be root either.
 Start it as the user that owns the data directory: sudo -u postgres matriarch FILE
 `
 
-/** An agent ends even where nobody reads what it has said. */
+/** An agent waits only this long for its output to be read, so that it ends even without a reader. */
 const SERVICE_END_MS = 1000
 
-/** The agent's program. */
 async function main(argv: readonly string[]): Promise<void> {
   // A configuration file of this name can still be given as `./adopt`.
   if (argv[0] === 'adopt') {
@@ -37,13 +36,13 @@ async function main(argv: readonly string[]): Promise<void> {
     exitAfterOutput(await adopt(argv.slice(1)))
     return
   }
-  // `init` can be the name of a configuration too; the command always has --cluster.
+  // `init` can also be the name of a configuration file. The command always has `--cluster`, which the agent's own arguments reject.
   if (argv[0] === 'init' && (!existsSync('init') || typeof readArguments(argv) === 'string')) {
     const { init } = await import('./init/init.ts')
     exitAfterOutput(await init(argv.slice(1)))
     return
   }
-  // `observe` alone stays the name of a configuration, where there is one.
+  // `observe` without further arguments still means a configuration file, if one of that name exists.
   if (argv[0] === 'observe' && (!existsSync('observe') || typeof readArguments(argv) === 'string')) {
     const { observe } = await import('./observe.ts')
     exitAfterOutput(await observe(argv.slice(1)), SERVICE_END_MS)
@@ -137,7 +136,7 @@ async function run(args: Arguments): Promise<number> {
   return start(effective.config, loaded.local, origin, { minimumTiming, warnings })
 }
 
-/** What is in force before the store was read: the copy of the last time, else what a new cluster would begin with. */
+/** Returns the dynamic configuration to use until the DCS has been read. It is the cached copy, or else `bootstrap.dcs`. */
 async function initialDynamic(config: Config): Promise<{ dynamic: Config['dynamic']; warnings: readonly Problem[] }> {
   const cached = await loadCache(config.postgresql.dataDir)
   if (cached.kind === 'document') return { dynamic: cached.document, warnings: [] }

@@ -19,14 +19,14 @@ describe('10 generated configurations', () => {
     assert.doesNotMatch(sample(120022), /wal_keep_size/)
   })
 
-  test('10.1 the environment counts more than the template, and bootstrap.dcs less than the defaults', () => {
+  test('10.1 the environment overrides the template, except for bootstrap.dcs', () => {
     const text = printGenerated(template(HOST, { scope: 'mine', bootstrap: { dcs: { ttl: 1, x: 2 } } }))
     assert.match(text, /^scope: mine$/m)
     assert.match(text, /^ {4}ttl: 30$/m)
     assert.doesNotMatch(text, /x: 2/)
   })
 
-  test('10.4 what is written is YAML again, with the same content', () => {
+  test('10.4 the printed file parses back to the same content', () => {
     const document = sampleConfiguration(template(HOST, { etcd3: { host: '10.0.0.1:2379' } }), 150018)
     const parsed = parseYaml(printGenerated(document))
     assert.equal(parsed.kind, 'document')
@@ -63,7 +63,7 @@ for (const [listens, connect] of [
   ['localhost, 192.0.2.7', '192.0.2.7:5432'],
   ['2001:db8::7', '[2001:db8::7]:5432'],
 ] as const)
-  test(`others are told an address at which a server listens, here: ${listens}`, () => {
+  test(`connect_address is an address at which the server listens, here: ${listens}`, () => {
     const settings = [
       { name: 'listen_addresses', value: listens },
       { name: 'cluster_name', value: '15/main' },
@@ -75,7 +75,7 @@ for (const [listens, connect] of [
     assert.ok(!('pg_hba' in (document['postgresql'] as JsonObject)), 'an empty list would let nobody in')
   })
 
-test('the JSON Schema says what the validation says', () => {
+test('the JSON Schema agrees with the validation', () => {
   const schema = JSON.parse(JSON.stringify(configurationSchema())) as {
     required: string[]
     properties: Record<string, { required?: string[]; properties: Record<string, unknown> }>

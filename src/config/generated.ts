@@ -14,7 +14,7 @@ export interface Host {
   readonly address: string
 }
 
-/** What every generated configuration begins with, the environment over it (spec configuration.md 10.1). */
+/** Returns the base of every generated configuration, with the environment merged over it (spec configuration.md 10.1). */
 export function template(host: Host, environment: JsonObject): JsonObject {
   const own: JsonObject = {
     scope: FIXME,
@@ -57,7 +57,7 @@ export function template(host: Host, environment: JsonObject): JsonObject {
 
 const PASSWORD_METHOD = 'scram-sha-256'
 
-/** @param serverVersion e.g. 150018 */
+/** `serverVersion` is a `server_version_num`, such as 150018. */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
   const kept = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
   const locks = needsMoreLocks(null, Math.floor(serverVersion / 10_000)) ? { [MAX_LOCKS]: 2 * DEFAULT_LOCKS } : {}
@@ -78,7 +78,7 @@ export function sampleConfiguration(base: JsonObject, serverVersion: number): Js
   })
 }
 
-/** One row of pg_settings that is taken over. */
+/** One row of pg_settings that is copied into the configuration. */
 export interface ServerSetting {
   readonly name: string
   readonly value: string
@@ -111,7 +111,7 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
   const entries = (settings: readonly ServerSetting[]): JsonObject =>
     Object.fromEntries(settings.map(({ name, value }) => [name, value]))
   const shared = entries(rest.filter(({ name }) => !STAYS_LOCAL.has(name)))
-  // A server by itself may have less than a cluster needs, no WAL kept for instance: there the default counts.
+  // A standalone server may have a value that is too low for a cluster, such as no kept WAL. The default replaces such a value.
   const tooLittle = new Set(checkedDynamicParameters(shared).findings.map(({ path }) => path.at(-1)))
   const usable = Object.fromEntries(Object.entries(shared).filter(([name]) => !tooLittle.has(name)))
   const ofHost = textForm(objectAt(base, 'postgresql')['connect_address'] ?? '').replace(/:\d+$/, '')
@@ -124,7 +124,7 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
       connect_address: `${address}:${server.port}`,
       bin_dir: server.binDir,
       parameters: entries(rest.filter(({ name }) => STAYS_LOCAL.has(name))),
-      // Without the key the server keeps the file that it has; an empty list would let nobody in.
+      // Without the key the server keeps its own file, whereas an empty list would refuse all clients.
       ...(server.pgHba.length > 0 ? { pg_hba: server.pgHba } : {}),
       ...(server.pgIdent.length > 0 ? { pg_ident: server.pgIdent } : {}),
       ...(server.pgHosts?.length ? { pg_hosts: server.pgHosts } : {}),
@@ -139,7 +139,7 @@ export function runningConfiguration(base: JsonObject, server: RunningServer, en
   return { ...merged, postgresql: { ...objectAt(merged, 'postgresql'), authentication } }
 }
 
-/** The address that others can use, where the server listens at certain ones only; `null`: at all, or only inside the machine. */
+/** Returns the first non-loopback address at which the server listens. Returns `null` if it listens at all addresses, or only on loopback. */
 function outwardAddress(listenAddresses: string): string | null {
   const hosts = listenAddresses.split(',').map((host) => host.trim())
   if (hosts.some((host) => ['*', '0.0.0.0', '::'].includes(host))) return null
@@ -147,7 +147,7 @@ function outwardAddress(listenAddresses: string): string | null {
   return found === undefined ? null : found.includes(':') ? `[${found}]` : found
 }
 
-/** Settings that are asked of a server even if they have their default values. */
+/** Whether a setting is copied from a running server even if it has its default value. */
 export function isAlwaysTaken(name: string): boolean {
   return isEnforced(name) || ['hba_file', 'ident_file', 'hosts_file', 'config_file', 'data_directory'].includes(name)
 }
@@ -160,7 +160,7 @@ const DCS_COMMENT = `  # The member that creates the cluster copies these settin
   # After that, change them with edit-config.
 `
 
-/** As the file is written: sections in their order, an empty line before each mapping (spec configuration.md 10.4). */
+/** Prints the sections in a fixed order, with an empty line before each mapping (spec configuration.md 10.4). */
 export function printGenerated(document: JsonObject): string {
   return SECTIONS.split(' ')
     .filter((section) => section in document)

@@ -29,7 +29,7 @@ export async function buildRelease(commit: string, into: string, more: readonly 
   await sh(into, 'node scripts/build.mjs dist/matriarch.cjs dist/matriarchctl.cjs "$@"', ...more)
 }
 
-/** A repository with the sources as they are now, uncommitted changes included, and nothing installed or built. */
+/** Makes a repository of the current sources, including uncommitted changes, with nothing installed or built. */
 export async function freshClone(into: string): Promise<void> {
   mkdirSync(into)
   await sh('.', 'git ls-files -zco --exclude-standard | tar -c --ignore-failed-read --null -T - | tar -x -C "$1"', into)

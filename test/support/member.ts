@@ -25,7 +25,7 @@ export interface MemberChanges {
   readonly divergedWal?: Partial<Config['divergedWal']>
   /** What its agent has last read in the DCS. */
   readonly view?: ClusterView
-  /** On the data directory and port of that member: its next agent. */
+  /** Reuses the data directory and port of that member, as its next agent would. */
   readonly at?: TestMember
 }
 
@@ -40,14 +40,14 @@ export interface TestMember extends Ports {
   readonly log: Recorded
   readonly problems: MemberProblems
   readonly config: () => Config
-  /** As other members see it in the store. */
+  /** This member as the others see it in the DCS. */
   readonly upstream: Upstream
   change(changes: MemberChanges): void
-  /** As an agent does that begins. */
+  /** Takes over the data directory, as an agent does when it starts. */
   adopt(): Promise<void>
-  /** First value of the first row, as superuser. */
+  /** Runs a query as the superuser, and returns the first value of the first row. */
   ask(sql: string): Promise<unknown>
-  /** The agent ends, the server runs on. */
+  /** Ends the agent's part and leaves the server running. */
   close(): void
   remove(): Promise<void>
 }

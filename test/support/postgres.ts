@@ -83,7 +83,7 @@ async function template(binDir: string): Promise<string> {
       '--locale=C',
     ]
     await exec(join(binDir, 'initdb'), options)
-    // Somebody else may have been faster: his is as good.
+    // If another process was faster, its template is just as good.
     await rename(join(making, 'data'), path).catch(() => {})
     await rm(making, { recursive: true, force: true })
     return path
@@ -164,7 +164,7 @@ async function killWhatIsLeft(dataDir: string): Promise<void> {
       try {
         process.kill(pid, signal)
       } catch {
-        // It is gone.
+        // The process is already gone.
       }
   }
 }

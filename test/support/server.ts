@@ -99,7 +99,7 @@ export interface TestServer extends LifecycleParts {
   readonly close: () => void
 }
 
-/** Several may be made for one cluster: agents that come one after the other. */
+/** Several may be made for one cluster, to play successive agents. */
 export function serverOf(cluster: TestCluster, changes: Partial<Config['postgresql']> = {}): TestServer {
   const config = configFor(cluster, changes)
   const log = recordedLog()
@@ -119,7 +119,7 @@ export function serverOf(cluster: TestCluster, changes: Partial<Config['postgres
   return { ...parts, postgres, lifecycle, log, close }
 }
 
-/** One value, asked of the server whose sockets lie in `root`/socket, as superuser. */
+/** Queries one value as the superuser from the server whose socket is in `root`/socket. */
 export async function runStatement(root: string, sql: string): Promise<unknown> {
   const host = join(root, 'socket')
   const socket = (await readdir(host)).find((name) => !name.endsWith('.lock')) ?? ''

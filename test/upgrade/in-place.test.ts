@@ -7,35 +7,38 @@ import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from './scene.
 
 const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true } })
 
-told('in place: clients see no error, and what no replication carries comes along', async (scene) => {
-  const { cluster, newer, clients } = scene
-  const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
-  await leader.sql("CREATE TABLE keyless AS SELECT lo_from_bytea(0, 'large') AS object")
-  await leader.sql("ALTER SYSTEM SET work_mem = '7MB'")
-  await leader.sql("ALTER TABLE counted ADD major int DEFAULT current_setting('server_version_num')::int / 10000")
-  const old = await majorOf(leader)
-  await ends(newer.inPlace('--keep', 'db1'), 1, /--keep db1: expected a replica that streams and may lead \(db2\)/)
-  await ends(newer.inPlace(), 0, /db2 keeps the data of PostgreSQL/)
-  assert.equal(await majorOf(leader), NEWER.major)
-  const sql = "SELECT encode(lo_get(object), 'escape') AS text, current_setting('work_mem') AS memory FROM keyless"
-  assert.deepEqual(await leader.sql(sql), [{ text: 'large', memory: '7MB' }])
-  // PostgreSQL 19 needs twice the value for as many locks.
-  assert.deepEqual(
-    await leader.sql("SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_locks_per_transaction'"),
-    [{ setting: Number(NEWER.major) >= 19 ? '128' : '64', pending_restart: false }],
-  )
-  assert.notDeepEqual(await leader.sql("SELECT FROM pg_stats WHERE tablename = 'keyless'"), [])
-  await nothingIsLost(scene)
-  assert.deepEqual(clients.errors, [])
-  await until('the way back has stopped', LIMIT_MS, () => kept.postmasterPid() === null)
-  assert.equal(readFileSync(join(kept.dataDir, 'PG_VERSION'), 'utf8').trim(), old)
-  await until('no WAL is kept for it', LIMIT_MS, async () => {
-    return (await leader.sql("SELECT FROM pg_replication_slots WHERE slot_name = 'db2'")).length === 0
-  })
-})
+told(
+  'an in-place upgrade causes no client error, and keeps what logical replication would not carry',
+  async (scene) => {
+    const { cluster, newer, clients } = scene
+    const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
+    await leader.sql("CREATE TABLE keyless AS SELECT lo_from_bytea(0, 'large') AS object")
+    await leader.sql("ALTER SYSTEM SET work_mem = '7MB'")
+    await leader.sql("ALTER TABLE counted ADD major int DEFAULT current_setting('server_version_num')::int / 10000")
+    const old = await majorOf(leader)
+    await ends(newer.inPlace('--keep', 'db1'), 1, /--keep db1: expected a replica that streams and may lead \(db2\)/)
+    await ends(newer.inPlace(), 0, /db2 keeps the data of PostgreSQL/)
+    assert.equal(await majorOf(leader), NEWER.major)
+    const sql = "SELECT encode(lo_get(object), 'escape') AS text, current_setting('work_mem') AS memory FROM keyless"
+    assert.deepEqual(await leader.sql(sql), [{ text: 'large', memory: '7MB' }])
+    // PostgreSQL 19 needs twice the value for as many locks.
+    assert.deepEqual(
+      await leader.sql("SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_locks_per_transaction'"),
+      [{ setting: Number(NEWER.major) >= 19 ? '128' : '64', pending_restart: false }],
+    )
+    assert.notDeepEqual(await leader.sql("SELECT FROM pg_stats WHERE tablename = 'keyless'"), [])
+    await nothingIsLost(scene)
+    assert.deepEqual(clients.errors, [])
+    await until('the way back has stopped', LIMIT_MS, () => kept.postmasterPid() === null)
+    assert.equal(readFileSync(join(kept.dataDir, 'PG_VERSION'), 'utf8').trim(), old)
+    await until('no WAL is kept for it', LIMIT_MS, async () => {
+      return (await leader.sql("SELECT FROM pg_replication_slots WHERE slot_name = 'db2'")).length === 0
+    })
+  },
+)
 
 told(
-  'back: the kept replica leads with all that the old version had, and later rows are put aside',
+  'after upgrade back the kept replica leads with all rows of the old version, and later rows are set aside',
   async ({ cluster, newer, clients }) => {
     const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
     const sql = 'SELECT count(*)::int AS rows FROM counted WHERE major < $1 AND id <= $2'

@@ -40,7 +40,7 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   return true
 }
 
-/** Clients of a primary wait from here on, until a server takes writes again. @throws {Error} */
+/** Stops the server, or throws. The clients of a primary wait from here on, until a server takes writes again. */
 export async function stopServer(c: Cycle): Promise<void> {
   const { postgres, lifecycle, fence, signal } = c
   if (!postgres.isAlive()) return
@@ -57,7 +57,7 @@ export async function stayDown(c: Cycle): Promise<void> {
   if (holdsLock(c)) await releaseLock(c, c.signal)
 }
 
-/** @throws {Error} unless that replica has all WAL of the stopped primary */
+/** Throws unless the replica that is kept as the way back has all WAL of the stopped primary. */
 export async function awaitWayBack(c: Cycle, name: string): Promise<void> {
   const { clock, peers, signal } = c
   const control = await c.dataDirectory.controlData(signal)
@@ -74,7 +74,7 @@ export async function awaitWayBack(c: Cycle, name: string): Promise<void> {
   if (!hasAll) throw new Error(`${name}, the way back, does not have all WAL`)
 }
 
-/** Other data lie in the data directory than the agent remembers. */
+/** Resets what the agent remembers about the data directory, which now holds other data. */
 export async function learnData(c: Cycle): Promise<void> {
   c.dataDirectory.forgetSystemIdentifier()
   c.slots.scheduleReload()
@@ -83,9 +83,9 @@ export async function learnData(c: Cycle): Promise<void> {
 }
 
 /**
- * Takes the lock, and removes from the store what describes the other version: positions, timelines, synchronous standbys.
- * @returns false: another member still has the lock
- * @throws {Error} when the store does not take it
+ * Takes the lock, and removes from the DCS what describes the other version: positions, timelines and synchronous standbys.
+ * @returns false if another member still has the lock
+ * @throws {Error} if a write to the DCS fails
  */
 export async function claimStore(c: Cycle, system: string): Promise<boolean> {
   const { dcs, view, name, signal } = c
@@ -102,11 +102,11 @@ export async function claimStore(c: Cycle, system: string): Promise<boolean> {
     await write((budget) => dcs.writeSync({ leader: name, voters: [], quorum: 0 }, view.sync.version, budget))
     await resetNames({ ...c, signal }, 'release commits')
   }
-  // The others give their data up when this key says that the primary runs: it must not say so from before.
+  // The replicas delete their data when this key says that the primary runs, so the key must not still say so from before the stop.
   return (await publishMember(c, signal)) === 'done'
 }
 
-/** Saves the way by a standby and a promotion. Where this fails, the usual cycle takes that way. */
+/** Starts the server directly as a primary, which saves a start as a standby and a promotion. If this fails, the usual cycle does those. */
 export async function startPrimary(c: Cycle): Promise<void> {
   if (!isLeader(c) || c.postgres.isAlive()) return
   const permission = await permissionToLaunch(c)

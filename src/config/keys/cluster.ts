@@ -35,8 +35,8 @@ function settingCheck(key: string, { parse, expected }: Setting, rule: FileRule)
 }
 
 /**
- * The dynamic configuration: in the store, the same for all members. In the file these keys stand only under
- * `bootstrap.dcs`, for a new cluster.
+ * The dynamic configuration, which is in the DCS and the same for all members. In the file these keys appear only under `bootstrap.dcs`,
+ * for a new cluster.
  */
 export const CLUSTER_KEYS: readonly Key[] = [
   ...settingKeys('bootstrap.dcs', SETTINGS),

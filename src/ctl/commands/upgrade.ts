@@ -22,7 +22,7 @@ import { agentRoles, oneSideText, statusText, upgradeStatus } from '../upgrade/s
 import { verify } from '../upgrade/verify.ts'
 import { warnOfSetup } from '../upgrade/warnings.ts'
 
-/** As `--strict`: the answer is no. */
+/** The exit code for a negative result, which is the one that `--strict` uses. */
 const REFUSED = 3
 const ACTIONS = [
   'check',
@@ -132,7 +132,7 @@ export default defineCommand({
   },
 })
 
-/** The agents of two clusters cannot read one record in these stores. */
+/** With the built-in Raft or Kubernetes, the agents of two clusters cannot read one shared upgrade record. */
 function refuseSingleClusterStore({ stores: { section } }: Session, cluster: string, to: number): void {
   if (section !== 'raft' && section !== 'kubernetes') return
   const lines = [

@@ -6,10 +6,10 @@ import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
 import { remedyText } from '../remedy.ts'
 import type { ClusterState, MemberState } from '../status/state.ts'
 
-/** Worst first. `unknown`: something could not be checked. */
+/** The worst comes first. `unknown` means that a check could not run. */
 const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
 
-/** Its code is stable, for scripts: a problem code, one of docs/doctor.md, or `status`. Its `todo` includes the command. */
+/** Scripts rely on `code`, which is a problem code, a code from docs/doctor.md, or `status`. `todo` includes the command. */
 export type Finding = Omit<
   Problem<string, (typeof SEVERITIES)[number]>,
   'reason' | 'command' | 'consequences' | 'causedBy'
@@ -19,20 +19,20 @@ export interface DoctorFacts {
   readonly state: Pick<ClusterState, 'problems' | 'settings'> & {
     readonly members: readonly Pick<MemberState, 'name' | 'isLeader' | 'answers' | 'disks'>[]
   }
-  /** By member. A text says why it gave none. */
+  /** Each member's checkup, or the reason why the member returned none. */
   readonly checkups: ReadonlyMap<string, Checkup | string>
-  /** A member that stops cleanly leaves the DCS. These still tell of it: the user's list of names, and the slots kept for members. */
+  /** A member that stops cleanly leaves the DCS. Only the names in `--members` and the slots kept for members still reveal it. */
   readonly expected: readonly string[]
   readonly memberSlots: readonly string[]
 }
 
-/** A member that has answered, and whose PostgreSQL has too. */
+/** A member whose agent and PostgreSQL have both answered. */
 type Examined = DoctorFacts['state']['members'][number] & Checkup & { readonly server: ServerCheckup }
 
 interface Cluster {
   readonly state: DoctorFacts['state']
   readonly members: readonly Examined[]
-  /** What the others are compared with: the leader, or else any member. */
+  /** The member with which the others are compared. It is the leader, if the leader has answered. */
   readonly model: Examined
 }
 
@@ -42,7 +42,7 @@ type Found = Omit<Finding, 'member'>
 const ENOUGH = 0.75
 const NAMES_SHOWN = 5
 
-/** What would spoil a failover or a restore, worst first. An empty list needs an answer from every member. */
+/** Lists what would spoil a failover or a restore, worst first. The list is empty only if every member has answered. */
 export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   const { state, checkups } = facts
   const found = absentMembers(facts)

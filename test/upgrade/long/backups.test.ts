@@ -15,7 +15,7 @@ import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 
 const skip = withoutPgBackRest(NEWER.binDir)
 
-/** All members share this host, so the file of pgBackRest names the data of the one that leads. */
+/** Points the pgBackRest file at the data of the leader. All members share this host, and so this file. */
 function pointAt({ folder }: Cluster, scope: string, { name, dataDir }: Member): void {
   const repository = join(folder, 'repository')
   mkdirSync(repository, { recursive: true })
@@ -31,7 +31,7 @@ function pointAt({ folder }: Cluster, scope: string, { name, dataDir }: Member):
   writeFileSync(join(folder, `${scope}.conf`), [...lines, `[${scope}]`, `pg1-path=${dataDir}`, ''].join('\n'))
 }
 
-/** As the manual says. WAL is not archived while the file `stall` exists. */
+/** Sets up backups as the manual says. WAL is not archived while the file `stall` exists. */
 async function setUpBackups(
   cluster: Cluster,
   scope: string,
@@ -69,7 +69,7 @@ else {
 function withSecondCluster(): void {
   const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true, maximum_lag_on_failover: 1e9 } })
 
-  told('a failover interrupts a backup: the new leader makes it', async ({ cluster }) => {
+  told('the new leader makes a backup that a failover has interrupted', async ({ cluster }) => {
     const [leader, replica] = [cluster.member('db1'), cluster.member('db2')]
     const stall = join(cluster.folder, 'stall')
     writeFileSync(stall, '')
@@ -133,7 +133,7 @@ function inPlace(): void {
   )
 }
 
-/** @returns an archived moment at which that mark was the last one */
+/** Inserts a mark. @returns an archived moment at which that mark was the last one */
 async function markedMoment(leader: Member, id: number): Promise<string> {
   // A backup's end is known only to the second.
   await leader.sql(`INSERT INTO marks SELECT ${id} FROM pg_sleep(2)`)

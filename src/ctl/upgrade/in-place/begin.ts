@@ -41,14 +41,14 @@ export function refusalsInPlace(
   return plan.kind === 'refused' ? [stops(null, plan.reason, [])] : []
 }
 
-/** Has the agents upgrade the cluster on its own disks. Run again, it goes on where the upgrade is. */
+/** Has the agents upgrade the cluster on its own disks. A second run resumes an unfinished upgrade. */
 export async function upgradeInPlace(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   if (session.config.citus) throw new CtlError(NO_CITUS)
   const known = await readInPlace(session, scope)
   if (!known || isOver(known.record)) await begin(session, scope, options)
   else if (known.record.new.major !== options.to)
     throw new CtlError(`Another upgrade is not finished. ${inPlaceText(known).trim()}`)
-  // The replica with the old data has failed on the way back.
+  // The rollback to the replica with the old data did not complete, so the new version starts again.
   else if (known.record.phase === 'returning')
     await writeInPlace(session, { ...known, record: nextStep(known.record, { phase: 'starting' }) })
   const done = await awaitPrimary(session, scope)
@@ -81,7 +81,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   terminal.write(checkText(scope, checked))
   if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
   const { leader, kept, copied } = plan
-  // The check can take minutes.
+  // The check can take minutes, so the cluster is read again.
   const { view: latest } = (await readSnapshot(session, scope, null)).groups[0]
   const hasRouters = (leaderMember(latest)?.data.routers.length ?? 0) > 0
   const lines = [
@@ -116,7 +116,10 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   await writeInPlace(session, { scope, group, record })
 }
 
-/** Rough statistics first: they take seconds, and prevent the worst plans. From 18 on pg_upgrade brings better ones along. */
+/**
+ * Gathers rough statistics first, because they take seconds and prevent the worst plans.
+ * From PostgreSQL 18 on that pass is skipped, because pg_upgrade carries better statistics over.
+ */
 async function analyze(session: Session, { scope, group, record }: InPlace): Promise<void> {
   const server = leaderServer(session, scope, group)
   try {

@@ -8,7 +8,10 @@ import { confirmName } from '../../term/prompts.ts'
 import { awaitPrimary, type InPlace, inPlaceText, primaryRuns, readInPlace, writeInPlace } from './progress.ts'
 import { keepsStrictMode } from './strict-mode.ts'
 
-/** @returns the upgrade in place that `status`, `back`, `finish` and `abort` mean; `null`: they mean one with two clusters */
+/**
+ * Returns the in-place upgrade that `status`, `back`, `finish` and `abort` refer to, or `null` if they refer to an
+ * upgrade with two clusters.
+ */
 export async function latestInPlace(session: Session, scope: string): Promise<InPlace | null> {
   const found = await readInPlace(session, scope)
   const isFollowed = parseUpgradeRecord(found?.group.view.config?.document['upgrade']) !== null
@@ -44,7 +47,7 @@ export async function backInPlace(
   terminal.write(`Success: ${inPlaceText(done)}`)
 }
 
-/** Gives the way back up: that replica is copied anew. */
+/** Gives up the way back: the replica with the old data is reinitialized. */
 export async function finishInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
   const { record, scope, group } = upgrade
   if (record.phase === 'finished') return session.terminal.write(inPlaceText(upgrade))
