@@ -69,6 +69,9 @@ test('4.2 to 4.4 a custom bootstrap restores, recovers, promotes, and ends with 
   }
   await until(recovered, 'the end of recovery')
   member.postgres.becomes('primary')
+  // As in an agent: the file gets the configured limits while the server still runs with the raised ones.
+  await member.configuration.apply({ force: false }, never)
+  await member.configuration.forceForSlots({ hot_standby_feedback: 'on' }, never)
   assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
   assert.match(await readFile(join(member.dataDir, 'pg_hba.conf'), 'utf8'), /scram-sha-256/)
   assert.ok(!(await exists(join(member.dataDir, 'recovery.signal'))))

@@ -259,7 +259,8 @@ export class ConfigurationFiles implements ServerFiles {
     await this.writeServerConfiguration(signal, role, reason)
     await this.writeAccess({ role })
     await this.removeLeftoverBlock()
-    const planned = valuesOf(await this.plan(signal, role))
+    // A change of the configuration during this start has replaced `effective`, without the raised limits.
+    const planned = valuesOf(await this.plan(signal, role, parameters))
     const options = COMMAND_LINE_PARAMETERS.filter((name) => planned.has(name)).map(
       (name) => `--${name}=${valueOf(planned, name)}`,
     )
@@ -323,11 +324,15 @@ export class ConfigurationFiles implements ServerFiles {
   // -- postgresql.conf
 
   /** What the file and the server need so that the parameters in force and the remembered recovery settings count. */
-  async plan(signal: AbortSignal, role = this.#parts.server.role): Promise<readonly Verdict[]> {
+  async plan(
+    signal: AbortSignal,
+    role = this.#parts.server.role,
+    parameters = this.inForce.parameters,
+  ): Promise<readonly Verdict[]> {
     const version = await this.exactVersion(signal)
     // The temporary rules of a custom bootstrap must be the ones that count, wherever the user's are.
     const forced = { ...this.forcedForSlots, ...(this.custom && { hba_file: null }) }
-    const wanted = [...new Map([...withParameters(this.inForce.parameters, forced), ...(this.recovery ?? [])]).values()]
+    const wanted = [...new Map([...withParameters(parameters, forced), ...(this.recovery ?? [])]).values()]
     const configured = parametersFrom(this.config(role).postgresql.parameters)
     // A failover waits for no trial of the agent's own standby names. A trial of data_directory would read the files there.
     const isTried = ({ name, value }: Setting): boolean =>
@@ -555,6 +560,8 @@ export class ConfigurationFiles implements ServerFiles {
     this.custom = null
     await this.removeRecoverySettings()
     this.effective = this.compute()
+    // The file may have the configured limits already, while the server runs with those of its command line.
+    this.written = new Map()
     const config = this.config()
     if (this.#fileSet.hbaIsForeign) await rm(accessPath('pg_hba.conf', config), { force: true })
     else if (!managedLines('pg_hba.conf', config, this.inForce.parameters)) {

@@ -9,6 +9,7 @@ import { follow, Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { later } from '../../cluster/time.ts'
+import { ConfigurationFiles } from './configuration-files.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -103,6 +104,17 @@ test('2.2 a standby starts with the greater settings that its primary had', asyn
   const second = await herd.replicaOf(first, 'node-2')
   assert.equal(await second.ask('SHOW max_connections'), '130')
   assert.deepEqual(second.configuration.pendingRestart, { max_connections: { old_value: '130', new_value: '100' } })
+})
+
+test('a change of the configuration during the start of a standby does not lower its limits', async (t) => {
+  const first = await herd.primary('node-1', { parameters: { max_connections: 130 } })
+  const second = await herd.replicaOf(first, 'node-2')
+  t.mock.method(ConfigurationFiles.prototype, 'removeLeftoverBlock', () =>
+    second.configuration.apply({ force: false }, never),
+  )
+  assert.equal(await second.lifecycle.restart({ timeoutMs: null, callback: false }, never), 'running')
+  assert.deepEqual([await second.ask('SHOW max_connections'), second.problems.list], ['130', []])
+  assert.equal(second.log.lines.filter((line) => line.includes('exited during its start')).length, 0)
 })
 
 test('a standby that PostgreSQL 14 has paused, because its primary was given more, goes on to its end and starts with as much', async () => {
