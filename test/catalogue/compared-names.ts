@@ -35,7 +35,7 @@ const KINDS = {
   'WAL sender state': {
     subject: /state/,
     files: /pg_stat_replication|WalSender|walSenders|sync_state/,
-    foreign: /^(running|starting|restarting|stopped|unknown|creating replica|shutting down)$/,
+    foreign: /^(running|starting|restarting|stopped|unknown|creating replica|shutting down|[A-Z])$/,
   },
   'sync state': { subject: /sync_state|syncState/ },
   'WAL receiver status': { subject: /[rR]eceiver\??\.status|walReceiver\??\.status/ },
