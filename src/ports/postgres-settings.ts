@@ -43,7 +43,7 @@ export interface ReplicationSlots {
   ): SlotRecords
   /**
    * Creates, advances and drops slots so that the server has those of spec postgres.md 7.3.
-   * @param keepsAll the view may be partial or outdated, so no slot is dropped
+   * @param keepsAll the view may be partial or outdated, so only a slot whose WAL is gone may be dropped
    * @returns the logical slots to copy
    */
   sync(

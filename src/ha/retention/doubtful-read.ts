@@ -1,7 +1,7 @@
 /*
  * A dropped slot cannot be brought back, and a DCS that is restored, emptied or still applying its log does not say so.
  *
- * Invariant: a member drops no slot until `ttl` after a read that has lost something. By then the other members have written their keys
+ * Invariant: a member drops no usable slot until `ttl` after a read that has lost something. By then the other members have written their keys
  * again, and the leader has published the slots that it retains. The doubt then ends, or the WAL of a lost member would fill the disk.
  */
 import type { Version } from '../../cluster/keys/stored.ts'

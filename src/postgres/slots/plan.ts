@@ -40,7 +40,7 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly records: SlotRecords
   /** Copies whose WAL is gone. */
   readonly broken?: readonly string[]
-  /** The view may be partial or outdated, so no slot is dropped. */
+  /** The view may be partial or outdated, so only a slot whose WAL is gone may be dropped. */
   readonly keepsAll?: boolean
   readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
@@ -49,7 +49,7 @@ export interface PlanInput extends FailoverSlotFacts {
 export function planSlots(input: PlanInput): SlotStep[] {
   const { wanted, observation } = input
   const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))
-  const gone = input.keepsAll ? [] : existing.flatMap((slot) => unwanted(slot, input))
+  const gone = existing.flatMap((slot) => (input.keepsAll && !isSpent(slot, input) ? [] : unwanted(slot, input)))
   const dropped = new Set(gone.filter((step) => step.kind === 'drop').map((step) => step.name))
   const left = new Map(observation.slots.filter((slot) => !dropped.has(slot.name)).map((slot) => [slot.name, slot]))
   const steps = [...wanted.values()].flatMap((slot) => {
@@ -68,6 +68,11 @@ export function planSlots(input: PlanInput): SlotStep[] {
 /** From 17 on the server copies failover slots by itself, and refuses to let anybody touch them. */
 function isSyncedByServer(slot: SlotFact): boolean {
   return slot.failover && slot.synced
+}
+
+/** Such a slot serves no consumer, whatever the DCS says. A primary's lost logical slot still shows where its gap begins. */
+function isSpent({ name, type, walStatus }: SlotFact, { observation, broken }: PlanInput): boolean {
+  return (type === 'physical' || observation.inRecovery) && (walStatus === 'lost' || broken?.includes(name) === true)
 }
 
 function hasOtherLeader({ view, name }: SlotSituation): boolean {

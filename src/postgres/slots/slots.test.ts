@@ -29,6 +29,7 @@ interface Given {
   readonly retained?: readonly string[]
   readonly dynamic?: JsonObject
   readonly keepsAll?: boolean
+  readonly broken?: readonly string[]
   readonly version?: number
 }
 
@@ -275,6 +276,7 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
     recorded: new Set(given.recorded),
     unmanaged: { configured: new Set(given.recorded), expired: [] },
     keepsAll: given.keepsAll ?? false,
+    broken: given.broken ?? [],
   }).map((step) => {
     const name = step.kind === 'create-logical' ? step.slot.name : step.name
     return 'lsn' in step ? `${step.kind} ${name} ${step.lsn}` : `${step.kind} ${name}`
@@ -302,6 +304,22 @@ test('on a view that may be partial or outdated no slot is dropped or recreated,
   const drops = plan(slots, given).filter((step) => step.startsWith('drop'))
   assert.deepEqual(drops, ['drop absent', 'drop removed', 'drop node_3'])
   assert.deepEqual(plan(slots, { ...given, keepsAll: true }), ['create-physical node_2'])
+})
+
+test('a slot whose WAL is gone is replaced on any view, but the lost logical slot of a primary stays', () => {
+  const lost = { walStatus: 'lost' } as const
+  const primary = { members: TWO, keepsAll: true, recorded: ['removed'] }
+  assert.deepEqual(plan([fact('node_2', lost), logical('removed', lost)], primary), [
+    'drop node_2',
+    'create-physical node_2',
+  ])
+  const dynamic = { slots: { l: LOGICAL } }
+  const standby = { ...primary, me: 'node-2', role: 'replica', dynamic, published: { l: 900 } } as const
+  const ofCopy = (copy: SlotFact, broken: readonly string[]): readonly string[] =>
+    plan([copy], { ...standby, broken }).filter((step) => step.endsWith(' l'))
+  assert.deepEqual(ofCopy(logical('l'), ['l']), ['drop l', 'copy-logical l'])
+  assert.deepEqual(ofCopy(logical('l', lost), []), ['drop l', 'copy-logical l'])
+  assert.deepEqual(ofCopy(logical('l'), []), [])
 })
 
 test('7.4 in pause, when ignored, and by the server itself: slots that are not ours to drop', () => {
