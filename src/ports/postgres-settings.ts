@@ -17,6 +17,11 @@ export interface ServerConfiguration {
   forgetSyncOverride(): void
   /** Whether the DBA has prepared or started a recovery, which the agent leaves alone. */
   isInManualRecovery?(): Promise<boolean>
+  /**
+   * Whether this server would have a standby if it were promoted now. As a standby it then runs with the placeholder, from the next
+   * observation or change of the names on.
+   */
+  expectStandbys(areExpected: boolean): void
   /** Replaces synchronous_standby_names and reloads; `null` removes it (the user's own value, if any, comes back). */
   setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void>
 }

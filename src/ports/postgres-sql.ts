@@ -108,6 +108,8 @@ export interface Observation {
    * not know of them yet. `unproven`: this agent has never seen it without.
    */
   readonly syncDoubt?: 'reload pending' | 'unproven'
+  /** The names are empty, but commits may still wait, because the checkpointer may not know of that yet. */
+  readonly mayWaitWithoutNames?: true
   readonly synchronousCommit: string
   readonly hasRestoreCommand: boolean
   /** `null`: the server did not say. */
@@ -126,6 +128,10 @@ export interface ServerActivity {
   readonly startupWait: string | null
   readonly checkpointerPid: number | null
   readonly checkpointerWait?: string | null
+  /** The server's clock, in seconds, after the wait events were read. */
+  readonly serverTime?: number
+  /** By that clock, when the newest statement began whose commit waits for a standby; `null`: none waits. */
+  readonly newestWaitingCommit?: number | null
   /** Changes when a transaction that has written ends, except the agent's own. */
   readonly nextXid: string
   /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. The agent's login check is no client. */

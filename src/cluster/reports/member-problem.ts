@@ -68,6 +68,12 @@ export const PROBLEMS = {
       'The leader [stays read-only](replication-modes.md#admission-of-clients) until its synchronous standbys have its WAL.',
     remedy: 'Start or repair a standby. To go on with one copy, set `synchronous_mode_strict` to `false`.',
   },
+  sync_not_enforced: {
+    meaning:
+      "PostgreSQL's [checkpointer](replication-modes.md#a-busy-checkpointer) has not begun to make commits wait for a standby. On a primary, commits may have only one copy. On a standby, a promotion would wait.",
+    remedy:
+      'It ends with the running checkpoint or restartpoint; `CHECKPOINT` on that member returns then. If the text asks for a restart, run `matriarchctl restart` for that member.',
+  },
   cannot_reach_leader: {
     meaning: 'The replica receives no WAL although the leader runs.',
     remedy:

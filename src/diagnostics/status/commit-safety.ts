@@ -16,6 +16,9 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
   const reasons = [
     localCommitText(leader),
     names !== undefined && !parseStandbyNames(names)?.count ? 'commits wait for no standby now' : null,
+    leader.report.problems.some(({ code }) => code === 'sync_not_enforced')
+      ? 'they may not wait for a standby yet'
+      : null,
     unsynced.length > 0 ? `fsync is off on ${unsynced.join(', ')}` : null,
   ].filter((reason) => reason !== null)
   if (reasons.length > 0) return `commits may be lost, because ${reasons.join(', and ')}`

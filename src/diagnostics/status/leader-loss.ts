@@ -108,6 +108,8 @@ export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | n
   const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
   if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'
+  if (report?.problems.some(({ code }) => code === 'sync_not_enforced'))
+    return 'would be promoted only when its checkpointer is free'
   if (candidate?.verdict === 'old-timeline' && report?.isStreaming) return OLD_TIMELINE
   if (candidate?.verdict === 'too-few-votes' && reportsOldTimeline(facts, name)) return OLD_TIMELINE
   return candidate?.unknown ?? null

@@ -12,6 +12,7 @@ import { freeReplayForCommits } from '../promotion/blocked-replay.ts'
 import { rebuildIfWalIsGone } from '../rebuild/rebuild.ts'
 import { scheduledRestart } from '../requests/scheduled-restart.ts'
 import { copyMissingSlots, syncSlots } from '../retention/slots.ts'
+import { reportUnenforcedWait } from '../sync/placeholder.ts'
 import { reloadView, type StoreReader } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { type Facts, leads } from './situation.ts'
@@ -63,6 +64,7 @@ const CHORES: readonly Chore[] = [
     },
   },
   { needs: () => true, does: (c) => freeReplayForCommits(c).then(() => null) },
+  { needs: () => true, does: reportUnenforcedWait },
   { needs: isOutsideElection, does: async (c) => restartForLostMemory(c) ?? scheduledRestart(c) },
   { needs: isFollowing, does: resumeReplay },
   { needs: () => true, does: rebuildIfWalIsGone },

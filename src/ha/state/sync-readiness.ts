@@ -31,6 +31,8 @@ export interface SyncReadiness {
   readonly awaitedSince: Instant | null
   /** During that wait: the primary that this member has replaced, unless it had shut down cleanly. */
   readonly crashedLeader: string | null
+  /** Since when commits are not proven to wait for standbys, although they should now or after a promotion. */
+  readonly unenforcedSince: Instant | null
 }
 
 /** A leader's wait for its standbys, before its promotion. */

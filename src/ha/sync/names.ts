@@ -81,6 +81,10 @@ export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation
   return seen.syncDoubt === undefined || (isUnprovable && memory.lease.taken)
 }
 
+export function readsReloads(seen: Observation | null): boolean {
+  return ['CheckpointerMain', 'CheckpointWriteDelay'].includes(seen?.activity?.checkpointerWait ?? '')
+}
+
 /** Before 14 a spread checkpoint shows no wait event, so the proof would have to wait for its end. */
 function hurryCheckpoint({ sql, signal }: ServerScope, seen: Observation | null): void {
   if (seen?.syncDoubt && sql.serverVersion < 140000 && seen.activity?.checkpointerWait === null)
@@ -97,8 +101,7 @@ export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, is
   await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
     const look = await observation(c)
-    const readsReloads = ['CheckpointerMain', 'CheckpointWriteDelay'].includes(look?.activity?.checkpointerWait ?? '')
-    const isBusy = !readsReloads && elapsedMs(since, c.clock.now()) >= BUSY_MS
+    const isBusy = !readsReloads(look) && elapsedMs(since, c.clock.now()) >= BUSY_MS
     return isEnforcing(c, look) || (isBusy && !isRequired)
   })
   const seen = await observation(c)

@@ -58,6 +58,8 @@ export type SyncStep =
 /** Under this key no standby can be elected, so it is safe with every setting. */
 export const NO_VOTERS: Key = { voters: new NameSet(), quorum: 0 }
 
+export const NO_STANDBYS: Setting = { names: new NameSet(), count: 0 }
+
 export function nextStep(facts: SyncFacts): SyncStep {
   const { key, setting } = facts
   if (!protects(setting, key)) return { kind: 'revoke', key: NO_VOTERS }

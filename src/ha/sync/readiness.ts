@@ -16,6 +16,7 @@ export const NO_READINESS: SyncReadiness = {
   catchUp: null,
   awaitedSince: null,
   crashedLeader: null,
+  unenforcedSince: null,
 }
 
 type Known = Pick<Memory, 'sync'>

@@ -3,6 +3,7 @@ import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
+import { waitOf } from '../admission/catch-up.ts'
 import { keepsStandbys } from '../admission/rule.ts'
 import { observation } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
@@ -12,8 +13,9 @@ import { deleteSync, isStored, type KeyWriter, trustedKey, writeSync } from './k
 import { awaitEnforcement, isEnforcing, requestNames, resetNames } from './names.ts'
 import { observeSync } from './observe.ts'
 import { revokeAfterOverride } from './override.ts'
-import { type Policy, planPromotion } from './plan.ts'
-import { noteAwaited, noteSync } from './readiness.ts'
+import { needsProofToPromote } from './placeholder.ts'
+import { NO_STANDBYS, type Policy, planPromotion } from './plan.ts'
+import { noteAwaited, noteCatchUp, noteSync } from './readiness.ts'
 import { CATCH_UP_MS, reconcile } from './reconcile.ts'
 import type { SyncScope } from './scope.ts'
 import { watchStandbys } from './stalled-standbys.ts'
@@ -37,12 +39,22 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const waitedMs = awaitedMs(c)
   if (!seen.inRecovery && (!isAlone || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
   const policy = policyOf(c)
-  const isCatchingUp = await reconcile(c, policy, seen.goal)
+  const isCatchingUp = await reconcile(c, policy, keepsPlaceholder(c, seen.text) ? NO_STANDBYS : seen.goal)
   await reportDelayedCommits(c, policy.isStrict && isAlone)
   // No event tells that a standby has begun to stream or has caught up, and commits may wait until it is named.
   const mayVoterReturn = isAlone && isHeld && c.view.sync.voters.length > 0 && c.view.members.length > 1
   if (policy.awaitsStandbys) c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
   else if (isCatchingUp || mayVoterReturn) c.alarm.set(later(c.clock.now(), CATCH_UP_MS))
+}
+
+/**
+ * After an error in a configuration file, PostgreSQL ignores reloads, and a promoted standby keeps its placeholder. No standby can then
+ * confirm a commit, so without strict mode this primary goes on as if it had none.
+ */
+function keepsPlaceholder({ memory, settings, clock }: SyncScope, shown: string): boolean {
+  const { requested, promotingAt } = memory.sync
+  const isOverdue = promotingAt !== null && elapsedMs(promotingAt, clock.now()) >= settings.retryTimeoutMs
+  return minimumSync(settings) === 0 && shown === STRICT_PLACEHOLDER && (requested ?? shown) !== shown && isOverdue
 }
 
 /** A new primary expects no standby if none is left, or if it has already waited for them in vain. */
@@ -91,13 +103,21 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const own = trustedKey(c)
   const before = isSyncLeader(sync, c.name) ? { ...sync, voters: own.voters.names(), quorum: own.quorum } : sync
   const { key, setting } = planPromotion(policy, before, c.name)
+  // The new key no longer shows which member was the leader, so this is asked first.
+  const wait = waitOf(c)
+  const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
+  const isRequired = isPatient && needsProofToPromote(c, await observation(c))
   const isWritten = isQuorum && isStored(c, own) && isStored(c, key)
   if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
   const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
   const needsProof = setting.count > 0 && !isEnforcing(c, await observation(c))
+  c.configuration.expectStandbys(setting.count > 0)
   await requestNames(c, isTorn ? { names: new NameSet(), count: 1 } : setting)
-  if (!needsProof || (await awaitEnforcement(c, isStrict))) return 'ready'
-  if (isStrict) return 'not enforced'
+  if (!needsProof || (await awaitEnforcement(c, isRequired))) return 'ready'
+  if (isRequired) {
+    noteCatchUp(c.memory, wait)
+    return 'not enforced'
+  }
   c.log.warning(
     'PostgreSQL may not wait for standbys yet, as during a restartpoint. The sync key names none until it does',
   )

@@ -633,6 +633,7 @@ export class Scene {
         syncOverride: null,
         forgetSyncOverride: () => {},
         recoveryDifference: async () => server.difference,
+        expectStandbys: () => {},
         setSynchronousStandbyNames: async (text) => act(`names ${text ?? 'none'}`, undefined),
       },
     }

@@ -13,13 +13,7 @@ import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
 import { planSettings, type Setting, settingsToTry, type Verdict } from '../core/settings-plan.ts'
-import {
-  inheritsSyncNames,
-  type ManagedSyncNames,
-  type SyncNamesFacts,
-  standbySyncNames,
-  usesStandbyNames,
-} from '../core/sync-names.ts'
+import { inheritsSyncNames, type ManagedSyncNames, type SyncNamesFacts } from '../core/sync-names.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
 import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
@@ -55,6 +49,7 @@ import { ManagedFiles } from './managed-files.ts'
 import { ManualRecovery } from './manual-recovery.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
 import { signalRecovery } from './signal-files.ts'
+import { StandbyNamesFile } from './standby-names-file.ts'
 import { STANDBY_SLOTS } from './standby-slots.ts'
 import { Trials } from './trials.ts'
 import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted-parameters.ts'
@@ -108,8 +103,8 @@ export class ConfigurationFiles implements ServerFiles {
   live: LiveSettings | null = null
   /** The last plan. */
   verdicts: readonly Verdict[] = []
-  /** Whether postgresql.conf includes the standby's names; `null`: this agent has not written it yet. */
-  #includesStandbyNames: boolean | null = null
+  hasOtherStandbys = false
+  readonly standbyNames: StandbyNamesFile
   forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
@@ -135,6 +130,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.#parts = parts
     this.#binary = binaryFacts(parts.commands)
     this.managed = new ManagedFiles(parts)
+    this.standbyNames = new StandbyNamesFile(parts)
     this.accessEdits = new AccessEdits(this.managed)
     this.edits = new EditWatch(parts, this.managed)
     this.#manual = new ManualRecovery(parts)
@@ -178,12 +174,12 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   syncFacts(role = this.#parts.server.role): SyncNamesFacts {
-    return { settings: this.#parts.settings(), role, syncNames: this.syncNames }
-  }
-
-  /** Strict mode was turned on or off, which changes none of a standby's parameters. */
-  get isIncludeOutdated(): boolean {
-    return this.#includesStandbyNames === !usesStandbyNames(this.syncFacts())
+    return {
+      settings: this.#parts.settings(),
+      role,
+      syncNames: this.syncNames,
+      hasOtherStandbys: this.hasOtherStandbys,
+    }
   }
 
   /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
@@ -388,12 +384,12 @@ export class ConfigurationFiles implements ServerFiles {
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
     // A server that reads another postgresql.conf gets the agent's settings through postgresql.auto.conf alone.
     const leavesAutoConf = (scope === 'own files' && !isReadElsewhere) || this.custom?.keepExistingRecoveryConf === true
-    const standbyNames = usesStandbyNames(this.syncFacts(role)) ? standbySyncNames(this.#parts.settings()) : null
     const file = { config: this.config(role), settings, version, originalUmask }
-    const text = await writeMainFile({ ...file, isReadElsewhere, standbyNames, ownsSyncNames, leavesAutoConf }, log)
+    const text = await this.standbyNames.writeWith(this.syncFacts(role), (includeIfExists) =>
+      writeMainFile({ ...file, isReadElsewhere, includeIfExists, ownsSyncNames, leavesAutoConf }, log),
+    )
     this.#hasSyncNamesInAutoConf = ownsSyncNames && isReadElsewhere && Boolean(this.syncNames)
     this.written = settings
-    this.#includesStandbyNames = standbyNames !== null
     this.rewriteAfterJoin = false
     return text
   }

@@ -11,9 +11,10 @@ import type { WriteReason } from '../core/hands-off.ts'
 import { isRecoverySetting } from '../core/recovery-names.ts'
 import { humanForm } from '../core/setting-values.ts'
 import { type LiveSetting, strongestAction, type Verdict } from '../core/settings-plan.ts'
-import { inheritsSyncNames, standbySyncNames, usesStandbyNames } from '../core/sync-names.ts'
+import { inheritsSyncNames, mayCommitAlone } from '../core/sync-names.ts'
 import { errorText, exists } from '../files.ts'
 import { accessFilesOf } from './access-files.ts'
+import { CommitRelease } from './commit-release.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
 import { Drift } from './drift.ts'
 import { type LiveSettings, liveSettings } from './live-settings.ts'
@@ -23,7 +24,6 @@ import { type Parameters, valueOf } from './parameters.ts'
 import { askPendingRestart, configurationLoadedAt, waitForLoad } from './pending-restart.ts'
 import { RecoveryCheck } from './recovery-check.ts'
 import { Refusals } from './refusals.ts'
-import { readsStandbyNames, writeStandbyNames } from './standby-names-file.ts'
 
 const RELOAD_SERIES_MS = 300
 
@@ -35,6 +35,7 @@ export class Configuration implements ServerConfiguration {
   readonly #overrides: Overrides
   readonly #recovery: RecoveryCheck
   readonly #drift: Drift
+  readonly #release: CommitRelease
   /** What has to wait until this postmaster accepts connections. */
   #postponed: { readonly step: 'join' | 'apply'; readonly server: string | null } | null = null
   /** Load time of the configuration for which the server was last asked what waits for a restart. */
@@ -48,6 +49,7 @@ export class Configuration implements ServerConfiguration {
     this.#refusals = new Refusals(parts)
     this.#overrides = new Overrides(parts)
     this.#drift = new Drift(parts)
+    this.#release = new CommitRelease(parts)
     this.#recovery = new RecoveryCheck(parts)
   }
 
@@ -85,11 +87,18 @@ export class Configuration implements ServerConfiguration {
     return exists(join(files.dataDir, 'standby.signal'))
   }
 
+  expectStandbys(areExpected: boolean): void {
+    this.#files.hasOtherStandbys = areExpected
+  }
+
   /** The user's own value only counts without synchronous mode (spec 8.4). */
   async setSynchronousStandbyNames(text: string | null, signal: AbortSignal): Promise<void> {
     const files = this.#files
-    if (files.syncNames === text) return
+    const isNew = files.syncNames !== text
     files.syncNames = text
+    if (text === null) await this.#updatePlaceholder(signal)
+    else this.#release.stop()
+    if (!isNew) return
     const next = files.withSyncNames()
     const wanted = valueOf(next.parameters, SYNC_NAMES) ?? null
     const isSyncMode = syncMode(this.#parts.settings()) !== 'off'
@@ -117,6 +126,7 @@ export class Configuration implements ServerConfiguration {
   async apply({ force }: { readonly force: boolean }, signal: AbortSignal): Promise<void> {
     const files = this.#files
     if (force) files.trials.forget('refusals')
+    if (!mayCommitAlone(files.syncFacts())) this.#release.stop()
     if (files.custom) {
       this.#parts.log.info('The configuration is applied after the custom bootstrap has finished.')
       files.effective = files.compute()
@@ -169,6 +179,7 @@ export class Configuration implements ServerConfiguration {
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#inRecoveryAt = seen.at
     if (await this.isInManualRecovery()) return this.#postponeForRecovery()
+    this.#release.notice(seen)
     if (this.#isInFailover()) return
     this.#files.installed
       .refresh(server.life)
@@ -179,6 +190,7 @@ export class Configuration implements ServerConfiguration {
     if (!this.#files.custom) await this.#files.lastGood.record(postmasterStartTime, until)
     await this.#overrides.check(loadedAt, until)
     await this.#catchUp(until)
+    if (!this.#postponed && inRecovery === (server.role === 'replica')) await this.#updatePlaceholder(until)
     if (!this.#postponed) await this.#drift.check(seen, this.#recovery.isLeft, until)
     await this.#noticeReload(loadedAt, until)
     const { custom, edits, inForce, isReadElsewhere, rewriteAfterJoin, written } = this.#files
@@ -191,15 +203,17 @@ export class Configuration implements ServerConfiguration {
     this.#postponed = { step: 'join', server: this.#parts.server.identity }
   }
 
-  /** Takes a standby's placeholder away for a pause, and gives it back afterwards. postgresql.conf stays as it is. */
-  async #followPause(): Promise<void> {
-    const { files, log, server, settings } = this.#parts
-    if (!usesStandbyNames(files.syncFacts()) || !(await readsStandbyNames(server.current()?.pid))) return
-    const names = standbySyncNames(settings())
+  /** Gives a standby its placeholder or takes it away, which changes none of its parameters. In a pause postgresql.conf stays as it is. */
+  async #updatePlaceholder(signal: AbortSignal): Promise<void> {
+    const { files, log, server } = this.#parts
+    if (files.custom || server.state !== 'running') return
     try {
-      if (await files.managed.inTurn(() => writeStandbyNames(files.dataDir, names))) server.reload()
+      const isOutdated = await files.standbyNames.isIncludeOutdated(files.syncFacts())
+      if (isOutdated && (await files.scopeOf('repair')) !== 'nothing') await files.writeServerConfiguration(signal)
+      else if (!(await files.managed.inTurn(() => files.standbyNames.update(files.syncFacts())))) return
+      server.reload()
     } catch (error) {
-      log.error(`Failed to set ${SYNC_NAMES} of this standby to '${names}': ${errorText(error)}`)
+      log.error(`Failed to update the placeholder in ${SYNC_NAMES}: ${errorText(error)}`)
     }
   }
 
@@ -240,7 +254,7 @@ export class Configuration implements ServerConfiguration {
     files.written = settingsFrom(live, ({ source }) => source === 'agent' || source === 'command line')
     files.edits.forgetFiles()
     await this.#overrides.adopt(signal)
-    await this.#followPause()
+    await this.#updatePlaceholder(signal)
     this.#takeOverSyncNames(valueOf(files.written, SYNC_NAMES))
     // A strict primary without names has acknowledged commits alone.
     if (this.#isSyncUnknown() && this.#parts.settings().synchronousModeStrict) files.syncOverride ??= ''
@@ -307,7 +321,7 @@ export class Configuration implements ServerConfiguration {
   async #applyToRunning(force: boolean, signal: AbortSignal): Promise<void> {
     const files = this.#files
     const { log } = this.#parts
-    await this.#followPause()
+    await this.#updatePlaceholder(signal)
     await this.#refusals.leaveOutLibraries(signal)
     const live = await this.#askSettings(signal)
     if (!live && this.#isSyncUnknown()) {
@@ -320,7 +334,7 @@ export class Configuration implements ServerConfiguration {
     const verdicts = (await files.plan(signal)).filter(({ name }) => name !== 'hot_standby' && !isRecoverySetting(name))
     const expected = this.#announce(live ? verdicts : [])
     // Without an answer it is better to write and reload once too often than not.
-    const differs = !live || strongestAction(verdicts) !== 'nothing' || files.isIncludeOutdated
+    const differs = !live || strongestAction(verdicts) !== 'nothing'
     const isRepair = verdicts.every(({ name, value }) => value === (valueOf(files.written, name) ?? null))
     const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)

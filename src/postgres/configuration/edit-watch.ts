@@ -12,10 +12,10 @@ import { settingsIn } from './layout.ts'
 import { liveSettings } from './live-settings.ts'
 import { autoConfPath, mainFilePath, SYNC_NAMES } from './main-file.ts'
 import type { ManagedFiles } from './managed-files.ts'
-import { STANDBY_NAMES_PATH } from './standby-names-file.ts'
 
+/** The agent's other file is included through `/proc/self` (standby-names-file.ts). */
 const FILE_LINES = `SELECT pg_catalog.lower(name) AS name, setting, sourcefile FROM pg_catalog.pg_file_settings
-WHERE name IS NOT NULL AND sourcefile <> ALL($1) ORDER BY seqno`
+WHERE name IS NOT NULL AND sourcefile <> $1 AND sourcefile NOT LIKE '/proc/self/%' ORDER BY seqno`
 
 type Parts = Pick<Context, 'config' | 'log' | 'problems'> & {
   readonly sql: SqlSessions
@@ -101,7 +101,7 @@ export class EditWatch {
   async #look(loadedAt: string, config: Config, signal: AbortSignal): Promise<void> {
     const { server, sql } = this.#parts
     if ((await this.#managed.stateOf(mainFilePath(config))) === 'intact') this.#ranWithOwn = server.identity
-    const rows = await sql.rows(FILE_LINES, [[mainFilePath(config), STANDBY_NAMES_PATH]], signal)
+    const rows = await sql.rows(FILE_LINES, [mainFilePath(config)], signal)
     const live = rows && (await liveSettings(sql, mainFilePath(config), null, signal))
     if (!rows || !live) return
     const lines = rows.map((row) => ({

@@ -9,7 +9,6 @@ import { type ServerVersion } from '../version.ts'
 import { accessFilesOf } from './access-files.ts'
 import { HEADER, printMainFile, withRecoverySettings } from './layout.ts'
 import { type Parameter, type Parameters, sortedParameters, valueOf } from './parameters.ts'
-import { STANDBY_NAMES_PATH, writeStandbyNames } from './standby-names-file.ts'
 
 export const SYNC_NAMES = 'synchronous_standby_names'
 
@@ -29,8 +28,8 @@ export interface MainFileContent {
   readonly isReadElsewhere: boolean
   /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
   readonly ownsSyncNames: boolean
-  /** The value for standby-names-file.ts; `null`: that file is not included. */
-  readonly standbyNames: string | null
+  /** The path of the file of standby-names-file.ts; `null`: it is not included. */
+  readonly includeIfExists: string | null
   readonly leavesAutoConf: boolean
 }
 
@@ -57,10 +56,9 @@ export async function writeMainFile(content: MainFileContent, log: Log): Promise
   if (postgresql.customConf === null) await keepOriginal(config, mode)
   const ownFile = (name: string, file: string): string | null =>
     valueOf(settings, name) === undefined ? join(postgresql.configDir, file) : null
-  if (content.standbyNames !== null) await writeStandbyNames(postgresql.dataDir, content.standbyNames)
   const text = printMainFile({
     include: postgresql.customConf ?? `${postgresql.configBaseName}.base.conf`,
-    includeIfExists: content.standbyNames === null ? null : STANDBY_NAMES_PATH,
+    includeIfExists: content.includeIfExists,
     parameters,
     hbaFile: ownFile('hba_file', 'pg_hba.conf'),
     identFile: ownFile('ident_file', 'pg_ident.conf'),

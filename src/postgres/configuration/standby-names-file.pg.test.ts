@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { appendFile, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { after, before, test } from 'node:test'
+import { after, before, beforeEach, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, hasReplayed, until } from '../../../test/support/pair.ts'
@@ -22,6 +22,8 @@ before(async () => {
   await leaveRoot()
   primary = await herd.primary()
 })
+// The primary has too few slots for the standbys of all tests.
+beforeEach(() => primary.ask('SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE NOT active'))
 after(() => herd.removeAll())
 
 const standbyWith = (dynamic: JsonObject) => herd.replicaOf(primary, `standby-${herd.members.length}`, { dynamic })
@@ -156,4 +158,126 @@ test('a standby drops the placeholder that release 5.2 wrote, and the names of a
   await shows(standby, 'other')
   await followPrimary(standby)
   await shows(standby, '')
+})
+
+/** What each cycle of the agent does. */
+async function observe(member: TestMember): Promise<void> {
+  member.sql.forgetObservation()
+  await member.sql.observe(never)
+}
+
+async function standbyOfThree(): Promise<TestMember> {
+  const standby = await standbyWith(ON)
+  standby.configuration.expectStandbys(true)
+  await configure(standby, ON)
+  await shows(standby, STRICT_PLACEHOLDER)
+  return standby
+}
+
+/** Unlike `commit`, this allows for the moment in which a commit waits for its release. */
+async function commitsSoon(member: TestMember, meanwhile: () => Promise<void> = async () => {}): Promise<void> {
+  let outcome = ''
+  void tool('psql', ...login(member, member.port), '-XAtc', 'CREATE TABLE orders ()', '-c', 'DROP TABLE orders')
+    .then(() => 'acknowledged', String)
+    .then((text) => (outcome = text))
+  await until(() => meanwhile().then(() => outcome !== ''), 'the commits end', LIMIT_MS)
+  assert.equal(outcome, 'acknowledged')
+}
+
+const hasReceiver = async (member: TestMember) => Boolean(await member.ask('SELECT pid FROM pg_stat_replication'))
+
+test('without strict mode the first commit waits for another standby, although the checkpointer handles no reload', async () => {
+  const standby = await standbyOfThree()
+  const pid = await freezeCheckpointer(standby)
+  try {
+    await standby.configuration.setSynchronousStandbyNames('other', never)
+    await standby.lifecycle.promote(LIMIT_MS, never)
+    await observe(standby)
+    assert.equal(await commit(standby), 'waits')
+  } finally {
+    process.kill(pid, 'SIGCONT')
+  }
+})
+
+test('the agent releases commits that wait under empty names, until it names a standby or the checkpointer is free', async () => {
+  const lone = await standbyOfThree()
+  const pid = await freezeCheckpointer(lone)
+  try {
+    lone.configuration.expectStandbys(false)
+    await lone.configuration.setSynchronousStandbyNames(null, never)
+    await lone.lifecycle.promote(LIMIT_MS, never)
+    await commitsSoon(lone, () => observe(lone))
+    assert.equal(await lone.ask('SHOW synchronous_standby_names'), '')
+
+    await lone.ask('SELECT pg_reload_conf()')
+    await lone.ask('SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
+    await commitsSoon(lone)
+
+    await lone.configuration.setSynchronousStandbyNames('other', never)
+    await until(async () => !(await hasReceiver(lone)), 'the receiver has ended', LIMIT_MS)
+    assert.equal(await commit(lone), 'waits')
+    await lone.configuration.setSynchronousStandbyNames(null, never)
+    await shows(lone, '')
+    await observe(lone)
+    await until(async () => Boolean(await lone.ask("SELECT to_regclass('public.orders')")), 'the release', LIMIT_MS)
+  } finally {
+    process.kill(pid, 'SIGCONT')
+  }
+  await until(async () => !(await hasReceiver(lone)), 'the receiver has ended', LIMIT_MS)
+  await until(async () => !(await mainFile(lone)).includes('include_if_exists'), 'the line has gone', LIMIT_MS)
+  await lone.ask('DROP TABLE public.orders')
+  assert.equal(await commit(lone), 'acknowledged')
+})
+
+test('without strict mode a successor with the placeholder commits although it ignores reloads', async () => {
+  const standby = await standbyOfThree()
+  await appendFile(join(standby.dataDir, 'postgresql.base.conf'), 'work_men = 1\n')
+  standby.configuration.expectStandbys(false)
+  await standby.configuration.setSynchronousStandbyNames(null, never)
+  await standby.lifecycle.promote(LIMIT_MS, never)
+  await commitsSoon(standby, () => observe(standby))
+  assert.equal(await standby.ask('SHOW synchronous_standby_names'), STRICT_PLACEHOLDER)
+})
+
+test('without strict mode a standby with the placeholder commits if it is promoted by hand after its agent has died', async () => {
+  const standby = await standbyOfThree()
+  assert.equal(await standby.configuration.recoveryDifference(primary.upstream, never), 'none')
+  standby.close()
+  await tool('pg_ctl', 'promote', '-D', standby.dataDir)
+  await commitsSoon(standby)
+})
+
+test('a standby that the agent has not started gets the placeholder without a restart, and its copies do not', async () => {
+  const old = await standbyWith(ON)
+  old.close()
+  await tool('pg_ctl', 'restart', '-D', old.dataDir, '-l', join(old.root, 'by-hand.log'))
+  const standby = await herd.member(old.name, { dynamic: STRICT, at: old })
+  await standby.adopt()
+  const started = await standby.ask('SELECT pg_postmaster_start_time()::text')
+  await standby.configuration.recoveryDifference(primary.upstream, never)
+  await followPrimary(standby)
+  await shows(standby, STRICT_PLACEHOLDER)
+  assert.equal(await standby.ask('SELECT pg_postmaster_start_time()::text'), started)
+
+  await hasReplayed(standby, primary)
+  const [copy, port] = [join(standby.root, 'copy'), standby.port + 1]
+  await run('cp', ['-a', standby.dataDir, copy])
+  for (const file of ['standby.signal', 'postmaster.pid']) await rm(join(copy, file))
+  await tool('pg_ctl', 'start', '-D', copy, '-l', `${copy}.log`, '-o', `-p ${port} -c listen_addresses=`)
+  try {
+    await tool('psql', ...login(standby, port), '-XAtc', 'SELECT pg_reload_conf()', '-c', 'CHECKPOINT')
+    assert.equal(await commit(standby, port), 'acknowledged')
+  } finally {
+    await tool('pg_ctl', 'stop', '-D', copy, '-m', 'immediate')
+  }
+
+  await standby.ask('CHECKPOINT')
+  const pid = await freezeCheckpointer(standby)
+  try {
+    await standby.configuration.setSynchronousStandbyNames('other', never)
+    await standby.lifecycle.promote(LIMIT_MS, never)
+    assert.equal(await commit(standby), 'waits')
+  } finally {
+    process.kill(pid, 'SIGCONT')
+  }
 })

@@ -1,27 +1,118 @@
 /**
- * A standby's placeholder must hold no commit in a backup or snapshot of that standby. A copy on the same host would find any
- * ordinary path, so postgresql.conf includes the file through a descriptor that only a server started by the agent inherits.
- * Every other server skips the line.
+ * A value of `synchronous_standby_names` that belongs to a running server, and must hold no commit in a backup or snapshot of it.
+ * A copy on the same host would find any ordinary path, so postgresql.conf includes the file through `/proc/self`, in one of three ways.
+ * Every other server or process skips the line.
+ *
+ * - A server that the agent has started inherits a descriptor of its data directory.
+ * - Any other server reads a temporary file through its working directory. Backups leave that file out. A copy deletes it at
+ *   its start, and has read it only if it was started from within its data directory.
+ * - A single process reads that temporary file through a path that has its process id.
  */
 import { closeSync, openSync } from 'node:fs'
-import { join } from 'node:path'
+import { mkdir } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
+import { namesOf, type SyncNamesFacts, standbySyncNames, usesStandbyNames } from '../core/sync-names.ts'
 import { dataDirectoryModes, exists, updateFile } from '../files.ts'
 
 const FILE = 'matriarch.standby.conf'
+const TEMPORARY_FILE = `base/pgsql_tmp/pgsql_tmp.${FILE}`
 /** A server outlives its agent, so every release has to use the same number. */
 const DESCRIPTOR = 9
 
-export const STANDBY_NAMES_PATH = `/proc/self/fd/${DESCRIPTOR}/${FILE}`
+/**
+ * Without strict mode, a standby that a DBA promotes must commit although no agent takes its placeholder away. The agent's own
+ * promotions do not run this command, because postgresql.conf no longer includes the file by then.
+ */
+const RELEASE_COMMAND = `for f in ${FILE} ${TEMPORARY_FILE}; do test ! -e $f || echo >$f; done; read p <postmaster.pid; kill -HUP $p`
 
-/** @returns whether the file has changed */
-export async function writeStandbyNames(dataDir: string, names: string): Promise<boolean> {
-  const { file: mode } = await dataDirectoryModes(dataDir)
-  return updateFile(join(dataDir, FILE), `synchronous_standby_names = '${names}'\n`, mode)
+interface Include {
+  /** As postgresql.conf names it. */
+  readonly path: string
+  /** Below the data directory. */
+  readonly file: string
+  readonly text: string
 }
 
-/** False for a server that a DBA or an earlier release has started. */
-export async function readsStandbyNames(postmaster: number | undefined): Promise<boolean> {
-  return postmaster !== undefined && exists(`/proc/${postmaster}/fd/${DESCRIPTOR}/${FILE}`)
+interface Parts {
+  readonly dataDirectory: { readonly path: string }
+  readonly sql: { noteNamesEmptied(): void }
+  readonly server: { current(): { readonly pid: number } | null }
+}
+
+export class StandbyNamesFile {
+  readonly #parts: Parts
+  /** The path in the postgresql.conf that this agent wrote last; `null`: none. `undefined`: it has not written that file yet. */
+  #included: string | null | undefined
+  /** The WAL sender that is to count a receiver with the placeholder's name as its synchronous standby (commit-release.ts). */
+  onlySender: number | null = null
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Writes the file, and then lets the caller write postgresql.conf with the path that it is to include. */
+  async writeWith<T>(facts: SyncNamesFacts, writeMain: (path: string | null) => Promise<T>): Promise<T> {
+    const include = await this.#wanted(facts)
+    if (include) await this.#write(include)
+    const outcome = await writeMain(include?.path ?? null)
+    this.#included = include?.path ?? null
+    if (namesOf(facts) === '') this.#parts.sql.noteNamesEmptied()
+    return outcome
+  }
+
+  /** Whether postgresql.conf has to be written again, although no parameter has changed. */
+  async isIncludeOutdated(facts: SyncNamesFacts): Promise<boolean> {
+    return this.#included !== undefined && this.#included !== ((await this.#wanted(facts))?.path ?? null)
+  }
+
+  /**
+   * Brings a standby's file up to date, and leaves postgresql.conf as it is. That may still be the one of an earlier agent.
+   * @returns whether the file has changed
+   */
+  async update(facts: SyncNamesFacts): Promise<boolean> {
+    if (!usesStandbyNames(facts) && !(facts.settings.paused && facts.role === 'replica')) return false
+    const include = await this.#ofStandby(facts)
+    const mayBeRead =
+      this.#included === undefined
+        ? await exists(join(this.#parts.dataDirectory.path, include.file))
+        : this.#included === include.path
+    const hasChanged = mayBeRead && (await this.#write(include))
+    // A reload may also have found the file missing, because a crash of a backend deletes temporary files.
+    if (hasChanged) this.#parts.sql.noteNamesEmptied()
+    return hasChanged
+  }
+
+  async #wanted(facts: SyncNamesFacts): Promise<Include | null> {
+    if (usesStandbyNames(facts)) return this.#ofStandby(facts)
+    if (this.onlySender === null) return null
+    const path = `/proc/self/task/${this.onlySender}/cwd/${TEMPORARY_FILE}`
+    return { path, file: TEMPORARY_FILE, text: namesLine(STRICT_PLACEHOLDER) }
+  }
+
+  async #ofStandby({ settings }: SyncNamesFacts): Promise<Include> {
+    const names = standbySyncNames(settings)
+    const release = names && !settings.synchronousModeStrict ? `recovery_end_command = '${RELEASE_COMMAND}'\n` : ''
+    const text = namesLine(names) + release
+    const postmaster = this.#parts.server.current()?.pid
+    // If no server runs, the files are written for a start by the agent.
+    const hasDescriptor = postmaster === undefined || (await exists(`/proc/${postmaster}/fd/${DESCRIPTOR}/PG_VERSION`))
+    return hasDescriptor
+      ? { path: `/proc/self/fd/${DESCRIPTOR}/${FILE}`, file: FILE, text }
+      : { path: `/proc/self/cwd/${TEMPORARY_FILE}`, file: TEMPORARY_FILE, text }
+  }
+
+  async #write({ file, text }: Include): Promise<boolean> {
+    const dataDir = this.#parts.dataDirectory.path
+    const [path, modes] = [join(dataDir, file), await dataDirectoryModes(dataDir)]
+    const directory = dirname(path)
+    if (!(await exists(directory))) await mkdir(directory, { mode: modes.directory })
+    return updateFile(path, text, modes.file)
+  }
+}
+
+function namesLine(names: string): string {
+  return `synchronous_standby_names = '${names}'\n`
 }
 
 /** Adds the data directory to the descriptors that `launch` passes on to the server. */

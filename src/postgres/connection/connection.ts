@@ -2,6 +2,7 @@ import { Socket } from 'node:net'
 import pg from 'pg'
 import { securityKeywords } from '../../cluster/connections/libpq-security.ts'
 import { type SessionTarget, sessionOptions, sessionSettings } from '../../cluster/connections/session-settings.ts'
+import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import { isGivenUp } from '../../http/failure.ts'
 import { createClient, LoginRefused } from '../../pg-client/client.ts'
@@ -16,7 +17,14 @@ import {
   saysNoTls,
 } from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
-import type { LoginGuard, SqlConnection, SqlConnector, SqlOutcome, SqlRow } from './sql.ts'
+import {
+  failureText,
+  type LoginGuard,
+  type SqlConnection,
+  type SqlConnector,
+  type SqlOutcome,
+  type SqlRow,
+} from './sql.ts'
 
 /** A type of value that JavaScript holds exactly is read; everything else stays the text that PostgreSQL sent. */
 const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
@@ -120,6 +128,17 @@ class PgConnection implements SqlConnection {
           : executePrepared(session, name, sql),
       )
     })
+  }
+
+  async confirmWal(from: Lsn, signal: AbortSignal): Promise<string> {
+    const session = this.#session
+    if (!session) return 'the connection was closed'
+    const wire = session.client.connection as pg.Connection & { sendCopyFromChunk(chunk: Buffer): void }
+    wire.removeAllListeners('copyData').on('copyData', ({ chunk }: { readonly chunk: Buffer }) => {
+      wire.sendCopyFromChunk(statusUpdateFor(chunk))
+    })
+    const outcome = await this.query(`START_REPLICATION ${printLsn(from)}`, [], budgetOf(this.#clock, null, signal))
+    return outcome.kind === 'rows' ? 'the server has ended the stream' : failureText(outcome)
   }
 
   async #inTurn<T>(budget: Budget, work: () => Promise<T | Unreachable>): Promise<T | Unreachable> {
@@ -236,6 +255,16 @@ class PgConnection implements SqlConnection {
       }
     })
   }
+}
+
+/** The reply of a standby that has written, flushed and replayed all WAL up to the end that this message of a WAL sender names. */
+function statusUpdateFor(message: Buffer): Buffer {
+  // WAL data (`w`) begin with their own position. A keepalive has only the end.
+  const end = message.readBigUInt64BE(message.toString('latin1', 0, 1) === 'w' ? 9 : 1)
+  const reply = Buffer.alloc(34)
+  reply.write('r')
+  for (const offset of [1, 9, 17]) reply.writeBigUInt64BE(end, offset)
+  return reply
 }
 
 const DUPLICATE_PREPARED_STATEMENT = '42P05'

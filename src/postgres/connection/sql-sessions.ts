@@ -126,6 +126,12 @@ export class SqlSessions implements ServerSql {
     })
   }
 
+  /** The files now leave the server without `synchronous_standby_names`, which ends every proof that commits wait. */
+  noteNamesEmptied(): void {
+    this.#enforcement.noteEmptied()
+    this.forgetObservation()
+  }
+
   /** The postmaster has ended. */
   serverGone(): void {
     this.close()

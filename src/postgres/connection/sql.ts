@@ -1,3 +1,4 @@
+import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { type Budget, budgetOf, type Clock } from '../../ports/clock.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 
@@ -35,6 +36,11 @@ export interface SqlConnection {
    * plans nor logs its text again.
    */
   query(sql: string, parameters: readonly unknown[], budget: Budget, name?: string): Promise<SqlOutcome>
+  /**
+   * Streams WAL over this open replication connection, and confirms it as flushed and replayed without keeping any of it.
+   * @returns why the stream has ended
+   */
+  confirmWal(from: Lsn, signal: AbortSignal): Promise<string>
   /** Drops the connection; the next query opens a new one. */
   close(): void
   /** Called when an open connection ends by anything but our own `close`. The server's end looks like this. */

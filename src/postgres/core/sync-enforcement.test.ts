@@ -1,21 +1,33 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Observation } from '../../ports/postgres-sql.ts'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
+import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { SyncEnforcement } from './sync-enforcement.ts'
 
-function server(isAsleep = true, postmaster = 'S') {
+interface Facts {
+  pid?: number | null
+  commitsWaitFor?: string
+  /** When the waiting commit's statement began. By default it has just begun. */
+  began?: number
+  walSenders?: readonly Partial<WalSender>[]
+}
+
+function watched(isAsleep = true, postmaster = 'S') {
   const checkpointer = isAsleep ? 'S' : 'T'
   const enforcement = new SyncEnforcement((pid) => ({ parent: 1, state: pid === 1 ? postmaster : checkpointer }))
-  return (
-    at: number,
-    names: string,
-    checkpointerWait: string | null,
-    { pid = 7, commitsWaitFor = '' }: { pid?: number | null; commitsWaitFor?: string } = {},
-  ) => {
-    const activity = { checkpointerPid: pid, checkpointerWait }
-    const seen = { at, synchronousStandbyNames: names, commitsWaitFor, activity } as Observation
-    return enforcement.mark(seen, seen.at).syncDoubt
+  const mark = (at: number, names: string, checkpointerWait: string | null, facts: Facts = {}) => {
+    const { pid = 7, commitsWaitFor = '', began = at - 1, walSenders = [] } = facts
+    const newestWaitingCommit = commitsWaitFor === 'standby' ? began : null
+    const activity = { checkpointerPid: pid, checkpointerWait, serverTime: at, newestWaitingCommit }
+    const seen = { at, synchronousStandbyNames: names, commitsWaitFor, activity, walSenders } as Observation
+    return enforcement.mark(seen, seen.at)
   }
+  return { enforcement, mark }
+}
+
+function server(isAsleep = true, postmaster = 'S') {
+  const { mark } = watched(isAsleep, postmaster)
+  return (...look: Parameters<typeof mark>) => mark(...look).syncDoubt
 }
 
 test('new names count when the checkpointer has been idle since the reload, and later ones at once', () => {
@@ -46,7 +58,12 @@ test('a waiting commit proves nothing while the checkpointer may be about to app
     assert.equal(doubt(3000, 'b', inReload, waits), 'reload pending')
     assert.equal(doubt(4000, 'b', 'DataFileWrite', waits), 'reload pending', 'the commit may have been read first')
     assert.equal(doubt(3990, 'b', null, waits), 'reload pending', 'an earlier query of another connection')
-    assert.equal(doubt(4005, 'b', null, waits), 'reload pending', 'a released commit may not have run yet')
+    for (const at of [4005, 4900])
+      assert.equal(
+        doubt(at, 'b', null, { ...waits, began: 900 }),
+        'reload pending',
+        'a released commit has not run yet',
+      )
     assert.equal(doubt(5000, 'b', null, waits), undefined)
   }
 })
@@ -69,4 +86,37 @@ test('an idle checkpointer proves nothing while the postmaster may still have to
       provenAt,
     )
   }
+})
+
+test('names that the agent has emptied and set again need a new proof, although no observation showed them empty', () => {
+  const { enforcement, mark } = watched()
+  assert.equal(mark(0, 'b', 'CheckpointerMain').syncDoubt, undefined)
+  enforcement.noteEmptied()
+  assert.equal(mark(1000, 'b', 'DataFileSync').syncDoubt, 'reload pending')
+  assert.equal(mark(2000, 'b', 'CheckpointerMain').syncDoubt, undefined)
+})
+
+test('commits may wait under empty names until the checkpointer has been idle', () => {
+  const { mark } = watched()
+  mark(0, 'b', 'CheckpointerMain')
+  assert.equal(mark(1000, '', 'CheckpointerMain').mayWaitWithoutNames, true, 'it may not have the signal yet')
+  assert.equal(mark(2000, '', 'DataFileSync').mayWaitWithoutNames, true)
+  assert.equal(mark(3000, '', 'CheckpointerMain').mayWaitWithoutNames, undefined)
+  assert.equal(mark(4000, '', 'DataFileSync').mayWaitWithoutNames, undefined)
+})
+
+test('a new agent learns from a waiting commit that empty names are not in force', () => {
+  const { mark } = watched()
+  assert.equal(mark(0, '', 'DataFileSync').mayWaitWithoutNames, undefined)
+  assert.equal(mark(1000, '', 'DataFileSync', { commitsWaitFor: 'standby' }).mayWaitWithoutNames, true)
+  assert.equal(mark(2000, '', 'DataFileSync').mayWaitWithoutNames, true, 'the agent has released that commit')
+})
+
+test("the agent's own receiver is no standby, and names prove nothing while it can confirm commits", () => {
+  const { mark } = watched()
+  const standby = { applicationName: 'b', syncPriority: 1 }
+  const walSenders = [standby, { applicationName: STRICT_PLACEHOLDER, syncPriority: 1 }]
+  const seen = mark(0, 'b', 'CheckpointerMain', { walSenders })
+  assert.deepEqual([seen.walSenders, seen.syncDoubt], [[standby], 'reload pending'])
+  assert.equal(mark(1000, 'b', 'CheckpointerMain', { walSenders: [standby] }).syncDoubt, undefined)
 })

@@ -1,13 +1,14 @@
 /**
  * A backend waits for standbys only if a flag in shared memory says that `synchronous_standby_names` is set. The checkpointer
  * updates that flag when it handles a reload, which it does not while it syncs files or is behind its schedule. Meanwhile the setting
- * and pg_stat_replication show the new names, and commits are acknowledged without any standby.
+ * and pg_stat_replication show the new names, and commits are acknowledged without any standby. Empty names take effect just as late.
  *
  * Invariant: names count as enforced only after a commit was seen waiting, or the checkpointer was seen asleep at a point where it
  * has handled every signal. A change from one non-empty value to another does not touch the flag. After an empty value, a commit may
- * wait only because the checkpointer has read that value and not yet cleared the flag. So it counts only once the checkpointer has been
- * seen outside a reload.
+ * wait only because the checkpointer has read that value and not yet cleared the flag, and a released commit keeps its wait event until
+ * it gets a CPU. So a waiting commit counts only if its statement began after the checkpointer was seen outside a reload.
  */
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 
@@ -22,55 +23,78 @@ const IN_RELOAD: readonly string[] = ['', 'SyncRep', 'SyncRepLock']
 const SIGNAL_MS = 100
 /** A session that handles an earlier reload can read the new file just before the agent signals the postmaster. */
 const WRITE_MS = 10
-/** A commit that the checkpointer has released keeps its wait event until it gets a CPU. */
-const RELEASE_MS = 100
+
+const UNKNOWN_PAST = { since: LONG_AGO, doubt: 'unproven' } as const
 
 /** The state is `S` for a sleeping process. One that is stopped or waits for a CPU has another, but keeps its last wait event. */
 type ProcessLookup = (pid: number) => { readonly state: string; readonly parent: number } | null
 
+/** What is known of one checkpointer since the names were last seen to become empty or not empty. */
+interface Evidence {
+  readonly checkpointer: number | null
+  readonly hasNames: boolean
+  /** When the names were first seen so. */
+  readonly since: Instant
+  /** When the postmaster was first seen asleep after that. */
+  signalledAt: Instant | null
+  /** When the checkpointer was first seen outside a reload after that, by the server's clock. */
+  outsideReloadAt: number | null
+  /** Why the flag may not agree with the names. */
+  doubt: Observation['syncDoubt']
+}
+
 export class SyncEnforcement {
   readonly #process: ProcessLookup
-  #checkpointer: number | null = null
-  #doubt: Observation['syncDoubt'] = 'unproven'
-  /** When the names were first seen; `null`: they are empty. */
-  #namedAt: Instant | null = LONG_AGO
-  /** When the postmaster was first seen asleep after that. */
-  #signalledAt: Instant | null = null
-  /** When the checkpointer was first seen outside a reload under these names. */
-  #outsideReloadAt: Instant | null = null
+  #evidence: Evidence | null = null
+  #wereEmptied = false
 
   constructor(lookup: ProcessLookup) {
     this.#process = lookup
   }
 
-  /** Adds `syncDoubt` to each observation of the server. */
-  mark(seen: Observation, now: Instant): Observation {
-    const { checkpointerPid: pid = null, checkpointerWait } = seen.activity ?? {}
-    if (pid !== this.#checkpointer) {
-      this.#checkpointer = pid
-      this.#doubt = 'unproven'
-      this.#namedAt = LONG_AGO
-      this.#outsideReloadAt = null
-    }
-    if (seen.synchronousStandbyNames === '') {
-      this.#doubt = 'reload pending'
-      this.#namedAt = null
-      this.#signalledAt = null
-      this.#outsideReloadAt = null
-      return seen
-    }
-    if (this.#doubt === undefined) return seen
-    this.#namedAt ??= now
-    const checkpointer = pid === null ? null : this.#process(pid)
+  /** The agent writes empty names. The checkpointer may read them although no observation ever shows them. */
+  noteEmptied(): void {
+    this.#wereEmptied = this.#evidence?.hasNames === true
+  }
+
+  /** Adds `syncDoubt` or `mayWaitWithoutNames` to each observation of the server, and hides the agent's own receiver. */
+  mark(found: Observation, now: Instant): Observation {
+    const receivers = found.walSenders.filter(({ applicationName }) => applicationName === STRICT_PLACEHOLDER)
+    const seen = { ...found, walSenders: found.walSenders.filter((one) => !receivers.includes(one)) }
+    const evidence = this.#evidenceFor(seen, now)
+    if (!evidence.hasNames && seen.commitsWaitFor === 'standby') evidence.doubt = 'reload pending'
+    if (evidence.doubt && this.#isProven(evidence, seen, now)) evidence.doubt = undefined
+    const { checkpointer, hasNames, doubt } = evidence
+    if (!hasNames)
+      return doubt === 'reload pending' && checkpointer !== null ? { ...seen, mayWaitWithoutNames: true } : seen
+    // A WAL sender with a priority confirms commits like a standby.
+    if (receivers.some(({ syncPriority }) => syncPriority > 0)) return { ...seen, syncDoubt: 'reload pending' }
+    return doubt ? { ...seen, syncDoubt: doubt } : seen
+  }
+
+  #evidenceFor(seen: Observation, now: Instant): Evidence {
+    const [checkpointer, hasNames] = [seen.activity?.checkpointerPid ?? null, seen.synchronousStandbyNames !== '']
+    const known = this.#evidence
+    if (known?.checkpointer === checkpointer && known.hasNames === hasNames && !this.#wereEmptied) return known
+    this.#wereEmptied = false
+    const hasChanged = known?.checkpointer === checkpointer
+    const start = hasChanged ? ({ since: now, doubt: 'reload pending' } as const) : UNKNOWN_PAST
+    this.#evidence = { checkpointer, hasNames, signalledAt: null, outsideReloadAt: null, ...start }
+    return this.#evidence
+  }
+
+  #isProven(evidence: Evidence, seen: Observation, now: Instant): boolean {
+    const { checkpointerWait, serverTime = null, newestWaitingCommit } = seen.activity ?? {}
+    const checkpointer = evidence.checkpointer === null ? null : this.#process(evidence.checkpointer)
     const isIdle = IDLE.includes(checkpointerWait ?? '') && checkpointer?.state === 'S'
-    const isSignalled = this.#signalledAt !== null && seen.at >= this.#signalledAt
-    const hasSignal = elapsedMs(this.#namedAt, seen.at) >= (isSignalled ? WRITE_MS : SIGNAL_MS)
-    if (checkpointer && this.#process(checkpointer.parent)?.state === 'S') this.#signalledAt ??= now
-    if (!IN_RELOAD.includes(checkpointerWait ?? '')) this.#outsideReloadAt ??= now
-    const isFlagCurrent = pid === null || elapsedMs(this.#outsideReloadAt ?? now, seen.at) >= RELEASE_MS
-    const isProven = (seen.commitsWaitFor === 'standby' && isFlagCurrent) || (isIdle && hasSignal)
-    if (!isProven) return { ...seen, syncDoubt: this.#doubt }
-    this.#doubt = undefined
-    return seen
+    const isSignalled = evidence.signalledAt !== null && seen.at >= evidence.signalledAt
+    if (isIdle && elapsedMs(evidence.since, seen.at) >= (isSignalled ? WRITE_MS : SIGNAL_MS)) return true
+    if (checkpointer && this.#process(checkpointer.parent)?.state === 'S') evidence.signalledAt ??= now
+    if (!evidence.hasNames) return false
+    if (evidence.checkpointer === null) return seen.commitsWaitFor === 'standby'
+    // A query of another connection may have begun before the names were set.
+    if (!IN_RELOAD.includes(checkpointerWait ?? '') && seen.at >= evidence.since)
+      evidence.outsideReloadAt ??= serverTime
+    return (newestWaitingCommit ?? 0) > (evidence.outsideReloadAt ?? Number.POSITIVE_INFINITY)
   }
 }

@@ -1,13 +1,14 @@
 /**
  * The value of `synchronous_standby_names` for each role and mode.
  *
- * Only the checkpointer starts or ends the waiting of commits (sync-enforcement.ts). A standby that is promoted during a restartpoint
- * therefore keeps the behaviour that it had before. So it runs with the behaviour that its mode always allows: in strict mode
- * commits wait, and otherwise they do not.
+ * Only the checkpointer starts or ends the waiting of commits (sync-enforcement.ts), and it can be busy for minutes. The agent can end
+ * that waiting in its place (configuration/commit-release.ts), but nothing can start it. So a standby whose first commit may have to
+ * wait runs with the placeholder all the time.
  */
 import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
 import { type Role, roleClass } from '../../cluster/instance.ts'
 import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
 
 /** The value that the HA cycle has chosen. `undefined`: it has not chosen yet; `null`: it has chosen none. */
 export type ManagedSyncNames = string | null | undefined
@@ -16,6 +17,8 @@ export interface SyncNamesFacts {
   readonly settings: ClusterSettings
   readonly role: Role
   readonly syncNames: ManagedSyncNames
+  /** This server would have a standby if it were promoted now. */
+  readonly hasOtherStandbys?: boolean
 }
 
 /**
@@ -36,13 +39,33 @@ export function writtenSyncNames(
 }
 
 /** Whether the server takes its value from `standbySyncNames`, which no copy of the data may inherit. */
-export function usesStandbyNames({ settings, role, syncNames }: SyncNamesFacts): boolean {
-  return role === 'replica' && !syncNames && syncMode(settings) !== 'off' && settings.synchronousModeStrict
+export function usesStandbyNames({ settings, role, syncNames, hasOtherStandbys = false }: SyncNamesFacts): boolean {
+  const mayHaveToWait = settings.synchronousModeStrict || hasOtherStandbys
+  return role === 'replica' && !syncNames && syncMode(settings) !== 'off' && mayHaveToWait
 }
 
 /** In a pause a DBA may promote the standby by hand, or remove the agent. */
 export function standbySyncNames({ paused }: ClusterSettings): string {
   return paused ? '' : STRICT_PLACEHOLDER
+}
+
+/** The value that the agent gives the running server through either file, without the user's own. */
+export function namesOf(facts: SyncNamesFacts): string {
+  return usesStandbyNames(facts) ? standbySyncNames(facts.settings) : (writtenSyncNames(facts, null) ?? '')
+}
+
+/** Whether the agent lets this server commit without a standby, although the mode is synchronous. */
+export function mayCommitAlone({ settings, syncNames }: SyncNamesFacts): boolean {
+  return syncMode(settings) !== 'off' && !settings.synchronousModeStrict && !syncNames
+}
+
+/**
+ * Whether the commits of such a primary may wait all the same. Either its checkpointer has not read the empty names yet, or an error
+ * in a configuration file has made it ignore the reload that took away its placeholder.
+ */
+export function holdsCommitsNeedlessly(facts: SyncNamesFacts, seen: Observation): boolean {
+  const keepsPlaceholder = seen.synchronousStandbyNames === STRICT_PLACEHOLDER && facts.syncNames === null
+  return !seen.inRecovery && mayCommitAlone(facts) && (seen.mayWaitWithoutNames === true || keepsPlaceholder)
 }
 
 /** Whether this is a primary whose names an earlier agent chose. It must keep them, because the `sync` key relies on them. */

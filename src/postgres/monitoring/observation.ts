@@ -53,7 +53,7 @@ SELECT r.in_recovery,
     'segment_bytes', pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')))
     FROM pg_catalog.pg_stat_archiver, pg_catalog.current_setting('archive_mode') m(mode)) AS archiver,
   CASE WHEN NOT r.in_recovery THEN ${writeLimitQuery(version)} END AS write_limit,
-  clients.*, others.*,
+  clients.*, others.*, pg_catalog.date_part('epoch', pg_catalog.clock_timestamp()) AS server_time,
   pg_catalog.txid_snapshot_xmax(pg_catalog.txid_current_snapshot())::text AS next_xid,
   ${since(150000, '(SELECT pg_catalog.sum(pg_catalog.pg_stat_get_db_sessions(oid)) FROM pg_catalog.pg_database)', 'NULL')}::text AS sessions,
   ${since(150000, '(SELECT pg_catalog.sum(checksum_failures) FROM pg_catalog.pg_stat_database)', 'NULL')}::text AS checksum_failures,
@@ -72,6 +72,7 @@ SELECT r.in_recovery,
 FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_stat_get_wal_receiver() w,
   (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FILTER (
       WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')) AS commits_wait_for,
+    pg_catalog.date_part('epoch', pg_catalog.max(query_start) FILTER (WHERE wait_event = 'SyncRep' AND wait_event_type = 'IPC')) AS newest_waiting_commit,
     pg_catalog.bool_or(wait_event_type = 'IO') AS waits_for_io,
     (pg_catalog.max(query_start) FILTER (WHERE application_name NOT LIKE 'Patroni%'))::text AS last_statement_at,
     pg_catalog.current_setting('max_connections')::int - pg_catalog.current_setting('superuser_reserved_connections')::int
@@ -160,6 +161,8 @@ function activity(row: SqlRow, own: OwnActivity): ServerActivity {
     startupWait: text(row['startup_wait']),
     checkpointerPid: Number(row['checkpointer_pid']) || null,
     checkpointerWait: text(row['checkpointer_wait']),
+    serverTime: Number(row['server_time']),
+    newestWaitingCommit: Number(row['newest_waiting_commit']) || null,
     nextXid: without(row['next_xid'], own.transactions),
     clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
   }

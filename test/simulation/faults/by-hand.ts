@@ -70,8 +70,9 @@ export async function promoteByHand(scene: Scene): Promise<void> {
   if (candidates.length === 0) return resume(world)
   const host = rng.pick(candidates)
   world.trace.add(host.name, '!!! the DBA promotes it')
+  const hadPlaceholder = world.options.dynamicConfig['synchronous_mode_strict'] || world.hosts.size > 2
   // Only a restart could take the placeholder from this checkpointer, and a paused agent restarts nothing.
-  if (world.options.dynamicConfig['synchronous_mode_strict'] && busyBeforePause.includes(host) && isBusy(host))
+  if (hadPlaceholder && busyBeforePause.includes(host) && isBusy(host))
     world.exemptions.allow('held commits', world.scheduler.now + writesBoundMs(world))
   if (rng.chance(0.3)) killAgent(world, host, false)
   host.server.postmaster?.promote()

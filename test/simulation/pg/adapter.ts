@@ -10,6 +10,7 @@ import {
   withInheritedFile,
 } from '../../../src/postgres/core/recovery-difference.ts'
 import { wantedSlots } from '../../../src/postgres/core/wanted-slots.ts'
+import { SimCommitRelease } from './commit-release.ts'
 import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import { simBootstrap, simCopies } from './copies.ts'
 import { SimDataDirectory } from './data-directory.ts'
@@ -35,7 +36,9 @@ export function simPostgres(local: Local, settingsInForce: () => ClusterSettings
   const callbacks = new SimCallbacks()
   const sql = new SimSql(local, postgres)
   const dataDirectory = new SimDataDirectory(local, postgres)
-  const names = new ManagedNames(local.server, settingsInForce)
+  const names = new ManagedNames(local.server, sql, settingsInForce)
+  const release = new SimCommitRelease(local, { postgres, sql, names })
+  sql.onObserved = (seen) => release.notice(seen)
   const lifecycle = new SimLifecycle(local, { postgres, sql, callbacks, names, settings: settingsInForce })
   return {
     postgres,
@@ -60,7 +63,7 @@ export function simPostgres(local: Local, settingsInForce: () => ClusterSettings
       states: null,
       records: (known) => known,
     },
-    configuration: simConfiguration(local, postgres, names),
+    configuration: simConfiguration(local, postgres, names, release),
     adopt: (signal) => lifecycle.adopt(signal),
     applySettings() {
       if (postgres.state === 'running') names.reconcile(postgres.role)
@@ -117,7 +120,12 @@ export class SimCallbacks implements Callbacks {
 /** From PostgreSQL 13 on, a reload changes the upstream and the slot. */
 const VERSION = 170000
 
-function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNames): ServerConfiguration {
+function simConfiguration(
+  local: Local,
+  postgres: LocalServer,
+  names: ManagedNames,
+  release: SimCommitRelease,
+): ServerConfiguration {
   const { server } = local
   return {
     pendingRestart: {},
@@ -138,7 +146,11 @@ function simConfiguration(local: Local, postgres: LocalServer, names: ManagedNam
     isInManualRecovery: async () => names.isInManualRecovery(),
     syncOverride: null,
     forgetSyncOverride() {},
+    expectStandbys(areExpected) {
+      names.hasOtherStandbys = areExpected
+    },
     async setSynchronousStandbyNames(text, signal) {
+      if (text !== null) release.stop()
       await pause(local, 1, signal)
       names.chosen = text
       names.write(postgres.role, server.postmaster?.inRecovery ? 'takeover' : 'change')

@@ -4,6 +4,7 @@ import { confirmedLsn, parseSyncRule, type Standby, type SyncRule, syncStates } 
 
 interface Waiter {
   readonly end: Lsn
+  readonly since: number
   readonly acknowledged: () => void
 }
 
@@ -36,6 +37,16 @@ export class CommitQueue {
     return last.end > this.#postmaster.files.position.lsn ? 'disk' : 'standby'
   }
 
+  /** When the newest commit began that is flushed and waits for a standby. */
+  get newestWaitingSince(): number | null {
+    return this.#waiting.findLast(({ end }) => end <= this.#postmaster.files.position.lsn)?.since ?? null
+  }
+
+  get oldestWaitingSince(): number | null {
+    const [oldest] = this.#waiting
+    return oldest && oldest.end <= this.#postmaster.files.position.lsn ? oldest.since : null
+  }
+
   get rule(): SyncRule {
     return this.#rule
   }
@@ -47,6 +58,11 @@ export class CommitQueue {
   /** Commits wait although the setting names no standby that could release them. */
   get isHeld(): boolean {
     return this.#waitsForStandbys && this.#rule.kind === 'none'
+  }
+
+  /** Commits do not wait although the setting names standbys. */
+  get passesStandbys(): boolean {
+    return !this.#waitsForStandbys && this.#rule.kind !== 'none'
   }
 
   /** @returns what frees it again */
@@ -75,7 +91,7 @@ export class CommitQueue {
     this.insertLsn = lsn(Math.max(this.insertLsn, this.#postmaster.files.position.lsn) + bytes)
     const end = this.insertLsn
     this.count++
-    this.#waiting.push({ end, acknowledged: () => acknowledged(end) })
+    this.#waiting.push({ end, since: server.around.scheduler.now, acknowledged: () => acknowledged(end) })
     this.#flush()
     return end
   }
@@ -90,7 +106,11 @@ export class CommitQueue {
       if (confirmed === null) return
       if (confirmed < safe) safe = confirmed
     }
-    while (this.#waiting[0] && this.#waiting[0].end <= safe) this.#waiting.shift()?.acknowledged()
+    this.releaseUpTo(safe)
+  }
+
+  releaseUpTo(confirmed: Lsn): void {
+    while (this.#waiting[0] && this.#waiting[0].end <= confirmed) this.#waiting.shift()?.acknowledged()
   }
 
   ruleChanged(): void {

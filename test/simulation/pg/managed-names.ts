@@ -9,23 +9,26 @@ import {
 import {
   inheritsSyncNames,
   type ManagedSyncNames,
-  standbySyncNames,
-  usesStandbyNames,
-  writtenSyncNames,
+  namesOf,
+  type SyncNamesFacts,
 } from '../../../src/postgres/core/sync-names.ts'
 import type { DataFiles } from './data.ts'
 import type { PgServer } from './server.ts'
+import type { SimSql } from './sql.ts'
 
 /** Gives a virtual server the `synchronous_standby_names` that the real rules choose, where the real gate allows a write. */
 export class ManagedNames {
   readonly #server: PgServer
   readonly #settings: () => ClusterSettings
+  readonly #sql: Pick<SimSql, 'noteNamesEmptied'>
   #written: string | null = null
   /** A standby was adopted, and this agent has not written its files yet. */
   isInherited = false
   chosen: ManagedSyncNames = undefined
+  hasOtherStandbys = false
 
-  constructor(server: PgServer, settings: () => ClusterSettings) {
+  constructor(server: PgServer, sql: Pick<SimSql, 'noteNamesEmptied'>, settings: () => ClusterSettings) {
+    this.#sql = sql
     this.#server = server
     this.#settings = settings
   }
@@ -69,17 +72,21 @@ export class ManagedNames {
     this.#written = this.#wanted(files, believed)
     if (this.#written === files.synchronousStandbyNames) return
     files.synchronousStandbyNames = this.#written
+    if (this.#written === '') this.#sql.noteNamesEmptied()
     postmaster?.reload()
   }
 
   #wanted(files: DataFiles, believed: Role): string {
+    return namesOf(this.facts(files, believed))
+  }
+
+  facts(files: DataFiles, believed: Role): SyncNamesFacts {
     const { postmaster } = this.#server
     const standbyRole = believed === 'standby_leader' ? believed : 'replica'
     const role: Role = files.standbySignal && !postmaster?.isPromoting ? standbyRole : 'primary'
     const settings = this.#settings()
     if (inheritsSyncNames({ settings, role, syncNames: this.chosen }))
       this.chosen = files.synchronousStandbyNames || undefined
-    const facts = { settings, role, syncNames: this.chosen }
-    return usesStandbyNames(facts) ? standbySyncNames(settings) : (writtenSyncNames(facts, null) ?? '')
+    return { settings, role, syncNames: this.chosen, hasOtherStandbys: this.hasOtherStandbys }
   }
 }

@@ -41,6 +41,8 @@ export function observation(postmaster: Postmaster, at: Instant): Observation {
       startupWait: inRecovery && postmaster.hasReplayedLocalWal && !link ? 'RecoveryRetrieveRetryInterval' : null,
       checkpointerPid: postmaster.commits.checkpointerPid,
       checkpointerWait: postmaster.commits.isCheckpointerBusy ? 'DataFileSync' : 'CheckpointerMain',
+      serverTime: postmaster.server.around.scheduler.now,
+      newestWaitingCommit: postmaster.commits.newestWaitingSince,
       nextXid: String(postmaster.commits.count),
       clientMark: String(postmaster.server.clientStatements),
     },

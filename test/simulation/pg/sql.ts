@@ -1,5 +1,5 @@
 import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
-import type { ObservationOutcome, ServerSql } from '../../../src/ports/postgres-sql.ts'
+import type { Observation, ObservationOutcome, ServerSql } from '../../../src/ports/postgres-sql.ts'
 import { SyncEnforcement } from '../../../src/postgres/core/sync-enforcement.ts'
 import type { SimLocalServer } from './adapter.ts'
 import { askServer, type Local, limit } from './context.ts'
@@ -17,6 +17,7 @@ export class SimSql implements ServerSql {
   readonly #postgres: SimLocalServer
   readonly #enforcement = new SyncEnforcement(() => ({ state: 'S', parent: 1 }))
   #seen: Promise<ObservationOutcome> | null = null
+  onObserved: (seen: Observation) => void = () => {}
 
   constructor(local: Local, postgres: SimLocalServer) {
     this.#local = local
@@ -24,12 +25,20 @@ export class SimSql implements ServerSql {
   }
 
   observe(signal: AbortSignal): Promise<ObservationOutcome> {
-    this.#seen ??= this.look(signal)
+    this.#seen ??= this.look(signal).then((outcome) => {
+      if (outcome.kind === 'observed') this.onObserved(outcome.observation)
+      return outcome
+    })
     return this.#seen
   }
 
   forgetObservation(): void {
     this.#seen = null
+  }
+
+  noteNamesEmptied(): void {
+    this.#enforcement.noteEmptied()
+    this.forgetObservation()
   }
 
   async look(signal: AbortSignal): Promise<ObservationOutcome> {

@@ -80,7 +80,8 @@ export class World {
           this.trace.add(server.host, server.isWritable ? '*** takes writes' : '*** takes no more writes')
           this.singleWriter.check()
           if (server.isWritable) this.durability.opened(server)
-          if (server.isWritable && server.postmaster?.commits.isHeld && !this.exemptions.allows('held commits'))
+          const isHeld = server.isWritable && server.postmaster?.commits.isHeld
+          if (isHeld && !this.hosts.get(server.host)?.agent && !this.exemptions.allows('held commits'))
             this.violations.report('no commit held', `${server.host} opens without standby names, but its commits wait`)
         },
         branchCreated: (branch, how) => {

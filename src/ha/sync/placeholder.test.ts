@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { STRICT_PLACEHOLDER } from '../../cluster/connections/standby-names.ts'
+import { type JsonObject, printJson } from '../../cluster/text/json.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { Scene } from '../testing/scene.ts'
+
+const ON = { synchronous_mode: true }
+const ACTIVITY = { freeConnections: 9, waitsForIo: false, startupWait: null, nextXid: '', clientMark: '' }
+const BUSY = { syncDoubt: 'reload pending', activity: { ...ACTIVITY, checkpointerPid: 7 } } as const
+
+/** The standby a of the leader b. The scene also has the member c. */
+function standby(config: JsonObject = ON): Scene {
+  const s = new Scene().config(config).leader('b').member('c')
+  s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a' }))
+  return s
+}
+
+/** @returns an object whose fields replace those of each observation */
+function showing(s: Scene, first: Partial<Observation>): { facts: Partial<Observation> } {
+  const shown = { facts: first }
+  const observe = s.ha.sql.observe.bind(s.ha.sql)
+  s.ha.sql.observe = async (signal) => {
+    const seen = await observe(signal)
+    return seen.kind === 'observed' ? { ...seen, observation: { ...seen.observation, ...shown.facts } } : seen
+  }
+  return shown
+}
+
+async function expectsStandbys(s: Scene): Promise<boolean | undefined> {
+  let last: boolean | undefined
+  s.ha.configuration.expectStandbys = (areExpected) => {
+    last = areExpected
+  }
+  await s.cycle()
+  return last
+}
+
+test('a standby prepares to wait for a third member, but not for the leader or a member that is never synchronous', async () => {
+  assert.equal(await expectsStandbys(standby()), true)
+  assert.equal(await expectsStandbys(standby().member('c', { tags: { nosync: true } })), false)
+  const pair = standby()
+  pair.keys.delete('members/c')
+  assert.equal(await expectsStandbys(pair), false)
+})
+
+/** b has stopped for a switchover to a, whose checkpointer has not read any names. */
+function switchover(config: JsonObject = ON): Scene {
+  const s = standby(config).leader(null).member('b', { role: 'demoted', state: 'stopped' })
+  s.request({ leader: 'b', member: 'a' }).peer('c')
+  showing(s, BUSY)
+  return s
+}
+
+test('without the proof that commits wait, a promotion waits for at most primary_start_timeout if a third member runs', async () => {
+  const s = switchover({ ...ON, primary_start_timeout: 15 })
+  assert.match((await s.cycle()).text, /until the running restartpoint ends/)
+  s.nowMs += 8000
+  assert.match((await s.cycle()).text, /until the running restartpoint ends/)
+  s.nowMs += 8000
+  assert.equal((await s.cycle()).rule, 'promote-with-lock')
+  assert.equal(JSON.parse(s.keys.get('sync') ?? '').sync_standby, '')
+})
+
+test('a standby whose placeholder an earlier agent has set is promoted without that proof, and the sync key names no standby', async () => {
+  const s = switchover()
+  showing(s, { syncDoubt: 'unproven' })
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+  assert.equal(JSON.parse(s.keys.get('sync') ?? '').sync_standby, '')
+})
+
+test('one of two members is promoted without that proof', async () => {
+  const s = switchover()
+  s.keys.delete('members/c')
+  assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
+})
+
+for (const [title, scene, names, text] of [
+  ['a standby with a busy checkpointer', standby, STRICT_PLACEHOLDER, /^a promotion would wait until/],
+  ['a standby that has not read its placeholder', standby, '', /run matriarchctl restart for a$/],
+  ['a busy standby in a pause', () => standby({ ...ON, pause: true }), '', /because the cluster is paused$/],
+  ['a primary with a busy checkpointer', () => standby().primary(), 'b', /^commits may have only one copy/],
+] as const)
+  test(`${title} reports that commits do not wait, once that has lasted for more than a cycle`, async () => {
+    const s = scene()
+    const shown = showing(s, { ...BUSY, synchronousStandbyNames: names })
+    const reported = async (afterMs: number) => {
+      s.nowMs += afterMs
+      await s.cycle()
+      return s.ha.problems.list.find(({ code }) => code === 'sync_not_enforced')?.text ?? ''
+    }
+    assert.deepEqual([await reported(0), await reported(8000)], ['', ''])
+    assert.match(await reported(8000), text)
+    shown.facts = { activity: BUSY.activity, synchronousStandbyNames: 'b' }
+    assert.equal(await reported(1000), '')
+  })
+
+test('a primary that keeps its placeholder goes on without standbys after retry_timeout, unless the mode is strict', async () => {
+  for (const isStrict of [false, true]) {
+    const s = standby({ ...ON, synchronous_mode_strict: isStrict }).primary()
+    s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))
+    const now = s.ha.clock.now()
+    s.remembers('sync', { requested: 'b', promotingAt: now, awaitedSince: now })
+    s.caughtUp = ['b']
+    showing(s, { synchronousStandbyNames: STRICT_PLACEHOLDER })
+    await s.cycle()
+    assert.ok(!s.did('names none'))
+    s.nowMs += 10_000
+    await s.cycle()
+    const steps = s.calls.filter((call) => call === 'sync a::0' || call === 'names none')
+    assert.deepEqual(steps, isStrict ? [] : ['sync a::0', 'names none'])
+  }
+})

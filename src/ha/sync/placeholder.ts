@@ -1,0 +1,59 @@
+/**
+ * A busy checkpointer cannot begin to make commits wait, so a standby that may need that after a promotion runs with the placeholder
+ * beforehand (src/postgres/core/sync-names.ts). This file says which standby that is, and reports when the wait is not in force.
+ */
+import { isNofailover } from '../../cluster/keys/tags.ts'
+import { lockOwner } from '../../cluster/keys/view.ts'
+import { NameSet } from '../../cluster/name-set.ts'
+import { minimumSync, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
+import { elapsedMs } from '../../cluster/time.ts'
+import type { Observation } from '../../ports/postgres-sql.ts'
+import { possibleStandbys } from '../admission/ask-standbys.ts'
+import type { Leader } from '../admission/rule.ts'
+import { observation, type ServerScope } from '../local-server.ts'
+import type { Cycle } from '../world.ts'
+import { isEnforcing, readsReloads } from './names.ts'
+import { noteSync } from './readiness.ts'
+
+type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems'>
+
+/** New names are proven in the next cycle, unless the checkpointer is busy. */
+const REPORT_AFTER_CYCLES = 1.5
+
+/** Whether this member would have a standby after a change of leader. The former leader does not count, because it may be lost. */
+export function hasOtherStandbys(c: Leader): boolean {
+  const leaders = new NameSet([c.view.sync.leader, lockOwner(c.view)].filter((name) => name !== null))
+  return wantedSync(c.settings) > 0 && possibleStandbys(c).some(({ name }) => !leaders.has(name))
+}
+
+/**
+ * Whether this standby is promoted only with the proof that its commits will wait. Without strict mode, a placeholder that an earlier
+ * agent has set will do: it is nearly always in force, and the `sync` key promises nothing until that is proven.
+ */
+export function needsProofToPromote(c: Leader, seen: Observation | null): boolean {
+  return minimumSync(c.settings) > 0 || (hasOtherStandbys(c) && seen?.syncDoubt !== 'unproven')
+}
+
+export async function reportUnenforcedWait(c: Scope): Promise<null> {
+  const text = await whyUnenforced(c)
+  const now = c.clock.now()
+  const since = text === null ? null : (c.memory.sync.unenforcedSince ?? now)
+  noteSync(c.memory, { unenforcedSince: since })
+  const isLasting = elapsedMs(since ?? now, now) >= REPORT_AFTER_CYCLES * c.settings.loopWaitMs
+  c.problems.report('sync_not_enforced', isLasting ? text : null)
+  return null
+}
+
+async function whyUnenforced(c: Scope): Promise<string | null> {
+  const { postgres, settings } = c
+  const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observation(c)
+  if (!seen?.activity?.checkpointerPid || isEnforcing(c, seen)) return null
+  const busy = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
+  if (!seen.inRecovery) return seen.synchronousStandbyNames ? `commits may have only one copy: ${busy}` : null
+  if (isNofailover(c.identity().tags) || !needsProofToPromote(c, seen)) return null
+  const waits = 'a promotion would wait until the running restartpoint ends'
+  if (settings.paused) return readsReloads(seen) ? null : `${waits}, because the cluster is paused`
+  return seen.synchronousStandbyNames
+    ? `${waits}: ${busy}`
+    : `a promotion would wait for a running restartpoint: PostgreSQL has not read the placeholder in synchronous_standby_names. Correct any error in its configuration files, and run matriarchctl restart for ${c.name}`
+}
