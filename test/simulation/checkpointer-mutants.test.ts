@@ -8,25 +8,40 @@ import * as Run from './run.ts'
 
 const SEEDS = 1000
 const NAMES = 'src/postgres/core/sync-names.js'
-const STRICT_ONLY = "!== 'off' && settings.synchronousModeStrict"
-const NO_PROOF: Edit = ['src/postgres/core/sync-enforcement.js', '!isProven', 'false']
+const NO_PROOF: Edit = ['src/postgres/core/sync-enforcement.js', 'this.#isProven(evidence, seen, now)', 'true']
+const NO_PLACEHOLDER: Edit = [NAMES, '&& mayHaveToWait', '&& false']
+const STRICT_ONLY: Edit = [NAMES, 'Strict || hasOtherStandbys', 'Strict']
+const NO_PATIENCE: Edit = ['src/ha/sync/step.js', 'isPatient && needs', 'isStrict && needs']
+const NO_RELEASE: Edit = [NAMES, 'return !seen.inRecovery &&', 'return false &&']
 
 const MUTANTS: readonly (readonly [name: string, isStrict: boolean, Invariant, readonly Edit[]])[] = [
-  ['names count as soon as the server shows them', false, 'no acknowledged row lost', [NO_PROOF]],
+  ['names count as soon as the server shows them', false, 'no acknowledged row lost', [NO_PROOF, STRICT_ONLY]],
   [
     'a strict standby is promoted with neither placeholder nor proof',
     true,
     'no acknowledged row lost',
-    [NO_PROOF, [NAMES, STRICT_ONLY, '&& false']],
+    [NO_PROOF, NO_PLACEHOLDER],
   ],
-  ['standbys have the placeholder without strict mode', false, 'no commit held', [[NAMES, STRICT_ONLY, "!== 'off'"]]],
+  ['a strict standby has no placeholder', true, 'no wait for a checkpoint', [NO_PLACEHOLDER]],
+  ['only strict mode prepares commits to wait, as in 5.3', false, 'a second copy', [STRICT_ONLY, NO_PATIENCE]],
+  [
+    'only the checkpointer releases commits, as in 5.3',
+    false,
+    'no commit held',
+    [STRICT_ONLY, NO_PATIENCE, NO_RELEASE],
+  ],
 ]
 
-function request(seed: number): Run.RunRequest {
+/** These would end a run before its mutant has done the harm that is looked for. */
+const EARLY: readonly Invariant[] = ['a second copy', 'no wait for a checkpoint']
+
+/** Commits are held where a standby leaves during a checkpoint. That happens in the rounds, and the rest in the recoveries. */
+function request(seed: number, invariant: Invariant): Run.RunRequest {
+  const inRounds = invariant === 'no commit held'
   return {
     seed: String(seed),
-    hours: 0,
-    recoveries: 20,
+    hours: inRounds ? 0.15 : 0,
+    recoveries: inRounds ? 0 : 20,
     without: new Set(),
     traceLines: 0,
     pardoned: new Set(),
@@ -42,9 +57,14 @@ function hasMode(asked: Run.RunRequest, isStrict: boolean): boolean {
 for (const [name, isStrict, invariant, edits] of MUTANTS) {
   test(`the simulator finds the mutant in which ${name}`, async (t) => {
     const mutant = await importMutated<typeof Run>('run.js', edits)
-    const requests = Array.from({ length: SEEDS }, (_, i) => request(i + 1)).filter((one) => hasMode(one, isStrict))
+    const requests = Array.from({ length: SEEDS }, (_, i) => request(i + 1, invariant)).filter((one) =>
+      hasMode(one, isStrict),
+    )
     for (const [tried, asked] of requests.entries()) {
-      const { violation } = await mutant.runSeed(asked)
+      const { violation } = await mutant.runSeed({
+        ...asked,
+        pardoned: new Set(EARLY.filter((one) => one !== invariant)),
+      })
       if (violation?.invariant !== invariant) continue
       t.diagnostic(`seed ${asked.seed}, after ${tried} others: ${violation.text}`)
       assert.equal((await Run.runSeed(asked)).violation, null, 'the same seed passes without the mutation')

@@ -8,7 +8,7 @@ export type Exempted =
   | 'lost rows'
   /** A failover may lose more than `maximum_lag_on_failover`. */
   | 'unbounded loss'
-  /** A strict standby is promoted by hand, and its checkpointer has been busy since before the pause cleared the placeholder. */
+  /** A standby is promoted by hand without its agent, and its checkpointer has been busy since before the pause cleared the placeholder. */
   | 'held commits'
   | 'timeline twice'
   | 'mixed histories'

@@ -6,6 +6,8 @@ export type Invariant =
   | 'no acknowledged row lost'
   | 'a planned stop loses nothing'
   | 'no commit held'
+  | 'a second copy'
+  | 'no wait for a checkpoint'
   | 'loss is bounded'
   | 'no timeline twice'
   | 'one cluster'

@@ -14,6 +14,7 @@ import type { Ha } from '../../../src/ha/world.ts'
 import { NO_COORDINATOR } from '../../../src/ports/citus.ts'
 import { withBudget } from '../../../src/ports/clock.ts'
 import type { Log } from '../../../src/ports/log.ts'
+import { CommitWaits } from '../checks/commit-waits.ts'
 import { Haste } from '../checks/haste.ts'
 import { watchPlannedStops } from '../checks/planned-stops.ts'
 import { ProcessClock } from '../engine/clock.ts'
@@ -75,6 +76,7 @@ export class Agent {
     })
     this.routers = new SimRouters(world, host, clock)
     const haste = new Haste(world, host.name)
+    const commitWaits = new CommitWaits(world, host, () => this.ha.memory)
     const plannedStops = watchPlannedStops(host.server, world.durability)
     const peers = new SimPeers(world, this)
     const ha = createHa(
@@ -93,9 +95,13 @@ export class Agent {
           record: (entry) => {
             world.coverage.step(entry)
             haste.step(entry)
+            commitWaits.step(entry)
             plannedStops(entry)
           },
-          endCycle: (cycle) => world.coverage.cycle(cycle),
+          endCycle: (cycle) => {
+            world.coverage.cycle(cycle)
+            commitWaits.cycle(cycle)
+          },
         },
         problems: new MemberProblems(),
         identity: () => ({
