@@ -168,7 +168,12 @@ export const TABLE: readonly Row[] = [
   { suite: 'runbooks', tier: 'servers', files: ['test/runbooks/*'], needs: STACK },
   { suite: 'runbooks', tier: 'long', files: ['test/runbooks/long/*'], needs: [...UPGRADE, 'Patroni'] },
   { suite: 'release', tier: 'servers', files: ['test/release/*'], needs: MACHINE },
-  { suite: 'release', tier: 'long', files: ['test/release/long/mixed-modes'], needs: [...MACHINE, 'Patroni'] },
+  {
+    suite: 'release',
+    tier: 'long',
+    files: ['test/release/long/mixed-modes', 'test/release/long/replaced-agents'],
+    needs: [...MACHINE, 'Patroni'],
+  },
   { suite: 'release', tier: 'long', files: ['test/release/long/**'], needs: MACHINE },
   {
     suite: 'packages',

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { VERSION } from '../../../src/cluster/version.ts'
+import { lacksCommit, RELEASE_5_2, RELEASE_5_3 } from '../../harness/checkouts.ts'
+import type { Member } from '../../harness/member.ts'
+import { STEP_MS } from '../../runbooks/rows.ts'
+import { section } from '../../runbooks/site.ts'
+import { withLogs } from '../../support/story.ts'
+import { PATRONI, provide, TODAY } from '../settings/agents.ts'
+import { createCluster, type Outcome, Scene } from '../settings/scene.ts'
+import { restoreFrom, streamsFrom } from '../settings/standbys.ts'
+
+/** A primary with a plain, a cascading and a delayed standby, and the leader of a standby cluster with a lower limit. */
+async function start(scene: Scene): Promise<{ readonly leaders: readonly Member[]; readonly all: readonly Member[] }> {
+  const [primary, standby] = [await scene.member('primary'), await scene.member('standby')]
+  const [cascading, delayed] = [await scene.member('cascading'), await scene.member('delayed')]
+  const remote = await scene.member('standby_leader', 'remote')
+  section(primary, 'bootstrap', 'dcs')['slots'] = { site_b: { type: 'physical' } }
+  section(primary, 'bootstrap', 'dcs', 'postgresql', 'parameters')['max_connections'] = 130
+  section(standby, 'postgresql')['recovery_conf'] = { restore_command: restoreFrom('a') }
+  section(cascading, 'tags')['replicatefrom'] = standby.name
+  section(delayed, 'postgresql')['recovery_conf'] = { recovery_min_apply_delay: '1h' }
+  section(remote, 'bootstrap', 'dcs')['standby_cluster'] = {
+    host: '127.0.0.1',
+    port: primary.pgPort,
+    primary_slot_name: 'site_b',
+    restore_command: restoreFrom('b'),
+  }
+  await scene.step('the start', async () => {
+    await scene.lead(primary)
+    for (const member of [standby, cascading, delayed]) await member.start()
+    await scene.lead(remote)
+    await streamsFrom(cascading, standby)
+  })
+  return { leaders: [primary, remote], all: [delayed, cascading, remote, primary, standby] }
+}
+
+const HARMLESS: Outcome = {
+  // Today's agent puts its own line of shell around the command.
+  'standby restore_command': `wrapped: ${restoreFrom('a')}`,
+  // PostgreSQL learns of the lower limit at its first reload. The REST API has reported it from the start.
+  'standby_leader pending in pg_settings': 'max_connections',
+}
+
+function assertUndisturbed(outcome: Outcome): void {
+  const disturbances = Object.entries(outcome).filter(([fact, value]) =>
+    fact.endsWith(' effect') ? !['nothing', 'reload'].includes(value) : HARMLESS[fact] !== value,
+  )
+  assert.deepEqual(disturbances, [])
+}
+
+/** A migration ends Patroni in a pause. A package upgrade kills the agent, and needs no pause. */
+async function replaceAgents(scene: Scene, former: string, useToday: (member: Member) => void): Promise<void> {
+  const { leaders, all } = await start(scene)
+  const step = async (title: string, action: () => Promise<void>): Promise<void> =>
+    assertUndisturbed(await scene.step(title, action))
+  const pause = (title: string, value: true | null): Promise<void> =>
+    step(title, async () => {
+      for (const leader of leaders) await scene.patch(leader, { pause: value })
+    })
+  if (former === PATRONI) await pause('the pause', true)
+  await step('the replacement', async () => {
+    for (const member of all) {
+      if (former === PATRONI) await member.stop(STEP_MS)
+      else member.signalAgent('SIGKILL')
+      await member.agentEnd()
+      useToday(member)
+      await member.start()
+    }
+  })
+  for (const member of all) assert.equal((await member.report())?.patroni?.version, VERSION)
+  if (former === PATRONI) await pause('the end of the pause', null)
+  await step('a reload, which writes the files anew', async () => {
+    for (const member of all) await scene.reload(member)
+  })
+}
+
+for (const former of [PATRONI, RELEASE_5_2, RELEASE_5_3])
+  test(`today's agents replace running ones of ${former}, and no server restarts or changes its settings`, {
+    skip: former !== PATRONI && lacksCommit(former),
+  }, async (t) => {
+    const cluster = await createCluster()
+    t.after(() => cluster.destroy())
+    const scene = new Scene(cluster, { assign: await provide(former, cluster) })
+    await replaceAgents(scene, former, await provide(TODAY, cluster)).catch((error: unknown) => {
+      throw withLogs(error, cluster)
+    })
+  })
