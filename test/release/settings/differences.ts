@@ -6,11 +6,58 @@ export interface Difference {
   readonly reason: string
 }
 
-const READ_ONLY =
-  /^(the \w+ restarts with )?read-only parameters \| (n\d errors in files: |n\d POST \/restart: (200 -> 503|503 -> 200)$|n2 effect: (nothing|reload) -> (nothing|reload)$)/
-
 /** From release 5.3.0 to today's build. */
-export const CORRECTIONS: readonly Difference[] = []
+export const CORRECTIONS: readonly Difference[] = [
+  {
+    scenarios: ['sources'],
+    change: /read-only parameters \| n\d (errors in files: .* -> \(as before\)|effect: reload -> nothing)$/,
+    reason: 'A read-only parameter is left out of the file, because PostgreSQL refuses it.',
+  },
+  {
+    scenarios: ['sources'],
+    change: /^the standby restarts with read-only parameters \| n2 POST \/restart: 503 -> 200$/,
+    reason: 'The first start failed for such a parameter.',
+  },
+  {
+    scenarios: ['sources'],
+    change: /^the primary restarts with read-only parameters \| n1 POST \/restart: 503 -> 200$/,
+    reason: 'The first start failed for such a parameter, which causes a failover.',
+  },
+  {
+    scenarios: ['sources'],
+    change: /^read-only parameters \| n1 GET \/patroni names server_encoding: no -> yes$/,
+    reason: 'The agent reports a parameter that it leaves out.',
+  },
+  {
+    scenarios: ['sources'],
+    change: /^a program appends to postgresql\.conf \| n1 GET \/patroni names effective_cache_size: no -> yes$/,
+    reason: 'The agent reports an edit that it drops.',
+  },
+  {
+    scenarios: ['sources'],
+    change:
+      /^(a dynamic change below (a local value|ALTER SYSTEM) \| n2|an unknown parameter, .* \| n\d) effect: reload -> nothing$/,
+    reason: "The member's parameters are the same as before. While a restart was pending, each change caused a reload.",
+  },
+  {
+    scenarios: ['standby-cluster'],
+    change: /^(several hosts|several hosts without a slot|only the archive) \| n2 effect: reload -> nothing$/,
+    reason: 'Only the standby leader has another source. While a restart was pending, each change caused a reload.',
+  },
+  {
+    scenarios: ['sources'],
+    change:
+      /^(ALTER SYSTEM on the primary|both restart) \| n1 pending in REST: max_connections '100' to '88'(, (.*) -> \2| -> \(gone\))$/,
+    reason: 'The command line beats ALTER SYSTEM for this parameter, so no restart ever ended that pending restart.',
+  },
+  {
+    scenarios: ['standby-cluster'],
+    change:
+      /^(a new standby cluster .*|a slot) \| n2 pending in pg_settings: (max_connections -> \(as before\)|\(as before\) -> max_connections)$/,
+    reason:
+      'As under Patroni, pg_settings shows the restart from the first change on. The REST API reports it from the start.',
+  },
+]
 
 /** From Patroni 4.1 to release 5.3.0. */
 export const FROM_PATRONI: readonly Difference[] = [
@@ -52,7 +99,8 @@ export const FROM_PATRONI: readonly Difference[] = [
   },
   {
     scenarios: ['sources'],
-    change: READ_ONLY,
+    change:
+      /read-only parameters \| (n\d errors in files: |n\d POST \/restart: 200 -> 503$|n2 effect: nothing -> reload$)/,
     reason: 'This is a fault of 5.3.0: it writes a read-only parameter, and the next start fails.',
   },
   {
