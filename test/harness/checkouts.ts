@@ -9,7 +9,7 @@ export const RELEASE_5_1 = '8b1bd0d3'
 export const RELEASE_5_2 = 'ea989bc5'
 export const RELEASE_5_3 = 'e199cc96'
 /** The commit of the last release. */
-export const PREVIOUS_RELEASE: string = RELEASE_5_3
+export const PREVIOUS_RELEASE = 'e199cc96'
 
 /** A reason to skip a test in a shallow clone. */
 export function lacksCommit(commit: string): string | false {

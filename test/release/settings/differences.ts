@@ -47,7 +47,7 @@ export const CORRECTIONS: readonly Difference[] = [
   {
     scenarios: ['sources'],
     change:
-      /^(ALTER SYSTEM on the primary|both restart) \| n1 pending in REST: max_connections '100' to '88'(, (.*) -> \2| -> \(gone\))$/,
+      /^(ALTER SYSTEM on the primary|both restart) \| n1 pending in REST: max_connections '100' to '88'(, (.*) -> \3| -> \(gone\))$/,
     reason: 'The command line beats ALTER SYSTEM for this parameter, so no restart ever ended that pending restart.',
   },
   {
