@@ -35,13 +35,11 @@ const MUTANTS: readonly (readonly [name: string, isStrict: boolean, Invariant, r
 /** These would end a run before its mutant has done the harm that is looked for. */
 const EARLY: readonly Invariant[] = ['a second copy', 'no wait for a checkpoint']
 
-/** Commits are held where a standby leaves during a checkpoint. That happens in the rounds, and the rest in the recoveries. */
-function request(seed: number, invariant: Invariant): Run.RunRequest {
-  const inRounds = invariant === 'no commit held'
+function request(seed: number): Run.RunRequest {
   return {
     seed: String(seed),
-    hours: inRounds ? 0.15 : 0,
-    recoveries: inRounds ? 0 : 20,
+    hours: 0,
+    recoveries: 20,
     without: new Set(),
     traceLines: 0,
     pardoned: new Set(),
@@ -57,9 +55,7 @@ function hasMode(asked: Run.RunRequest, isStrict: boolean): boolean {
 for (const [name, isStrict, invariant, edits] of MUTANTS) {
   test(`the simulator finds the mutant in which ${name}`, async (t) => {
     const mutant = await importMutated<typeof Run>('run.js', edits)
-    const requests = Array.from({ length: SEEDS }, (_, i) => request(i + 1, invariant)).filter((one) =>
-      hasMode(one, isStrict),
-    )
+    const requests = Array.from({ length: SEEDS }, (_, i) => request(i + 1)).filter((one) => hasMode(one, isStrict))
     for (const [tried, asked] of requests.entries()) {
       const { violation } = await mutant.runSeed({
         ...asked,

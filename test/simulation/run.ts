@@ -6,6 +6,7 @@ import { Rng } from './engine/random.ts'
 import { putRight, sayWhichCopyCounts } from './faults/aftermath.ts'
 import { promoteByHand, restoreByHand } from './faults/by-hand.ts'
 import { CATALOGUE } from './faults/catalogue.ts'
+import { standbysLeaveDuringCheckpoint } from './faults/checkpointer.ts'
 import { drill } from './faults/drills.ts'
 import type { PlannedFault } from './faults/fault.ts'
 import { untilWithReinit } from './faults/reinit.ts'
@@ -115,7 +116,7 @@ export async function runSeed(request: RunRequest): Promise<RunResult> {
 async function drillRecoveries(world: World, { seed, recoveries = 0 }: RunRequest): Promise<number> {
   let orders = 0
   const drills = Array.from({ length: recoveries }, () => faultsDuringRecovery)
-  if (recoveries > 0) drills.push(...new Rng(`last drills/${seed}`).shuffle(LAST_DRILLS))
+  if (recoveries > 0) drills.push(...new Rng(`last drills/${seed}`).shuffle(LAST_DRILLS), standbysLeaveDuringCheckpoint)
   for (const [round, play] of drills.entries()) {
     if (world.violations.found.length > 0) break
     await play({ world, rng: new Rng(`recovery/${seed}/${round}`) })
