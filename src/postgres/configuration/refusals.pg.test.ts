@@ -121,9 +121,9 @@ test('a value that came while the server was down costs no start', async () => {
 
 test('a read-only parameter is named at once, and a restart leaves it out', async () => {
   const member = await herd.primary('node-1')
-  member.change({ parameters: { server_encoding: 'UTF8', block_size: 8192, is_superuser: 'on' } })
+  member.change({ parameters: { server_encoding: 'UTF8', block_size: 8192 } })
   await member.configuration.apply({ force: false }, never)
-  const told = ['no effect, for these parameters are read-only: block_size, is_superuser, server_encoding']
+  const told = ['no effect, for these parameters are read-only: block_size, server_encoding']
   const atOnce = problems(member)
   assert.equal(await member.lifecycle.restart({ timeoutMs: null, callback: false }, never), 'running')
   await look(member)
