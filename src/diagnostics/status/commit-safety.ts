@@ -29,7 +29,7 @@ export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, su
   return silent ? `whether commits are lost is unknown, because ${silent.name} does not report its settings` : NO_LOSS
 }
 
-/** With these settings of a primary, no commit is acknowledged before a standby has it that an election would find. */
+/** Whether the primary's settings ensure that no commit is acknowledged before it is on a standby that an election would find. */
 export function doCommitsWait({ fsync, standbyNames, localCommitSources }: CommitSettings, cluster: Cluster): boolean {
   const hasStandbys = Boolean(parseStandbyNames(standbyNames)?.count)
   return fsync && hasStandbys && localCommitSources.length === 0 && olderVoters(cluster).length === 0
@@ -54,7 +54,7 @@ export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report
   return live.kind !== 'quorum' || listed.length === 0 || live.count + sync.quorum === listed.length
 }
 
-/** They report a replay position, and go on confirming the old primary's WAL after their vote. */
+/** Returns the voters that run Patroni or a release before 5.1. They vote with a replay position, and go on confirming the old primary's WAL. */
 function olderVoters({ view, settings }: Cluster): readonly string[] {
   if (syncMode(settings) !== 'quorum' || view.sync.quorum === 0) return []
   const older = view.members.filter(
@@ -63,7 +63,7 @@ function olderVoters({ view, settings }: Cluster): readonly string[] {
   return older.map(({ name }) => name)
 }
 
-/** `null`: no default of `synchronous_commit` is known that skips the standbys. */
+/** Returns `null` if no known default of `synchronous_commit` skips the standbys. */
 export function localCommitText({ report }: Pick<HeardMember, 'report'>): string | null {
   const sources = report.commitSettings?.localCommitSources ?? []
   return sources.length === 0 ? null : `synchronous_commit is off or local by ${sources.join(', ')}`

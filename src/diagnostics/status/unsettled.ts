@@ -13,7 +13,7 @@ export function whyKeysAreUnsettled(facts: ClusterFacts, leader: HeardMember): s
   const { view, teller, settings } = facts
   const lastRead = (key: string): string => `the ${key} key that ${teller} last read`
   if (!hearsStore(facts)) return `${teller} does not reach the DCS`
-  // It asks only the members in its view, so it has left itself out.
+  // The teller asks only the members in its view, so without a member key it has not asked itself.
   if (!memberNamed(view, teller)) return `${teller} has no member key yet`
   const isPromoting = leader.report.inRecovery === true && !settings.standbyCluster
   if (isPromoting || pending(view.failover)?.scheduledAt === null) return 'a change of leader is under way'
@@ -29,7 +29,9 @@ export function whyKeysAreUnsettled(facts: ClusterFacts, leader: HeardMember): s
   return null
 }
 
-/** Why this member may soon be other than it seems, after its name; `null`: it is settled, or gone because its key has expired. */
+/**
+ * Returns why the member's state may be about to change, as a phrase to follow its name. Returns `null` if it is settled or its key has expired.
+ */
 export function whyMemberIsUnsettled(facts: ClusterFacts, { name, report }: SeenMember): string | null {
   const key = memberNamed(facts.view, name)?.data
   if (report === null) return key ? 'does not answer' : null
@@ -45,7 +47,7 @@ export function whyMemberIsUnsettled(facts: ClusterFacts, { name, report }: Seen
 
 export const OLD_TIMELINE = "streams, but has not reported the leader's timeline yet"
 
-/** Its agent learns the timeline once a cycle. Until then, every comparison with this member may come out wrong. */
+/** An agent learns its server's timeline once a cycle. Until then, every comparison with this member may come out wrong. */
 export function reportsOldTimeline(facts: ClusterFacts, name: string): boolean {
   const report = facts.members.find((one) => one.name === name)?.report
   if (!report?.isStreaming || report.timeline === null) return false
