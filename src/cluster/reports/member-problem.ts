@@ -72,7 +72,7 @@ export const PROBLEMS = {
     meaning:
       "PostgreSQL's [checkpointer](replication-modes.md#a-busy-checkpointer) has not begun to make commits wait for a standby. On a primary, commits may have only one copy. On a standby, a promotion would wait.",
     remedy:
-      'It ends with the running checkpoint or restartpoint; `CHECKPOINT` on that member returns then. If the text asks for a restart, run `matriarchctl restart` for that member.',
+      'It ends with the running checkpoint or restartpoint; `CHECKPOINT` on that member returns then. If the text asks for a restart, run `matriarchctl restart` for that member. To let a waiting promotion go ahead, and accept one copy, run `matriarchctl edit-config -s synchronous_mode_strict=false -s primary_start_timeout=0`, and restore both afterwards.',
   },
   cannot_reach_leader: {
     meaning: 'The replica receives no WAL although the leader runs.',
