@@ -171,7 +171,7 @@ export const TABLE: readonly Row[] = [
   {
     suite: 'release',
     tier: 'long',
-    files: ['test/release/long/mixed-modes', 'test/release/long/replaced-agents'],
+    files: ['test/release/long/mixed-modes', 'test/release/long/replaced-agents', 'test/release/long/checkpointer'],
     needs: [...MACHINE, 'Patroni'],
   },
   { suite: 'release', tier: 'long', files: ['test/release/long/**'], needs: MACHINE },

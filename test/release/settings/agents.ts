@@ -17,7 +17,7 @@ export async function provide(agent: string, cluster: Cluster): Promise<(member:
     const patroni = new Patroni(cluster)
     return (member) => patroni.assign(member, 'patroni')
   }
-  const folder = join(cluster.folder, 'release')
+  const folder = join(cluster.folder, `release-${agent}`)
   await buildRelease(agent, folder)
   return (member) => member.useAgent([join(folder, 'bin/matriarch'), '{cfg}'])
 }
