@@ -1,3 +1,4 @@
+import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
@@ -63,6 +64,8 @@ export default defineCommand({
     terminal.write(`Now: ${now.words(unanswered)}\n${trouble}`)
     for (const { member, reason } of now.saysWhoIsSilent ? [] : silent)
       terminal.write(`${member} gave no journal: ${reason}\n`)
+    if (now.lastLeader && ![...journals, ...more].some(({ member }) => member === now.lastLeader))
+      terminal.write(`${now.lastLeader} led last. Its journal is missing, so the last incident may be missing too.\n`)
     if (unanswered.some(({ member, answers }) => member === now.leader && !answers))
       terminal.write(
         `${now.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
@@ -109,6 +112,8 @@ interface PresentState {
   words(unanswered: readonly Unanswered[]): string
   readonly saysWhoIsSilent: boolean
   readonly leader: string | null
+  /** Set only while no member leads. */
+  readonly lastLeader?: string | null
   readonly members: readonly MemberAddress[]
 }
 
@@ -122,6 +127,7 @@ async function presentState(session: Session, name: string, group: number | null
       words: (unanswered) => nowWords(snapshot, unanswered),
       saysWhoIsSilent: false,
       leader: snapshot.groups[0].view.leader?.name ?? null,
+      lastLeader: snapshot.groups[0].view.leader ? null : lastLeaderOf(snapshot.groups[0].view),
       members,
     }
   } catch (error) {

@@ -13,7 +13,10 @@ test('why reads a long journal page by page, and uses the pages that it has if a
   world.answer = ({ url }) => {
     if (url.includes('before=7')) return { kind: 'unknown', reason: 'timed out' }
     const [records, earlier] = url.includes('before=9') ? [[demoted(7), demoted(8)], true] : [[demoted(9)], true]
-    return answered(200, JSON.stringify({ name: 'x', scope: 'orders', now: 0, records, earlier }))
+    return answered(
+      200,
+      JSON.stringify({ name: `db${new URL(url).hostname.at(-1)}`, scope: 'orders', now: 0, records, earlier }),
+    )
   }
   const { code, out } = await world.run('why', 'orders', '--since', '2030-05-01T08:00:00Z')
   assert.equal(code, 0)
@@ -28,4 +31,13 @@ test('why does not show the stale state from the key of a member that does not a
     url.includes('10.20.0.12') ? { kind: 'not sent', reason: 'no route to host' } : answered(200, '{}')
   const [now = ''] = (await world.run('why', 'orders')).out.split('\n')
   assert.match(now, /^Now: db1 leads, db2 does not answer, db3 streaming/)
+})
+
+test('why takes no journal for that of another member, and says when the journal of the last leader is missing', async () => {
+  const { leader: _, ...leaderless } = ORDERS
+  const world = testWorld({ orders: { ...leaderless, sync: { leader: 'db1' } } })
+  world.answer = () => answered(200, JSON.stringify({ name: 'db2', records: [] }))
+  const { out } = await world.run('why', 'orders')
+  assert.match(out, /db3 gave no journal: the REST address of db3 leads to db2\n/)
+  assert.match(out, /db1 led last\. Its journal is missing/)
 })

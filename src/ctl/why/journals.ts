@@ -1,3 +1,4 @@
+import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
 import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
@@ -61,6 +62,9 @@ async function journalOf(
     const document = parseJson(answer.body)
     if (!isObject(document) || !Array.isArray(document['records']))
       return { member, reason: 'it keeps no journal (another agent?)', answers: true }
+    // A journal has the member's name at its top level.
+    const wrong = wrongAnswerer(member, { patroni: document })
+    if (wrong !== null) return { member, reason: wrong }
     const earlier = (document['records'] as readonly Json[]).map(parseRecord).filter((record) => record !== null)
     records.unshift(...earlier)
     if (document['earlier'] !== true || earlier.length === 0) break

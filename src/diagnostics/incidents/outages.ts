@@ -1,5 +1,5 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isStoreSilent, isTaking } from './leader-changes.ts'
+import { isStoreSilent, isTaking, loserOf } from './leader-changes.ts'
 import { isNotable, isWell, partOf } from './notable.ts'
 import { isPromotion } from './reasons.ts'
 import type { Story, StoryKind } from './story.ts'
@@ -20,7 +20,7 @@ function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent
     return start?.previous && start.previous.until < first.at ? [start] : []
   })
   const leader = starts.find(({ previous }) => previous && partOf(previous) === 'leads')
-  if (starts.length < members.size || !starts.includes(first) || !leader) return []
+  if (starts.length < members.size || !starts.includes(first) || !leader || wasReplacedUnseen(events, leader)) return []
   // PostgreSQL outlives its agent in a pause and until the lease ends, so the new agent must have found it stopped.
   const found = events.find(
     (one) =>
@@ -29,6 +29,23 @@ function startsAfterSilence(events: readonly JournalEvent[], first: JournalEvent
       (isStep(one, 'saw', 'PostgreSQL is not running') || isWell(one) || isTaking(one)),
   )
   return found && isStep(found, 'saw', 'PostgreSQL is not running') ? starts : []
+}
+
+/**
+ * Whether the restarted leader found another leader before any other agent had started. That member has taken over in a part of its journal
+ * that is missing, so the ends of the journals do not show when the cluster was down, or who led then.
+ */
+function wasReplacedUnseen(events: readonly JournalEvent[], start: JournalEvent): boolean {
+  const { member, at } = start
+  const isOtherStart = (one: JournalEvent): boolean => one.member !== member && isStep(one, 'did', 'start agent')
+  const hasOtherStarted = (until: number): boolean =>
+    events.some((one) => isOtherStart(one) && one.at > (start.previous?.until ?? at) && one.at <= until)
+  const isOfOtherLeader = (one: JournalEvent): boolean =>
+    (one.kind === 'result' && one.what === 'following-leader') || (loserOf(one) ?? member) !== member
+  const sign = events.find(
+    (one) => one.member === member && one.at >= at && (isOfOtherLeader(one) || isTaking(one) || isLeading(one)),
+  )
+  return sign !== undefined && isOfOtherLeader(sign) && !hasOtherStarted(sign.at)
 }
 
 /** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
@@ -67,7 +84,12 @@ export function withOutages(stories: readonly Story[], events: readonly JournalE
       from,
       until: told.findLast((one) => isNotable(one) && !isStoreSilent(one))?.at ?? first.at,
       events: told,
-      outage: { members: starts.map(({ member }) => member).sort(), startedAt: first.at, backAt: back?.at ?? null },
+      outage: {
+        members: starts.map(({ member }) => member).sort(),
+        gaps: starts.map(({ member, previous, at }) => ({ member, from: previous?.until ?? from, until: at })),
+        startedAt: first.at,
+        backAt: back?.at ?? null,
+      },
     }
     all = [...all.filter((one) => !parts.includes(one)), story]
   }

@@ -617,7 +617,7 @@ test('a power cut of all members is the last incident, with the time without a p
   )
   assert.match(
     headline(n1, n2),
-    /^Outage at .*: n1 and n2\n {2}Why: No agent ran on n1 or n2 until .* n1 was not shut down/,
+    /^Outage at .*: n1 and n2\n {2}Why: The journals have a gap .*: n1 from .* and n2 from .* n1 led where its journal ends, and was not shut down/,
   )
   assert.match(headline(n1, n2), /Up to 50.0 s: without a primary/)
 
@@ -633,6 +633,17 @@ test('a power cut of all members is the last incident, with the time without a p
     headline(late, { member: 'n2', records: [...n2.records, promoted, leading(166_000)] }),
     /^Outage and failover at .*: n1 -> n2/,
   )
+})
+
+test('no outage is concluded where another member has led in a journal that is missing or has lost its end', () => {
+  const kinds = (...journals: MemberJournal[]): readonly string[] => told(...journals).map(({ kind }) => kind)
+  const rebooted = { member: 'n2', records: [leading(100_000), booted(120_000), following(125_000), booted(300_000)] }
+  const erased = { member: 'n1', records: [following(99_000), booted(301_000, true), leading(310_000)] }
+  assert.ok(!kinds(rebooted, erased).includes('outage'))
+  const expired = cycle(130_000, 'follow-not-healthiest', 'following', step(130_000, 'saw', 'leader', LOST('n1')))
+  assert.ok(!kinds({ member: 'n2', records: [leading(100_000), booted(120_000), expired] }).includes('outage'))
+  const alone = headline({ member: 'n2', records: [leading(100_000), booted(120_000)] })
+  assert.doesNotMatch(alone, /The leader n2|No agent ran|No journal shows a primary/)
 })
 
 test('a reset of the primary alone is a crash, and agents that are restarted beside running servers are no outage', () => {

@@ -65,11 +65,13 @@ function ruleWords(story: Story): string {
   return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
 }
 
-function outageWords({ from, subject, request, leaders }: Story, { members, startedAt, backAt }: Outage): string {
-  const down = `No agent ran on ${namesText(members, 'or')} until ${printSeconds(startedAt)}; their journals end at ${printSeconds(from)}, and commits may have gone on for a while after that.`
-  const cause = `The leader ${subject} was not shut down: its host lost power or was reset, or its agent was killed.`
+/** A crash can erase the end of a journal, and another member's journal may be missing, so this says only what each journal shows. */
+function outageWords({ subject, request, leaders }: Story, { gaps }: Outage): string {
+  const each = gaps.map(({ member, from, until }) => `${member} from ${printSeconds(from)} to ${printSeconds(until)}`)
+  const down = `The journals have a gap until the agents started again: ${namesText(each.sort())}. Commits may have gone on for a part of that time.`
+  const cause = `${subject} led where its journal ends, and was not shut down: its host lost power or was reset, or its agent was killed.`
   const manual = request ? ` A ${request.action} to ${leaders?.after} was asked for.` : ''
-  return `${down} ${cause}${manual}${backAt === null ? ' No journal shows a primary since then.' : ''}`
+  return `${down} ${cause}${manual}`
 }
 
 /** Whether the leader was shut down and released its lock, as in a reboot. Nothing has failed then. */

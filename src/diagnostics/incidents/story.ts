@@ -49,6 +49,8 @@ export interface Story {
 export interface Outage {
   /** The members whose journals can be read. */
   readonly members: readonly string[]
+  /** For each of them, where its journal ends and when its agent started again. */
+  readonly gaps: readonly { readonly member: string; readonly from: number; readonly until: number }[]
   /** When the first of their agents started again. */
   readonly startedAt: number
   /** When there was a primary again, or `null` if no journal shows one. */
