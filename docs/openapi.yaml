@@ -4046,7 +4046,7 @@ components:
             required: [severity, text, todo]
             properties:
               code: {type: string}
-              reason: {type: string, description: 'With the code `status`: `no_redundancy` or `diverged_commits`. More may be added'}
+              reason: {type: string, description: 'With the code `status`: `no_redundancy`, `diverged_commits`, `last_leader_absent` or `data_missing`. More may be added'}
               severity: {type: string, enum: [error, warning, note]}
               member: {type: [string, 'null']}
               text: {type: string}

@@ -38,6 +38,7 @@ export function createInsight(
       probe.noteQuestion()
       return probe.silentForMs !== null
     },
+    freshView: (budget) => probe.readOnce(budget),
     leaseLeftMs: () => Math.max(0, elapsedMs(clock.now(), memory.lease.until)),
     lostMembers: () => lost.list(clock.now(), memory.settings, raftGroup()),
     raftGroup,

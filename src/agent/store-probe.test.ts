@@ -76,3 +76,9 @@ test('a connection that fails for good, as after a change of password, is replac
   await ask(70, 1000)
   assert.deepEqual([probe.silentForMs, store.connections], [null, 1])
 })
+
+test('a single read uses a connection of its own, and closes it', async () => {
+  const { clock, store, probe } = scene()
+  const view = await probe.readOnce({ deadline: clock.now(), signal: new AbortController().signal })
+  assert.deepEqual([view, store.reads, store.connections], [EMPTY_VIEW, 1, 0])
+})

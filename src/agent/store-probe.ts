@@ -1,6 +1,7 @@
+import type { ClusterView } from '../cluster/keys/view.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Store } from '../dcs/tree/store.ts'
-import { type Clock, withBudget } from '../ports/clock.ts'
+import { type Budget, type Clock, withBudget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 
 /** This many requests within `WATCHED_MS` mean that a person is watching. Prometheus and a single `status` ask less often. */
@@ -26,7 +27,7 @@ interface ProbeParts {
 }
 
 /**
- * Reads the store once a second while a person watches the cluster, and not at all otherwise. The loop itself notices a lost store
+ * Reads the store once a second while a person watches the cluster, and otherwise only on request. The loop itself notices a lost store
  * only after `loop_wait` and `retry_timeout`. No decision of the agent depends on what is found here.
  */
 export class StoreProbe {
@@ -59,6 +60,21 @@ export class StoreProbe {
       .finally(() => {
         this.#isRunning = false
       })
+  }
+
+  /** Reads the DCS for one request. It does not wait for the connection to close, because the answer has a deadline. */
+  async readOnce(budget: Budget): Promise<ClusterView | null> {
+    const { open, log } = this.#parts
+    const store = open()
+    try {
+      const read = (await store.start(budget.signal)).kind === 'ready' ? await store.load(budget) : null
+      return read?.kind === 'done' ? read.value : null
+    } catch (error) {
+      log.error('The DCS could not be read for status', error)
+      return null
+    } finally {
+      store.close().catch((error: unknown) => log.error('A connection to the DCS could not be closed', error))
+    }
   }
 
   #wasAsked(times: number): boolean {

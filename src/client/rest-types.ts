@@ -321,7 +321,7 @@ export interface ClusterState {
   /** All problems and notices, worst first */
   readonly problems: ReadonlyArray<{
     readonly code?: string
-    /** With the code `status`: `no_redundancy` or `diverged_commits`. More may be added */
+    /** With the code `status`: `no_redundancy`, `diverged_commits`, `last_leader_absent` or `data_missing`. More may be added */
     readonly reason?: string
     readonly severity: 'error' | 'warning' | 'note'
     readonly member?: string | null

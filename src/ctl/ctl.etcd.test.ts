@@ -150,7 +150,7 @@ test('an interactive switchover takes its answers from a pipe and calls the lead
 test('a POST without a body has Content-Length 0', async () => {
   answer = { status: 202, body: 'reload scheduled' }
   await ctl(['reload', 'orders', 'db1', '--force'])
-  assert.equal(calls[0]?.headers['content-length'], '0')
+  assert.equal(calls.find(({ method }) => method === 'POST')?.headers['content-length'], '0')
 })
 
 test('the end of input aborts a prompt, and Ctrl-C does so on a line of its own', async () => {

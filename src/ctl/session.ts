@@ -95,6 +95,8 @@ export interface MemberCall {
   readonly body: JsonObject | null
   /** How long to wait for the answer. */
   readonly limitMs: number
+  /** Only this member may carry out the request. It is not sent if another member answers at the address. */
+  readonly only?: string
   /** The request only reads, but the member answers it only with credentials. */
   readonly needsCredentials?: true
 }

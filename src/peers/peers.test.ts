@@ -297,3 +297,12 @@ test('with ctl.cacert a member with a certificate of another authority gets no r
     assert.equal((await peers.statuses([{ name: 'b', apiUrl }], within(5000)))[0]?.kind, kind)
   }
 })
+
+test('an answer under another name is no vote and no proof of a stop, but a primary is never overlooked', () => {
+  const from = (name: string, rest: string) => readPeerStatus('b', `{"patroni":{"name":"${name}"},${rest}}`)
+  assert.equal(from('b', '"xlog":{"received_location":5}').kind, 'reachable')
+  assert.deepEqual(from('c', '"xlog":{"received_location":5}'), { kind: 'unreachable', name: 'b' })
+  assert.deepEqual(from('c', '"state":"stopped"'), { kind: 'unreachable', name: 'b' })
+  const primary = from('c', '"role":"primary","xlog":{"location":5}')
+  assert.equal(primary.kind === 'reachable' && primary.inRecovery, false)
+})

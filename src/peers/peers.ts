@@ -1,3 +1,4 @@
+import { addressRemedy, wrongAnswerer } from '../cluster/reports/answerer.ts'
 import { isObject, parseJson, printJson } from '../cluster/text/json.ts'
 import { parseLsn } from '../cluster/wal/lsn.ts'
 import type { Credentials, TlsFiles } from '../config/types.ts'
@@ -132,6 +133,8 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
       return { kind: 'unreachable', name }
     }
     this.#log.info(`Got response from ${name} ${apiUrl}: ${answer.body}`)
+    const wrong = wrongAnswerer(name, parseJson(answer.body))
+    if (wrong !== null) this.#log.warning(`${name} cannot be asked: ${wrong}. ${addressRemedy(name)}`)
     return readPeerStatus(name, answer.body)
   }
 

@@ -1,7 +1,8 @@
 import { parseRole } from '../cluster/instance.ts'
 import { isNofailover } from '../cluster/keys/tags.ts'
+import { wrongAnswerer } from '../cluster/reports/answerer.ts'
 import { parseVote } from '../cluster/reports/vote.ts'
-import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { isTruthy } from '../cluster/text/values.ts'
 import { maxLsn, parseLsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
 import { parseTimeline } from '../cluster/wal/timeline.ts'
@@ -14,6 +15,13 @@ import type { PeerStatus } from '../ports/peers.ts'
  */
 export function readPeerStatus(name: string, body: string): PeerStatus {
   const document = parseJson(body)
+  const status = statusIn(name, document)
+  // Another member's answer is no vote, no position and no proof of a stop. But an election must not overlook a primary, whatever its name.
+  const isPrimary = status.kind === 'reachable' && !status.inRecovery
+  return isPrimary || wrongAnswerer(name, document) === null ? status : { kind: 'unreachable', name }
+}
+
+function statusIn(name: string, document: Json | undefined): PeerStatus {
   const unreachable: PeerStatus = { kind: 'unreachable', name }
   if (!isObject(document)) return unreachable
   const wal = document['wal'] ?? document['xlog']

@@ -115,6 +115,8 @@ export interface Insight {
    * Whether the DCS has stopped answering, even if the loop has not noticed yet. The answer is valid only if this is called every second or two.
    */
   isStoreSilent(): boolean
+  /** Reads the DCS now, on a connection that the HA cycle does not use. Returns `null` if the DCS gives no answer in time. */
+  freshView?(budget: Budget): Promise<ClusterView | null>
   lostMembers(): readonly LostMember[]
   /** `null` unless the DCS is the built-in Raft. */
   raftGroup?(): RaftGroup | null

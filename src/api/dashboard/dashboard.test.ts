@@ -56,6 +56,16 @@ describe('GET /dashboard/state', () => {
     assert.deepEqual(await told({}), [null, null])
   })
 
+  test('takes an answer under another name for no answer, and names the setting', async () => {
+    const own = { state: 'running', role: 'primary', xlog: { location: 5 }, patroni: { name: 'n1' } }
+    const agent = agentWith({ ask: async () => answered(own) })
+    const state = readState(parseJson((await ask('GET /dashboard/state', undefined, { agent })).body))
+    const item = state?.problems.find(({ member }) => member === 'n2')
+    assert.equal(state?.verdict.code, 'writable')
+    assert.equal(item?.text, 'cannot be asked: the REST address of n2 leads to n1')
+    assert.match(item?.todo ?? '', /^Set restapi\.connect_address on n2/)
+  })
+
   test('says that fast failover is not armed as soon as the leader knows it', async () => {
     const fastFailover = () => ({ armed: false, reason: 'the agent of n3 is stopping' }) as const
     const agent = agentWith({ ask: async () => answered(REPLICA), fastFailover })
@@ -237,10 +247,26 @@ describe('forwarded requests', () => {
     assert.deepEqual([other.status, sent.length], [404, 0])
   })
 
+  test('an action is not forwarded to an address at which another member answers', async () => {
+    const methods: string[] = []
+    const misled = agentWith({
+      ask: async (_, { method }) => {
+        methods.push(method)
+        return answered({ ...REPLICA, patroni: { name: 'n1' } })
+      },
+    })
+    const { status, body } = await ask('POST /dashboard?member=n2&action=restart', {}, { agent: misled })
+    assert.deepEqual([status, methods], [504, ['GET']])
+    assert.match(body, /address of n2 leads to n1.*restapi\.connect_address/)
+  })
+
   test('only a few actions are forwarded, and only to a member', async () => {
     const answer = await ask('POST /dashboard?member=n2&action=restart', { restart_pending: true }, { agent })
     assert.deepEqual([answer.status, answer.body], [202, 'done'])
-    assert.deepEqual(sent.splice(0), ['POST 10.0.0.1:8008 /restart {"restart_pending":true}'])
+    assert.deepEqual(sent.splice(0), [
+      'GET 10.0.0.1:8008 /patroni ',
+      'POST 10.0.0.1:8008 /restart {"restart_pending":true}',
+    ])
     const refused = ['action=sigterm&member=n2', 'action=toString&member=n2', 'action=restart&member=n9']
     const codes = await Promise.all(refused.map((query) => ask(`POST /dashboard?${query}`, {}, { agent })))
     assert.deepEqual([codes.map(({ status }) => status), sent], [[400, 400, 404], []])

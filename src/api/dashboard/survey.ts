@@ -3,10 +3,11 @@ import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import type { ClusterFacts, SeenMember } from '../../diagnostics/status/facts.ts'
+import { answerOf, type ClusterFacts, type SeenMember } from '../../diagnostics/status/facts.ts'
 import { withoutRemoved } from '../../diagnostics/status/raft-group.ts'
 import { readReport } from '../../diagnostics/status/report.ts'
 import { type ClusterState, type MemberState, stateOf } from '../../diagnostics/status/state.ts'
+import { needsFreshView } from '../../diagnostics/status/verdict.ts'
 import { type Budget } from '../../ports/clock.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { onItsOwn, type ReadingCall } from '../call.ts'
@@ -145,7 +146,14 @@ export class Dashboard {
       candidates: control.insight.successors(leader, documents),
       standbysOf: control.insight.standbysOf,
     }
-    return stateOf(withoutRemoved(facts))
+    return stateOf(await this.#withFreshView(call, withoutRemoved(facts)))
+  }
+
+  /** A free lock means that no silent owner was asked, so this wait does not add to that one. */
+  async #withFreshView(call: ReadingCall, facts: ClusterFacts): Promise<ClusterFacts> {
+    if (!needsFreshView(facts)) return facts
+    const view = await onItsOwn(call, SERVER_LIMIT_MS, async (budget) => call.control.insight.freshView?.(budget))
+    return view ? { ...facts, view, storeHeardMsAgo: 0 } : facts
   }
 
   /** Asks the PostgreSQL of a lock owner whose agent is silent, unless a member that answers holds the lock. */
@@ -176,7 +184,9 @@ export class Dashboard {
       apiUrl === null
         ? ({ kind: 'silent', reason: 'it has published no REST address' } as const)
         : await control.insight.ask(apiUrl, request, budget)
-    const report = reply.kind === 'answered' ? readReport(parseJson(reply.body)) : null
+    const answer = answerOf(name, reply.kind === 'answered' ? parseJson(reply.body) : undefined)
+    if (answer.wrongAddress) return { seen: { name, apiUrl, ...answer, silentForMs: null }, document: null }
+    const { report } = answer
     const now = clock.now()
     if (report && reply.kind === 'answered') {
       if (this.#heardAt.size >= REMEMBERED_MAX) this.#heardAt.clear()

@@ -1,7 +1,8 @@
 /** `note`: nothing is wrong now, but the DBA should know it. */
 export type Severity = 'error' | 'warning' | 'note'
 
-export type StatusReason = 'no_redundancy' | 'diverged_commits'
+export const STATUS_REASONS = ['no_redundancy', 'diverged_commits', 'last_leader_absent', 'data_missing'] as const
+export type StatusReason = (typeof STATUS_REASONS)[number]
 
 /** Something that an operator has to fix or should know. Every report on a running cluster uses this type or a part of it. */
 export interface Problem<Code extends string = string, Level extends string = Severity> {

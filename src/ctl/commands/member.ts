@@ -18,6 +18,7 @@ import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
+import { removalLoss } from '../failover/lost-commits.ts'
 import { DAYS_OPTION, daysOf, trustedDirectory, writeDirectory } from '../hosts/authority.ts'
 import { type LocalHolder, localHolder, memberHost } from '../hosts/certificate-holders.ts'
 import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
@@ -71,6 +72,8 @@ export default defineCommand({
         `Nothing was changed: ${joining.directory} exists. Install its files, or pass --out with a new directory`,
       )
     for (const note of plan.notes) terminal.write(`${note}\n`)
+    const loss = plan.leaving === null ? null : removalLoss(view, plan.leaving)
+    if (loss !== null) session.log.warning(loss)
     const question = `Remove the host ${plan.leaving} from cluster ${cluster}? Its data are not touched`
     if (plan.leaving !== null && !force && !(await confirm(terminal, question)))
       throw new CtlError('Nothing was changed')

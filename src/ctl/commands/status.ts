@@ -4,20 +4,18 @@ import { findStories, isAboutStandingBack, lastThatMatters } from '../../diagnos
 import type { Story } from '../../diagnostics/incidents/story.ts'
 import { isAboutDivergedCommits, withUnacknowledged } from '../../diagnostics/status/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { isAsIntended, VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
+import { isAsIntended } from '../../diagnostics/status/verdict-codes.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured } from '../dcs/reading.ts'
 import { type RaftTrouble, raftTrouble } from '../dcs/without-store.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
+import { EXIT, exitCode } from '../status/exit-code.ts'
 import { statusScreen } from '../status/screen.ts'
 import { workerProblems } from '../status/workers.ts'
 import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 import { readJournals } from '../why/journals.ts'
-
-/** These are the exit codes of monitoring checks: OK, warning, critical and unknown. */
-const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const
 
 /** A DBA who was paged wants to see the incidents of the last day. */
 const STORY_SINCE_MS = 24 * 3_600_000
@@ -63,14 +61,6 @@ export default defineCommand({
     await watched(session, options, render, { clears: true })
   },
 })
-
-function exitCode(state: ClusterState): number {
-  const { canWrite } = VERDICTS[state.verdict.code]
-  if (canWrite === null && state.verdict.code !== 'two-primaries') return EXIT.unknown
-  // A standby cluster is read-only by design.
-  if (!canWrite && state.verdict.code !== 'follows') return EXIT.notWritable
-  return state.problems.some(({ severity }) => severity !== 'note') ? EXIT.problems : EXIT.well
-}
 
 function unknownText(scope: string, unasked: readonly string[], raft: RaftTrouble | null, asJson: boolean): string {
   const failed = raft ? [...unasked, raft.text] : unasked

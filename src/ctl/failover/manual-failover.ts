@@ -16,6 +16,7 @@ import { memberTable } from '../table/member-table.ts'
 import { askInteger, askText, confirm } from '../term/prompts.ts'
 import { exampleTime, parseScheduled, printMoment } from '../term/time-text.ts'
 import { fitCandidate } from './fit-candidate.ts'
+import { failoverLoss } from './lost-commits.ts'
 
 const FOLLOW_LIMIT_MS = 600_000
 
@@ -94,6 +95,8 @@ async function settle(session: Session, group: Group, options: ManualOptions): P
     action === 'switchover' && !options.allowUnfit
       ? await fitCandidate(session, group, named, options.site ?? null)
       : named
+  const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
+  if (loss !== null && !group.settings.standbyCluster) session.log.warning(loss)
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)

@@ -271,3 +271,20 @@ test('--wait ends at its limit and reports the state of each member', async () =
     /WARNING - Not finished after 600 seconds: db1: replica, starting; db2: replica, starting; db3: replica, starting. It goes on by itself\n$/,
   )
 })
+
+test('a failover without a leader says which commits it gives up, also with --force', async () => {
+  const { leader: _, 'members/db1': __, ...rest } = ORDERS
+  const last_leader = { name: 'db1', conn_url: '', api_url: '', version: '5.3.0', lease_ms: 1 }
+  const db2 = memberKey('10.20.0.12', { xlog_location: 7_000_000, timeline: 1 })
+  const keys = { ...rest, history: [], status: { optime: 20_000_000, last_leader }, 'members/db2': db2 }
+  const failover = async (more: Keys): Promise<readonly [number, string]> => {
+    const world = testWorld({ orders: { ...keys, ...more } })
+    world.answer = () => answered(200, 'Successfully failed over to "db2"')
+    const { code, err } = await world.run('failover', '--candidate', 'db2', '--force')
+    return [code, err]
+  }
+  const [code, err] = await failover({ sync: { leader: 'db1', sync_standby: null } })
+  assert.equal(code, 0)
+  assert.match(err, /db1 led last, and has at least 13 MB of WAL that db2 lacks\. A failover gives up those commits/)
+  assert.deepEqual(await failover({ sync: { leader: 'db1', sync_standby: 'db2' } }), [0, ''])
+})

@@ -250,3 +250,27 @@ test("member add takes a company's ready certificate or signs with its CA, and a
   assert.equal(file().postgresql.listen, '0.0.0.0:5432')
   assert.ok(readFileSync(join(out, 'server.crt'), 'utf8').endsWith(company.signer.certificate))
 })
+
+test('member remove warns if the host led last and no member has taken its place', async () => {
+  const remove = async (leader: string): Promise<string> => {
+    const { member, lose, made } = cluster()
+    lose('db3', '192.0.2.13')
+    const last_leader = {
+      name: 'db3',
+      conn_url: '',
+      api_url: 'https://192.0.2.13:8008/',
+      version: '5.3.0',
+      lease_ms: 1,
+    }
+    const keys = made.world.clusters.get('orders')
+    made.world.clusters.set('orders', { ...keys, leader, sync: {}, status: { optime: 1, last_leader } })
+    const { code, err } = await member('remove', '192.0.2.13')
+    assert.equal(code, 0, err)
+    return err
+  }
+  assert.match(
+    await remove(''),
+    /db3 led last, and may have commits that db\d lacks\. The cluster gives up those commits/,
+  )
+  assert.equal(await remove('db2'), '')
+})

@@ -6,6 +6,9 @@ import { withProgress } from '../term/progress.ts'
 /** For requests that a member answers at once. */
 export const QUICK_MS = 10_000
 
+/** These requests change the DCS, and have the same effect on any member. */
+const OF_CLUSTER: readonly MemberCall['endpoint'][] = ['config', 'switchover', 'failover']
+
 /** Sends one request to a member's REST server. A member without an address counts as unreachable. */
 export async function callMember(
   session: Session,
@@ -14,8 +17,9 @@ export async function callMember(
 ): Promise<MemberAnswer> {
   const { apiUrl } = target.member.data
   if (apiUrl === null) return { kind: 'not sent', reason: `member ${target.name} has no REST address` }
+  const isForAny = call.method === 'GET' || OF_CLUSTER.includes(call.endpoint)
   const answer = await withProgress(session, `Waiting for member ${target.name}`, call.limitMs, () =>
-    session.members.call(apiUrl, call),
+    session.members.call(apiUrl, isForAny ? call : { ...call, only: target.name }),
   )
   return answer.kind === 'answered' ? answer : { ...answer, reason: withHint(answer.reason, 'ctl') }
 }

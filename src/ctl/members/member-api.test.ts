@@ -157,3 +157,14 @@ test('2.6 a self-signed certificate is trusted when it is named as the CA', asyn
     'certified',
   )
 })
+
+test('a request for one member is not sent to another, but to a member that tells no name', async () => {
+  const sentTo = async (status: string): Promise<readonly string[]> => {
+    handle = (_, response) => response.end(status)
+    const answer = await call(url, { ...POST, only: 'n2' })
+    return [answer.kind, ...requests.splice(0)]
+  }
+  assert.deepEqual(await sentTo('{"patroni":{"name":"n1"}}'), ['not sent', 'GET /patroni'])
+  for (const status of ['{"patroni":{"name":"n2"}}', '{"patroni":{"version":"2.1.0"}}', 'no JSON'])
+    assert.deepEqual(await sentTo(status), ['answered', 'GET /patroni', 'POST /restart'], status)
+})

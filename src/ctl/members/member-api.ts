@@ -1,4 +1,5 @@
-import { printJson } from '../../cluster/text/json.ts'
+import { addressRemedy, wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { parseJson, printJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import { createHttpClient, type HttpClient, type HttpLimits, type HttpRequest } from '../../http/client.ts'
 import { loadTls, type TlsOutcome } from '../../http/tls.ts'
@@ -7,6 +8,8 @@ import type { RestAccess } from '../configuration/configuration.ts'
 import type { MemberAnswer, MemberApi, MemberCall } from '../session.ts'
 
 const CONNECT_MS = 5000
+/** A member tells its name within this time, even if its PostgreSQL hangs. */
+const NAME_MS = 10_000
 /** A request that never reached the server may be sent again. One that did is repeated only if its method is idempotent. */
 const TRIES = 3
 const HARMLESS_TWICE: readonly MemberCall['method'][] = ['GET', 'DELETE']
@@ -35,6 +38,14 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
         url,
         ...(call.body ? { body: printJson(call.body) } : {}),
         ...(call.needsCredentials ? { needsCredentials: call.needsCredentials } : {}),
+      }
+      if (call.only !== undefined) {
+        const limits = { deadline: later(clock.now(), NAME_MS), connectMs: CONNECT_MS, signal }
+        const status = await send(opened(), { method: 'GET', url: new URL('/patroni', url) }, limits)
+        if (status.kind === 'not sent') return status
+        // A member whose status hangs still gets the request, because a restart may be what it needs.
+        const wrong = status.kind === 'answered' ? wrongAnswerer(call.only, parseJson(status.body)) : null
+        if (wrong !== null) return { kind: 'not sent', reason: `${wrong}. ${addressRemedy(call.only)}` }
       }
       const deadline = later(clock.now(), call.limitMs)
       return send(opened(), request, { deadline, connectMs: CONNECT_MS, signal })

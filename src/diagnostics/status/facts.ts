@@ -1,11 +1,15 @@
+import { clusterTimeline } from '../../cluster/keys/history.ts'
+import { sharedEnd } from '../../cluster/keys/last-leader.ts'
 import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/keys/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
 import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import type { Insight, Prospect, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
-import type { MemberReport } from './report.ts'
+import { type MemberReport, readReport } from './report.ts'
 
 /** A member with its answer, or with the reason why it gave none. */
 export interface SeenMember {
@@ -14,6 +18,8 @@ export interface SeenMember {
   /** `null`: it did not answer. */
   readonly report: MemberReport | null
   readonly silentBecause: string | null
+  /** Another member answers at its REST address. */
+  readonly wrongAddress?: true
   /** The time since the last sign of its agent, or `null` if that is unknown. */
   readonly silentForMs: number | null
   /** `silentForMs` counts from the first request, because nothing shows when the silence began. */
@@ -22,6 +28,17 @@ export interface SeenMember {
   readonly lastProblems?: readonly MemberProblem[]
   /** Its address in the built-in Raft, if its member key has one. */
   readonly raftAddress?: string | undefined
+}
+
+/** Reads what was answered at a member's address. An answer under another member's name is no answer. */
+export function answerOf(
+  name: string,
+  document: Json | undefined,
+): Pick<SeenMember, 'report' | 'silentBecause' | 'wrongAddress'> {
+  const silentBecause = wrongAnswerer(name, document)
+  return silentBecause === null
+    ? { report: readReport(document), silentBecause }
+    : { report: null, silentBecause, wrongAddress: true }
 }
 
 /** Everything that one member, the teller, knows about the cluster in one moment. */
@@ -66,6 +83,29 @@ export function leaderOf(facts: ClusterFacts): HeardMember | null {
 /** Its server runs and is no standby. */
 export function isPrimary({ report }: HeardMember): boolean {
   return report.state === 'running' && report.inRecovery === false
+}
+
+/** The member publishes an address that is not its own. The address of a member whose key has expired may simply have been reused. */
+export function isMisaddressed({ view }: ClusterFacts, { name, wrongAddress }: SeenMember): boolean {
+  return wrongAddress === true && memberNamed(view, name) !== null
+}
+
+/** Its agent has found no data, and is not fetching any. */
+export function hasNoData({ report }: SeenMember): boolean {
+  return report?.role === 'uninitialized' && report.state === 'stopped' && report.action === null
+}
+
+/** It has WAL that is not in the leader's history. A standby that streams may only report an outdated timeline. */
+export function hasDiverged({ view }: ClusterFacts, report: MemberReport): boolean {
+  if (report.isStreaming || report.inRecovery === null) return false
+  return report.problems.some(({ code }) => code === 'cannot_rewind') || sharedEnd(view, report) !== report.lsn
+}
+
+/** Whether a member's position lies in the leader's history. Only then is the difference of their positions a distance. */
+export function followsHistory(facts: ClusterFacts, report: MemberReport, leader: MemberReport): boolean {
+  if (report.isStreaming) return true
+  if (hasDiverged(facts, report) || report.inRecovery !== true || report.timeline === null) return false
+  return report.timeline === leader.timeline || clusterTimeline(facts.view.history) === leader.timeline
 }
 
 /** Names the primaries whose agents have not answered as members. */

@@ -2,7 +2,16 @@
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText } from '../../cluster/text/quantities.ts'
 import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
-import { type ClusterFacts, type HeardMember, heardMembers, hearsStore, leaderOf, successors } from './facts.ts'
+import {
+  type ClusterFacts,
+  followsHistory,
+  type HeardMember,
+  hasDiverged,
+  heardMembers,
+  hearsStore,
+  leaderOf,
+  successors,
+} from './facts.ts'
 import { failoverDelay } from './fast-failover.ts'
 import { type Forecast, hostsOf, type Layout, OBSTACLES, outcomeOf, standbysNeeded } from './forecast.ts'
 import { mayRealDataBeOutside } from './outsiders.ts'
@@ -144,6 +153,15 @@ function lossOf(
   if (syncMode(facts.settings) !== 'off') {
     const text = synchronousLossText(facts, leader, leaders)
     return { bytes: text === NO_LOSS ? 0 : null, text }
+  }
+  const astray = heardMembers(facts).find(
+    ({ name, report }) => leaders.includes(name) && !followsHistory(facts, report, leader.report),
+  )
+  if (astray) {
+    const text = hasDiverged(facts, astray.report)
+      ? `all commits since ${astray.name} diverged from the leader are lost`
+      : `it is unknown which commits ${astray.name} lacks`
+    return { bytes: null, text }
   }
   const theirs = facts.candidates.filter(({ member }) => leaders.includes(member)).map(({ detail }) => detail?.lsn ?? 0)
   const least = Math.min(...theirs)

@@ -1097,3 +1097,55 @@ test('a crash loop gets no second item for its last crash', () => {
     ['crash_loop'],
   )
 })
+
+describe('without a primary', () => {
+  const record = {
+    name: 'n1',
+    conn_url: 'postgres://n1:5432/',
+    api_url: 'http://n1:8008/',
+    version: '5.3.0',
+    lease_ms: 1,
+  }
+  const idle = (at: number): JsonObject =>
+    replica({ replication_state: null, xlog: { replayed_location: at }, vote: { wal_end: at } })
+  const empty = { state: 'stopped', role: 'uninitialized', dashboard: { holds_lock: false } }
+  const first = (members: NonNullable<Scene['members']>, keys: JsonObject = {}): Problem | undefined => {
+    const status = { optime: WAL, last_leader: record }
+    return stateOf(factsOf({ members, keys: { leader: '', status, ...keys }, fit: [] })).problems[0]
+  }
+
+  test('the first item says to start the last leader, and then what a failover to the furthest standby loses', () => {
+    const item = first({ n1: null, n2: idle(WAL - 20_000_000), n3: idle(WAL - 13_000_000) })
+    assert.equal(item?.text, 'n1 led last, and has at least 13 MB of WAL that n3 lacks')
+    assert.match(item?.todo ?? '', /^Start n1 .* at least 13 MB of WAL: matriarchctl failover orders --candidate n3$/)
+    assert.match(first({ n1: null, n2: idle(WAL), n3: null })?.todo ?? '', /start n3, which may have more WAL/)
+  })
+
+  test('a record that Patroni has left in place does not name the last leader', () => {
+    const keys = {
+      status: { timeline: 1, last_leader: record },
+      history: [[1, 50, '', '2030-01-01T00:00:00+00:00', 'n3']],
+    }
+    assert.match(first({ n1: idle(5), n2: idle(5), n3: null }, keys)?.text ?? '', /^n3 led last/)
+  })
+
+  test('remove is offered only if no member has data', () => {
+    assert.match(
+      first({ n1: empty, n2: empty, n3: empty })?.todo ?? '',
+      /^Check the mounts.*matriarchctl remove orders$/,
+    )
+    const item = first({ n1: empty, n2: idle(5), n3: empty })
+    assert.equal(item?.text, 'n1 led last, and its data directory is empty')
+    assert.match(item?.todo ?? '', /--candidate n2$/)
+    assert.doesNotMatch(first({ n1: empty, n2: empty, n3: null })?.todo ?? '', /remove/)
+  })
+})
+
+test('a diverged member has no distance, and the forecast says what its takeover loses', () => {
+  const n2 = replica({ replication_state: null, timeline: 3, xlog: { replayed_location: WAL + 500 } })
+  const state = stateOf(factsOf({ members: { n2 }, keys: { history: [[3, WAL - 500, '']] }, fit: ['n2'] }))
+  const row = state.members.find(({ name }) => name === 'n2')
+  assert.deepEqual([row?.receivedBehind, row?.replayedBehind], [null, null])
+  assert.equal(row && takeoverCell(row), 'yes, but has diverged, and lacks all commits since then')
+  assert.match(state.ifLeaderIsLost ?? '', /all commits since n2 diverged from the leader are lost/)
+})

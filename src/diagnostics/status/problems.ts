@@ -1,5 +1,6 @@
 import { isNofailover } from '../../cluster/keys/tags.ts'
-import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { isSystemIdentifier, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { addressRemedy } from '../../cluster/reports/answerer.ts'
 import { isDefect } from '../../cluster/reports/fitness.ts'
 import { needsAction } from '../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
@@ -11,9 +12,18 @@ import { commandLine } from './command-line.ts'
 import { localCommitText } from './commit-safety.ts'
 import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
-import { type ClusterFacts, type HeardMember, hearsStore, leaderOf, type SeenMember } from './facts.ts'
+import {
+  type ClusterFacts,
+  type HeardMember,
+  hasNoData,
+  hearsStore,
+  isMisaddressed,
+  leaderOf,
+  type SeenMember,
+} from './facts.ts'
 import { fastFailoverNotArmed, suspensionAdvice } from './fast-failover.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
+import { waysToPrimary } from './no-primary.ts'
 import { commonProblems, foreignDataText, listedCommonProblems, SHARED_PROBLEMS } from './outsiders.ts'
 import { absentVoters, lostMajority, removalAdvice, unjoinedHosts } from './raft-group.ts'
 import { missingRedundancy, noSuccessor } from './redundancy.ts'
@@ -28,7 +38,9 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
   const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => problem(null, found))
   const ofMembers = facts.members.flatMap((member) => foundAt(member, facts).map((one) => problem(member.name, one)))
   const redundancy = missingRedundancy(facts, ofMembers).map((found) => problem(null, found))
-  return byCause([...ofCluster, ...ofMembers, ...redundancy], leaderOf(facts)?.name ?? lockOwner(facts.view))
+  const listed = byCause([...ofCluster, ...ofMembers, ...redundancy], leaderOf(facts)?.name ?? lockOwner(facts.view))
+  const ways = waysToPrimary(facts)
+  return ways ? [problem(null, ways), ...listed] : listed
 }
 
 function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
@@ -36,7 +48,11 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (foreign !== null) return [{ code: 'foreign_data', severity: 'error', text: foreign, todo: '' }]
   if (member.report === null) return [silent(facts, member)]
   const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
-  return [...(found.length > 0 ? found : notReady(member)), ...pastCrash(member, facts), ...ignoredSettings(member)]
+  return [
+    ...(found.length > 0 ? found : notReady(member, facts)),
+    ...pastCrash(member, facts),
+    ...ignoredSettings(member),
+  ]
 }
 
 /** PostgreSQL has recovered by itself, so it does not change the exit code. */
@@ -62,13 +78,14 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
 }
 
 /** A member that starts, stops or is being copied is not broken, and not healthy yet. */
-function notReady({ report }: SeenMember): readonly Found[] {
+function notReady(member: SeenMember, facts: ClusterFacts): readonly Found[] {
+  const { report } = member
   if (report === null || report.state === 'running') return []
   if (report.problems.some(({ code }) => code === 'bootstrap_waits' || code === 'site_replaced')) return []
-  const doing =
-    report.action ??
-    (report.role === 'uninitialized' && report.state === 'stopped' ? 'it has no data yet' : report.state)
-  return [{ severity: 'note', text: `not ready: ${doing}`, todo: 'Wait for its agent to finish.' }]
+  const doing = report.action ?? (hasNoData(member) ? 'it has no data yet' : report.state)
+  // Without a leader to copy from, its agent has nothing to finish.
+  const isIdle = hasNoData(member) && lockOwner(facts.view) === null && isSystemIdentifier(facts.view.initialize)
+  return [{ severity: 'note', text: `not ready: ${doing}`, todo: isIdle ? '' : 'Wait for its agent to finish.' }]
 }
 
 const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb failed']
@@ -133,6 +150,13 @@ function problem(
 
 function silent(facts: ClusterFacts, member: SeenMember): Found {
   const { silentForMs, silentBecause: because, maySilenceBeLonger } = member
+  if (isMisaddressed(facts, member))
+    return {
+      code: 'member_silent',
+      severity: 'error',
+      text: `cannot be asked: ${because}`,
+      todo: addressRemedy(member.name),
+    }
   const removal = removalAdvice(facts, member)
   const forGood = removal === null ? '' : ` If it is gone for good, run ${removal}.`
   const since =

@@ -5,7 +5,7 @@ import { namesText } from '../../cluster/text/quantities.ts'
 import { majority } from '../../raft/core/membership.ts'
 import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
-import { type ClusterFacts, hearsStore, type SeenMember } from './facts.ts'
+import { type ClusterFacts, hearsStore, leaderOf, type SeenMember } from './facts.ts'
 import { foreignDataText } from './outsiders.ts'
 
 interface Votes {
@@ -44,11 +44,19 @@ export function absentVoters(facts: ClusterFacts): Found | null {
   const absent = votesOf(facts)?.absent.filter((address) => !silent.includes(address)) ?? []
   // A member of an older release does not publish its address.
   if (absent.length === 0 || silent.includes(undefined) || !hearsStore(facts)) return null
+  const removal = listsHosts(facts)
+    ? 'run matriarchctl member replace or, without a new host, matriarchctl member remove'
+    : 'add another and run matriarchctl raft remove'
   return {
     severity: 'warning',
     text: `${facts.teller} does not reach the Raft ${absent.length === 1 ? 'voter' : 'voters'} at ${namesText(absent)}`,
-    todo: `Start the agent there, or repair the network. If the host is gone for good, ${listsHosts(facts) ? 'run matriarchctl member replace or, without a new host, matriarchctl member remove' : 'add another and run matriarchctl raft remove'}.`,
+    todo: `Start the agent there, or repair the network.${mayAdviseRemoval(facts) ? ` If the host is gone for good, ${removal}.` : ''}`,
   }
+}
+
+/** Until a member leads, an absent host may have the only copy of the newest commits. */
+function mayAdviseRemoval(facts: ClusterFacts): boolean {
+  return leaderOf(facts) !== null
 }
 
 /**
@@ -58,6 +66,7 @@ export function absentVoters(facts: ClusterFacts): Found | null {
 export function removalAdvice(facts: ClusterFacts, { name, raftAddress }: SeenMember): string | null {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
   if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return null
+  if (!mayAdviseRemoval(facts)) return null
   if (!listsHosts(facts)) return commandLine`matriarchctl raft remove ${raftAddress}`
   const { host } = splitHostPort(raftAddress, null)
   return commandLine`matriarchctl member replace ${host} NAME=ADDRESS --ca DIRECTORY or, without a new host, matriarchctl member remove ${host}`

@@ -1,4 +1,4 @@
-import type { Problem, Severity, StatusReason } from '../../cluster/reports/problem.ts'
+import { type Problem, type Severity, STATUS_REASONS, type StatusReason } from '../../cluster/reports/problem.ts'
 import type { RunningWork } from '../../cluster/reports/work-progress.ts'
 import type { Json } from '../../cluster/text/json.ts'
 import { Fields } from './fields.ts'
@@ -57,7 +57,7 @@ function readCause(fields: Fields): Problem | null {
 /** Agents up to release 5.2 send no `reason`. The phrases here are their wording, and must not follow changes of today's. */
 function readReason(fields: Fields): StatusReason | null {
   const sent = fields.text('reason')
-  if (sent !== null) return sent === 'no_redundancy' || sent === 'diverged_commits' ? sent : null
+  if (sent !== null) return STATUS_REASONS.find((known) => known === sent) ?? null
   if (fields.text('text')?.startsWith('the loss of one host')) return 'no_redundancy'
   const advice = 'Check whether the application has to repeat these writes'
   return fields.text('todo')?.includes(advice) ? 'diverged_commits' : null

@@ -1,6 +1,7 @@
 import { type FastFailoverState, parseFastFailoverState } from '../../cluster/keys/peer-lease.ts'
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { type ProgressVerdict, parseProgress } from '../../cluster/reports/progress.ts'
+import { parseVote } from '../../cluster/reports/vote.ts'
 import { parseWorkProgress, type RunningWork } from '../../cluster/reports/work-progress.ts'
 import { parseSilenceReport, type SilenceReport } from '../../cluster/silences.ts'
 import type { Json } from '../../cluster/text/json.ts'
@@ -50,6 +51,8 @@ export interface MemberReport {
   readonly timeline: number | null
   /** The end of a primary's WAL, or of the WAL that a standby has received. */
   readonly lsn: number | null
+  /** Where a standby has proven that its WAL ends. After a start, that can be beyond `lsn`. */
+  readonly provenLsn?: number | null
   readonly replayedLsn: number | null
   readonly replayPaused: boolean
   /** Replay waits for `recovery_min_apply_delay`. */
@@ -147,6 +150,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     isClosed: own.flag('closed'),
     timeline: all.number('timeline'),
     lsn: location ?? highest(wal.number('received_location'), wal.number('replayed_location')),
+    provenLsn: parseVote(all.json('vote'))?.walEnd ?? null,
     replayedLsn: wal.number('replayed_location'),
     replayPaused: wal.flag('paused'),
     replayDelayed: own.flag('replay_delayed'),

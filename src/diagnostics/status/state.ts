@@ -5,7 +5,7 @@ import type { Problem } from '../../cluster/reports/problem.ts'
 import type { RunningWork } from '../../cluster/reports/work-progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { windowLines } from '../../cluster/wal/recovery-window.ts'
-import { type ClusterFacts, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
+import { type ClusterFacts, followsHistory, type HeardMember, leaderOf, leads, type SeenMember } from './facts.ts'
 import type { Forecast } from './forecast.ts'
 import { forecastsOf, ifLeaderIsLost } from './leader-loss.ts'
 import { problemsOf, withVerdict } from './problems.ts'
@@ -33,7 +33,7 @@ export interface MemberState {
   readonly answers: boolean
   readonly timeline: number | null
   readonly lsn: number | null
-  /** The lag behind the leader. It is `null` for the leader, or if it is unknown. */
+  /** The lag behind the leader. It is `null` for the leader, for a diverged member, or if it is unknown. */
   readonly receivedBehind: number | null
   readonly replayedBehind: number | null
   readonly isStreaming: boolean
@@ -133,8 +133,9 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const { host, port } = member ? memberAddress(member) : { host: null, port: null }
   const isLeader = report !== null && leads(facts, seen as HeardMember)
   const leader = leaderOf(facts)
+  const hasDistance = !isLeader && report && leader && followsHistory(facts, report, leader.report)
   const behind = (lsn: number | null | undefined): number | null =>
-    isLeader || leader?.report.lsn == null || lsn == null ? null : Math.max(0, leader.report.lsn - lsn)
+    !hasDistance || leader.report.lsn == null || lsn == null ? null : Math.max(0, leader.report.lsn - lsn)
   const candidate = facts.candidates.find((one) => one.member === name)
   const upstream = report?.upstream == null ? null : memberAt(facts, report.upstream)
   const sender = facts.members.find((one) => one.name === upstream) ?? leader

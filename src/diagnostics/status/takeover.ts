@@ -5,7 +5,16 @@ import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import type { Prospect } from '../../ports/insight.ts'
 import { verdictWords } from '../incidents/step-words.ts'
-import { type ClusterFacts, dcsObstacle, heardMembers, hearsStore, leaderOf, slotWords, successors } from './facts.ts'
+import {
+  type ClusterFacts,
+  dcsObstacle,
+  hasDiverged,
+  heardMembers,
+  hearsStore,
+  leaderOf,
+  slotWords,
+  successors,
+} from './facts.ts'
 import { OBSTACLES, outcomeOf } from './forecast.ts'
 import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
 
@@ -15,7 +24,7 @@ export interface Takeover {
   readonly words: string
   /** It could lead, but only while the present leader's host stays up. */
   readonly onlyBySwitchover?: true
-  /** A caveat on a member that can take over: why only a switchover works, or which logical slots it lacks. */
+  /** A caveat on a member that can take over: why only a switchover works, or which commits or logical slots it lacks. */
   readonly reservation?: string
   /** Why `can` is only an estimate. */
   readonly unknown?: string
@@ -35,9 +44,15 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
   }
   const unknown =
     whyUnknown(facts, candidate) ?? (can ? (whoLacksDcs(facts, member) ?? localFault(facts, member)) : null)
-  const reservation = can ? slotWords(facts, member) : null
+  const reservation = can ? (divergenceWords(facts, member) ?? slotWords(facts, member)) : null
   const words = candidateWords(facts, candidate)
   return { can, words, ...(reservation && { reservation }), ...(unknown === null ? {} : { unknown }) }
+}
+
+/** The election admits a diverged member that lacks no more than `maximum_lag_on_failover`. */
+function divergenceWords(facts: ClusterFacts, member: string): string | null {
+  const report = facts.members.find(({ name }) => name === member)?.report
+  return report && hasDiverged(facts, report) ? 'has diverged, and lacks all commits since then' : null
 }
 
 /** Until its key expires, a silent member may be running and may reach the other members. */

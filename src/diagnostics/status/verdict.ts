@@ -1,3 +1,4 @@
+import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { reasonsOf } from '../../cluster/reports/problem-reason.ts'
 import { writeStall } from '../../cluster/reports/progress.ts'
@@ -8,6 +9,7 @@ import { isDataDiskFull } from './disks.ts'
 import {
   type ClusterFacts,
   type HeardMember,
+  hasNoData,
   heardMembers,
   hearsStore,
   isPrimary,
@@ -234,10 +236,12 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (facts.settings.paused) return say('no-primary', 'Automatic failover is off: no member takes over by itself.')
       if (!heard.some(({ name }) => hearsStore(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
-      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined)
+      const last = lastLeaderOf(facts.view)
+      const isLastEmpty = heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)
+      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined && !isLastEmpty)
         return say(
           'no-primary',
-          `${facts.view.status.leader?.name ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL. Start it again, or accept the loss with matriarchctl failover.`,
+          `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL. Start it again, or accept the loss with matriarchctl failover.`,
         )
       const when =
         facts.settings.peerLeaseMs === null
@@ -314,6 +318,15 @@ function paused({ settings }: ClusterFacts, { code, sentence }: Verdict): Verdic
 function isFree(facts: ClusterFacts): boolean {
   if (lockOwner(facts.view) !== null || !hearsStore(facts)) return false
   return facts.storeHeardMsAgo < 2_000 || heardMembers(facts).length > facts.members.length / 2
+}
+
+/** Whether the verdict is unknown only because the teller's view is some seconds old. The survey then reads the DCS again. */
+export function needsFreshView(facts: ClusterFacts): boolean {
+  return (
+    verdictOf(facts).code === 'not-known' &&
+    verdictOf({ ...facts, storeHeardMsAgo: 0 }).code === 'no-primary' &&
+    hearsStore(facts)
+  )
 }
 
 /** Whether a standby receives WAL. Then a primary may exist, although none answers. */
