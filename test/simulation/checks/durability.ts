@@ -1,6 +1,6 @@
 import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { PgServer } from '../pg/server.ts'
-import { type Branch, sharedUpTo } from '../pg/wal.ts'
+import { type Branch, sharedUpTo, type WalPosition } from '../pg/wal.ts'
 import type { Exemptions } from './exemptions.ts'
 import type { Violations } from './violations.ts'
 
@@ -61,6 +61,11 @@ export class Durability {
       this.#lost(server, branch, kept, end)
     }
     this.#handedOver = null
+  }
+
+  /** The newest acknowledged commit of each branch that no failover has given up. */
+  get newest(): readonly WalPosition[] {
+    return [...this.#acknowledged].flatMap(([branch, lsn]) => (lsn > branch.forkLsn ? [{ branch, lsn }] : []))
   }
 
   /** The cluster is whole: everybody has what this server has, and old timelines need no more watching. */

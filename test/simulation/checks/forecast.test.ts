@@ -7,13 +7,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Forecast } from '../../../src/diagnostics/status/forecast.ts'
 import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
-import type { RaftGroup } from '../../../src/ports/insight.ts'
 import { Rng } from '../engine/random.ts'
 import { CATALOGUE } from '../faults/catalogue.ts'
 import type { FaultKind } from '../faults/fault.ts'
 import { crashHost } from '../faults/processes.ts'
 import { perform, type Stage } from '../scenario.ts'
-import { factsSeenBy } from './forecast-facts.ts'
+import { factsSeenBy, standInForRaft } from './forecast-facts.ts'
 
 const STATES = Number(process.env['FORECAST_STATES'] ?? 60)
 const FROM = Number(process.env['FORECAST_FROM'] ?? 0)
@@ -61,29 +60,6 @@ interface Sample {
   readonly isStill: boolean
   /** `null`: the forecast was right, or unknown. */
   readonly wrong: string | null
-}
-
-/** @returns the group as its members see it; `null`: the DCS is external */
-function standInForRaft(
-  { world }: Stage,
-  voters: readonly string[],
-  lost: ReadonlySet<string>,
-): () => RaftGroup | null {
-  if (voters.length === 0) return () => null
-  const runs = (name: string): boolean =>
-    !lost.has(name) && (!world.hosts.has(name) || world.host(name).agent?.process.isRunning === true)
-  let end: (() => void) | null = null
-  const poll = (): void => {
-    const hasMajority = voters.filter(runs).length * 2 > voters.length
-    if (hasMajority) end?.()
-    end = hasMajority ? null : (end ?? world.store.trouble('*', { kind: 'hung', applies: false }))
-    world.scheduler.after(250, poll)
-  }
-  poll()
-  return () => ({
-    self: '',
-    members: voters.map((address) => ({ address, isVoter: true, isConnected: runs(address) })),
-  })
 }
 
 async function disturb(stage: Stage, rng: Rng, moment: Moment, kinds: readonly FaultKind[]): Promise<string> {
@@ -162,7 +138,7 @@ async function loseOneHost(seed: string): Promise<Sample | null> {
   const play = async (stage: Stage): Promise<void> => {
     const { world } = stage
     const lost = new Set<string>()
-    const group = standInForRaft(stage, voters, lost)
+    const group = standInForRaft(world, voters, lost)
     const lose = (name: string): void => {
       lost.add(name)
       if (world.hosts.has(name)) crashHost(world, stage.host(name))
