@@ -2,7 +2,7 @@
  * Compares what `status` says with what the simulator knows. A claim may be as old as the age that the screen shows, so it is false only if
  * it was false at every moment of that time. Silence is judged too, but only in a state that has lasted for longer than the agents need.
  */
-import { exitCode } from '../../../src/ctl/status/exit-code.ts'
+import { exitCode } from '../../../src/diagnostics/status/exit-code.ts'
 import type { ClusterState } from '../../../src/diagnostics/status/state.ts'
 import { holderOf } from '../faults/fault.ts'
 import { includes, sharedUpTo, type WalPosition } from '../pg/wal.ts'

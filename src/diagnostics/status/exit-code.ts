@@ -1,5 +1,5 @@
-import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
+import type { ClusterState } from './state.ts'
+import { VERDICTS } from './verdict-codes.ts'
 
 /** These are the exit codes of monitoring checks: OK, warning, critical and unknown. */
 export const EXIT = { well: 0, problems: 1, notWritable: 2, unknown: 3 } as const
