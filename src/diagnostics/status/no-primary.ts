@@ -9,7 +9,15 @@ import { isSystemIdentifier, lockOwner, memberNamed } from '../../cluster/keys/v
 import { bytesText, namesText } from '../../cluster/text/quantities.ts'
 import type { Found } from './causes.ts'
 import { commandLine } from './command-line.ts'
-import { type ClusterFacts, type HeardMember, hasNoData, heardMembers, hearsStore, isMisaddressed } from './facts.ts'
+import {
+  type ClusterFacts,
+  dcsObstacle,
+  type HeardMember,
+  hasNoData,
+  heardMembers,
+  hearsStore,
+  isMisaddressed,
+} from './facts.ts'
 import { sharedProblem } from './outsiders.ts'
 import { verdictOf } from './verdict.ts'
 
@@ -22,12 +30,13 @@ export function waysToPrimary(facts: ClusterFacts): Found | null {
   return seen && hasNoData(seen) ? emptyLeader(facts, seen.name) : null
 }
 
-/** A pause, a standby cluster, a replaced site and a failing DCS have their own items, and a failover helps in none of them. */
+/** A pause, a standby cluster, a replaced site and a failing or outdated DCS have their own items, and a failover helps in none of them. */
 function needsPerson(facts: ClusterFacts): boolean {
   const { view, settings, candidates } = facts
   if (settings.paused || settings.standbyCluster || sharedProblem(facts, 'site_replaced')) return false
   if (!hearsStore(facts) || lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return false
   if (pending(view.failover)?.scheduledAt === null || candidates.some(({ verdict }) => verdict === 'fit')) return false
+  if (facts.members.some(({ name }) => dcsObstacle(facts.members, name) !== null)) return false
   return verdictOf(facts).code === 'no-primary'
 }
 

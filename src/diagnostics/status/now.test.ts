@@ -1129,6 +1129,11 @@ describe('without a primary', () => {
     assert.match(first({ n1: idle(5), n2: idle(5), n3: null }, keys)?.text ?? '', /^n3 led last/)
   })
 
+  test('an outdated DCS is not believed about the last leader', () => {
+    const n2 = { ...idle(5), problems: [{ code: 'dcs_outdated', text: 'the DCS is older than the data' }] }
+    assert.doesNotMatch(first({ n1: null, n2, n3: idle(5) })?.text ?? 'led last', /led last/)
+  })
+
   test('remove is offered only if no member has data', () => {
     assert.match(
       first({ n1: empty, n2: empty, n3: empty })?.todo ?? '',
