@@ -33,7 +33,7 @@ import { verdictOf } from './verdict.ts'
 import { isAsIntended, type Verdict } from './verdict-codes.ts'
 import { notWarmed } from './warmth.ts'
 
-/** What is wrong, worst first, each cause with its consequences. */
+/** Lists the cluster's problems, worst first, each cause with its consequences. */
 export function problemsOf(facts: ClusterFacts): readonly Problem[] {
   const ofCluster = CLUSTER_CHECKS.flatMap((check) => check(facts) ?? []).map((found) => problem(null, found))
   const ofMembers = facts.members.flatMap((member) => foundAt(member, facts).map((one) => problem(member.name, one)))
@@ -55,7 +55,7 @@ function foundAt(member: SeenMember, facts: ClusterFacts): readonly Found[] {
   ]
 }
 
-/** PostgreSQL has recovered by itself, so it does not change the exit code. */
+/** A backend crash is only a note and does not change the exit code, because PostgreSQL has recovered by itself. */
 function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
   if (!report || hasStall(report, 'crash_loop')) return []
   const crashes = report.problems.filter(({ code }) => code === 'backend_crashed')
@@ -90,7 +90,7 @@ function notReady(member: SeenMember, facts: ClusterFacts): readonly Found[] {
 
 const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb failed']
 
-/** A server that its agent is starting, rewinding or copying is only not ready. */
+/** A server that its agent is starting, rewinding or copying is not reported here, but by `notReady`. */
 function notRunning({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { state, action, role, problems } = report
   const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
@@ -314,17 +314,17 @@ function withoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Fou
   return { code: 'no_standby', severity: 'error', text, ...strictModeAdvice(facts) }
 }
 
-/** An answer may have been on its way for up to two seconds. */
+/** A smaller difference between clocks is not reported, because an answer may have taken up to two seconds to arrive. */
 const CLOCKS_APART_MS = 4_000
 
-/** Then its silent DCS may be its own Raft log, and says nothing about the cluster. */
+/** With a disk fault, the teller may lose the DCS through its own Raft log, which says nothing about the cluster. */
 function hasTellerDiskFault({ members, teller }: ClusterFacts): boolean {
   const report = members.find(({ name }) => name === teller)?.report
   if (!report) return false
   return hasStall(report, 'disk_stalled') || report.problems.some(({ code }) => code === 'raft_storage')
 }
 
-/** Where the teller does not hear the store either, that is said once for the cluster. */
+/** If the teller does not reach the DCS either, one problem reports that for the whole cluster. */
 function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
   const { storeHeardMsAgo } = report
   if (storeHeardMsAgo === null || !(hearsStore(facts) || hasTellerDiskFault(facts)) || hearsStore(facts, name))
@@ -337,7 +337,7 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
   }
 }
 
-/** That explains why replicas do not stream. Their own advice, a new copy, would destroy good data. */
+/** An unreachable leader explains why replicas do not stream. Their own advice, a new copy, would destroy good data. */
 function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
   const owner = members.find(({ name }) => name === lockOwner(view))
   if (!owner) return false
@@ -354,7 +354,7 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
       text: 'it waits for its recovery_min_apply_delay, and does not stream meanwhile',
       todo: 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.',
     }
-  // Then the fault is the leader's, and is named there.
+  // In these cases the leader is at fault, and the problem is reported for the leader.
   if (leader.report.state !== 'running' || leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
   return {
     code: 'no_stream',
