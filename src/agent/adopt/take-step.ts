@@ -241,10 +241,11 @@ async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   })
   const condition = `FROM pg_replication_slots WHERE slot_name = ${quoteLiteral(slot)} AND slot_type = 'physical'`
   try {
-    await pollUntil(systemClock, { everyMs: POLL_MS, limitMs: SLOT_MS, signal: never }, async () => {
+    const isGone = await pollUntil(systemClock, { everyMs: POLL_MS, limitMs: SLOT_MS, signal: never }, async () => {
       await rowsOf(leader, `SELECT pg_drop_replication_slot(slot_name) ${condition} AND NOT active`)
       return (await rowsOf(leader, `SELECT 1 ${condition}`)).length === 0
     })
+    if (isGone) return
   } finally {
     leader.close()
   }
