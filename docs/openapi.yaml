@@ -3734,6 +3734,7 @@ components:
         pending_restart: {const: true}
         pending_restart_reason: {$ref: '#/components/schemas/PendingRestartReason'}
         problems: {$ref: '#/components/schemas/Problems'}
+        ignored_settings: {type: string, description: 'The settings that have no effect, and where they belong'}
         patroni:
           type: object
           required: [version, scope, name]

@@ -156,6 +156,7 @@ function memberStatus({
     effectiveTags: effectiveTags(ha),
     pendingRestart: configuration.pendingRestart,
     problems: problems.list,
+    ignoredSettings: problems.ignoredSettings,
     progress: progressVerdict(ha),
     silences: ha.fastFailover?.silences() ?? null,
     archiving: report.archive?.now ?? null,

@@ -85,6 +85,7 @@ export function statusDocument(picture: Picture): JsonObject {
       ? { pending_restart: true, pending_restart_reason: { ...status.pendingRestart } }
       : {}),
     ...problemsJson(status.problems ?? []),
+    ...(status.ignoredSettings ? { ignored_settings: status.ignoredSettings } : {}),
     ...progressJson(status.progress ?? PROGRESSING),
     ...(status.silences ? { heartbeat_silences: status.silences } : {}),
     patroni: { version: status.version, scope: status.scope, name: status.name },

@@ -22,6 +22,7 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
   effectiveTags: true,
   pendingRestart: true,
   problems: true,
+  ignoredSettings: true,
   progress: true,
   silences: true,
   archiving: false,

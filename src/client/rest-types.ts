@@ -94,6 +94,8 @@ export interface MemberStatus {
   readonly pending_restart?: true
   readonly pending_restart_reason?: PendingRestartReason
   readonly problems?: Problems
+  /** The settings that have no effect, and where they belong */
+  readonly ignored_settings?: string
   readonly patroni: {
     readonly version: string
     readonly scope: string

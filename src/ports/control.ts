@@ -66,6 +66,7 @@ export interface MemberStatus {
   readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
   /** These faults need an operator. The field is absent if there are none. */
   readonly problems?: readonly MemberProblem[]
+  readonly ignoredSettings?: string | null
   /** The field is absent while the server makes progress. */
   readonly progress?: ProgressVerdict
   /** Only a leader with fast failover sets this. */

@@ -44,7 +44,7 @@ export const PROBLEMS = {
   },
   setting_ignored: {
     meaning:
-      'A setting [has no effect where it was made](operations.md#settings-without-effect), or the agent has dropped it from a file that it writes. `status` and `doctor` show it as a note.',
+      'A setting [has no effect where it was made](operations.md#settings-without-effect), or the agent has dropped it from a file that it writes. `status` and `doctor` show it as a note. `GET /patroni` has it in `ignored_settings`, not in `problems`.',
     remedy: 'Move the setting to the place that the text names, or remove it.',
   },
   manual_recovery: {
@@ -387,6 +387,8 @@ const TEXT_MAX = 300
  */
 export class MemberProblems {
   #list: readonly MemberProblem[] = []
+  /** The text of `setting_ignored`. It is not in the list, because earlier releases take each unknown code there for an error. */
+  ignoredSettings: string | null = null
 
   /** The list is replaced, never changed: it may be kept and compared. */
   get list(): readonly MemberProblem[] {

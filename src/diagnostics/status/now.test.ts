@@ -1081,7 +1081,7 @@ test('the crash of a backend is a note, also where all members report it, and hi
 })
 
 test('a setting without effect is a note', () => {
-  const n1 = leader({ problems: [{ code: 'setting_ignored', text: 'jit is dropped' }] })
+  const n1 = leader({ ignored_settings: 'jit is dropped' })
   const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
   assert.deepEqual(
     problems.map(({ severity, member, text }) => `${severity} ${member}: ${text}`),

@@ -167,7 +167,10 @@ export function readReport(document: Json | undefined): MemberReport | null {
     action: own.text('action') ?? copied(clone.number('done_bytes'), clone.number('total_bytes')),
     failsafeActive: all.flag('failsafe_mode_is_active'),
     watchdogFailed: all.flag('watchdog_failed'),
-    problems: parseProblems(all.json('problems')),
+    problems: [
+      ...parseProblems(all.json('problems')),
+      ...parseProblems([{ code: 'setting_ignored', text: all.text('ignored_settings') }]),
+    ],
     pendingRestart: Object.entries(all.object('pending_restart_reason')).map(([name]) => {
       const change = all.in('pending_restart_reason').object(name)
       // An adopted server waits for a restart to read another configuration file, not to change one setting.

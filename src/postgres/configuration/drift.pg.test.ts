@@ -85,7 +85,7 @@ test('an edit on which HA does not depend stays and is reported, also when a pau
   await cyclesUntil(isRepaired)
 })
 
-const ignored = (): string => member.problems.list.find(({ code }) => code === 'setting_ignored')?.text ?? ''
+const ignored = (): string => member.problems.ignoredSettings ?? ''
 const restart = (): Promise<unknown> => member.lifecycle.restart({ timeoutMs: null }, never)
 
 for (const [what, more, drop] of [
@@ -121,6 +121,7 @@ test('an edit of postgresql.base.conf or by ALTER SYSTEM is reported while it ha
   ] as const) {
     await member.ask(`ALTER SYSTEM SET ${name} = '${value}'`).then(reload)
     await cyclesUntil(() => told.test(ignored()))
+    assert.deepEqual(member.problems.list, [])
     assert.equal(member.configuration.pendingRestart[name], undefined, 'no restart would apply it')
     await member.ask(`ALTER SYSTEM RESET ${name}`)
   }

@@ -95,7 +95,8 @@ export class EditWatch {
     this.#reportedFor = inputs
     const dropped = [...this.#dropped.values()].flat()
     const text = idleEditsText({ ...this.#seen, ...wanted, config, dropped, firstBootstrap: this.#firstBootstrap })
-    if (problems.report('setting_ignored', text) && text !== null) log.warning(text)
+    if (text !== null && text !== problems.ignoredSettings) log.warning(text)
+    problems.ignoredSettings = text
   }
 
   async #look(loadedAt: string, config: Config, signal: AbortSignal): Promise<void> {

@@ -87,3 +87,6 @@ for (const [present, version, isAlike] of [
 ] as const)
   test(`on ${version} '${present}' is ${isAlike ? 'as good as' : 'not'} the wanted connection`, () =>
     assert.equal(connectsAlike(present, WANTED, 'secret', version), isAlike))
+
+test('a connection without a port has 5432', () =>
+  assert.ok(connectsAlike('host=a', 'host=a port=5432', undefined, 120000)))

@@ -71,7 +71,7 @@ export function connectsAlike(
   version: ServerVersion,
 ): boolean {
   if (present === '' || wanted === '') return present === wanted
-  const keywords: ConnectionKeywords = { ...LIBPQ_DEFAULTS, ...parseConninfo(present) }
+  const keywords: ConnectionKeywords = { ...LIBPQ_DEFAULTS, port: '5432', ...parseConninfo(present) }
   return Object.entries(parseConninfo(wanted) ?? {}).every(([keyword, value]) => {
     if (keyword === 'passfile' && 'password' in keywords) return keywords['password'] === password
     // Only slot synchronization uses the database.

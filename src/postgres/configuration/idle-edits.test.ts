@@ -28,6 +28,7 @@ test('a key of the local file that counts only in the DCS is named, unless it re
     text({ ttl: 60, ...local({ max_connections: 200 }) }),
     'max_connections, ttl in the local file has no effect here: it counts only in the dynamic configuration (edit-config)',
   )
+  assert.equal(text({ loop_wait: 10, postgresql: { use_slots: true } }), null, 'the defaults')
   assert.match(text(local({ port: 5433 })) ?? '', /^port .* follows from `postgresql.listen`/)
   assert.match(
     text({}, {}, { parameters_replica: { max_connections: 5, jit: 'on' } }) ?? '',

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { derivedFrom, isEnforced } from '../../config/enforced-parameters.ts'
+import { DYNAMIC, defaultOf } from '../../config/keys/all.ts'
 import type { Config } from '../../config/types.ts'
 import { unknownKeys } from '../../config/validation/unknown-keys.ts'
 import { isChosenByAgent, isRecoverySetting } from '../core/recovery-names.ts'
@@ -103,7 +104,7 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
   const isInForce = (path: readonly string[], value: Json | undefined): boolean =>
     path[1] === 'parameters' && path[2]
       ? value === null || isSame(facts, path[2], valueOf(written, path[2]), textForm(value))
-      : isDeepStrictEqual(value, valueAt(config.dynamic, path))
+      : isDeepStrictEqual(value, valueAt(config.dynamic, path) ?? defaultOf([DYNAMIC, ...path].join('.')))
   const misplaced = unknownKeys(config.local).filter(
     ({ path, message }) => message.startsWith('has no effect') && !isInForce(path, valueAt(config.local, path)),
   )

@@ -116,7 +116,10 @@ test('a value that came while the server was down costs no start', async () => {
   assert.equal(await start(member), 'running')
   await look(member)
   assert.equal(await member.ask('SHOW work_mem'), '7MB')
-  assert.match(problems(member)[0] ?? '', /^PostgreSQL refuses log_timezone = 'Mars\/Nowhere'/)
+  assert.match(
+    problems(member)[0] ?? '',
+    /^PostgreSQL refuses log_timezone = 'Mars\/Nowhere'; the agent leaves that out$/,
+  )
 })
 
 test('a read-only parameter is named at once, and a restart leaves it out', async () => {
@@ -221,4 +224,11 @@ test('a parameter that neither the table nor --describe-config has is written if
     (await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8')).includes('composite_type_mismatch'),
     isKnown,
   )
+})
+
+test('a trigger file in recovery_conf is no problem, also where PostgreSQL has none any more', async () => {
+  const settings = { postgresql: { recoveryConf: { trigger_file: 'go' } } }
+  const standby = await herd.replicaOf(await herd.primary('node-1'), 'node-2', settings)
+  await standby.configuration.apply({ force: true }, never)
+  assert.deepEqual(problems(standby), [])
 })

@@ -1,6 +1,6 @@
 import { inOneLine } from '../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
-import type { LeftOut } from '../core/settings-plan.ts'
+import type { LeftOut, Setting } from '../core/settings-plan.ts'
 import { errorText, readText, replaceFile } from '../files.ts'
 import { type AccessFile, acceptedPath, accessFilesOf, accessPath, lastAccepted, managedLines } from './access-files.ts'
 import { confirmedErrors } from './binary-facts.ts'
@@ -158,13 +158,16 @@ export class Refusals {
   /** What the plan leaves out never reaches PostgreSQL's files, so its log says nothing of it. */
   #leftOut(): string | null {
     const { refusedValues, verdicts } = this.#files
+    // Many configurations still have a trigger file, which PostgreSQL 16 has abolished. The log tells of that.
     const leftOut = (...reasons: readonly LeftOut[]) =>
-      verdicts.flatMap(({ name, leftOut: why }) => (why && reasons.includes(why.reason) ? [{ name, ...why }] : []))
-    const refused = [
-      ...Array.from(refusedValues, ([name, { value }]) => ({ name, value })),
-      ...leftOut('refused value'),
-    ]
-    const values = refused.map(({ name, value }) => `${name} = '${value}'`).join(', ')
+      verdicts.flatMap(({ name, value: kept, leftOut: why }) =>
+        why && reasons.includes(why.reason) && name !== 'promote_trigger_file' ? [{ name, kept, ...why }] : [],
+      )
+    const refused = leftOut('refused value')
+    const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
+    const takenBack = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
+    const values = shown([...takenBack, ...refused.filter(({ kept }) => kept !== null)])
+    const unset = shown(refused.filter(({ kept }) => kept === null))
     const names = (...reasons: readonly LeftOut[]): string =>
       leftOut(...reasons)
         .map(({ name }) => name)
@@ -173,6 +176,7 @@ export class Refusals {
     const [unknown, readOnly] = [names('unknown name', 'unconfirmed name', 'invalid value'), names('read-only')]
     const told = [
       values && `PostgreSQL refuses ${values}; the last good values stay in force`,
+      unset && `PostgreSQL refuses ${unset}; the agent leaves that out`,
       unknown && `no effect, for PostgreSQL has no such parameter or value: ${unknown}`,
       readOnly && `no effect, for these parameters are read-only: ${readOnly}`,
     ]

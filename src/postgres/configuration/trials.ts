@@ -1,10 +1,13 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
 import type { Setting, Trial } from '../core/settings-plan.ts'
 import { inTime } from './binary-facts.ts'
 import { printSettings } from './layout.ts'
+
+const RETRY_MS = 60_000
 
 /**
  * Lets the program `postgres` read settings before a server gets them. It reads them from a file of their own, so a fault in the user's
@@ -16,6 +19,8 @@ export class Trials {
   /** By name and value. */
   readonly #answers = new Map<string, Trial>()
   #isAsking = false
+  /** When a question last ended without an answer. */
+  #failedAt: Instant | null = null
 
   /** @param fitsData whether the program has the major version of the data, without which its answers mean nothing */
   constructor(parts: Pick<Context, 'clock' | 'commands'>, fitsData: (signal: AbortSignal) => Promise<boolean>) {
@@ -25,6 +30,7 @@ export class Trials {
 
   /** The answers depend on the host, for example on its locales and on the installed version. */
   forget(which: 'all' | 'refusals'): void {
+    this.#failedAt = null
     for (const [key, answer] of this.#answers) if (which === 'all' || answer !== 'accepted') this.#answers.delete(key)
   }
 
@@ -32,18 +38,20 @@ export class Trials {
   async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
     const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
     const open = settings.filter((one) => answerTo(one) === undefined)
-    if (open.length > 0 && !this.#isAsking) {
+    const { clock } = this.#parts
+    const isResting = this.#failedAt !== null && elapsedMs(this.#failedAt, clock.now()) < RETRY_MS
+    if (open.length > 0 && !this.#isAsking && !isResting) {
       this.#isAsking = true
       const accepted = settings.filter((one) => answerTo(one) === 'accepted')
       const asking = this.#fitsData(signal)
         .then((fits) => (fits ? this.#sift(accepted, open, signal) : undefined))
         // Without an answer the table decides alone.
         .catch(() => undefined)
-      await inTime(
-        asking.finally(() => (this.#isAsking = false)),
-        this.#parts.clock,
-        waitMs,
-      )
+        .finally(() => {
+          this.#isAsking = false
+          if (open.some((one) => answerTo(one) === undefined)) this.#failedAt = clock.now()
+        })
+      await inTime(asking, clock, waitMs)
     }
     const answers = new Map<string, Trial>()
     for (const one of settings) {

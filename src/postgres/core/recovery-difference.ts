@@ -51,7 +51,9 @@ export function differenceOf(
     const source = isSet ? (row.source === 'alter system' ? 'agent' : row.source) : 'other'
     return [row.name, { ...row, source }]
   })
-  const facts = { wanted: wanted.filter(counts), version, live: new Map(rows), trials: new Map(), written: new Map() }
+  const own = rows.filter(([, { source }]) => source === 'agent')
+  const written = new Map(own.map(([name, { setting }]) => [name, { name, value: setting }]))
+  const facts = { wanted: wanted.filter(counts), version, live: new Map(rows), trials: new Map(), written }
   const action = strongestAction(planSettings(facts).filter(({ replaces }) => replaces !== null))
   return action === 'nothing' ? 'none' : action
 }
