@@ -151,6 +151,18 @@ test('a copy with pg_control may be whole, or another one put in its place: it i
   assert.equal(await note().read(), null)
 })
 
+test('an interrupted bootstrap is not renamed beside earlier kept data, unless there is a leader', async () => {
+  const earlier = `${dataDir}.kept-20260101T000000000Z`
+  await mkdir(earlier)
+  await guardAt({ value: 0 }).guard.bootstrap.beginSetup(false)
+  const { guard, problems } = guardAt({ value: 0 })
+  assert.equal(await guard.settle('none'), 'setup')
+  assert.match(problems.list[0]?.text ?? '', /data.kept-20260101T000000000Z has earlier data.*run: rm /)
+  assert.equal(await guard.settle('leader'), null)
+  assert.deepEqual([await exists(dataDir), await exists(earlier)], [false, true])
+  assert.equal((await readdir(root)).filter((name) => name.startsWith('data.kept-')).length, 2)
+})
+
 test('a copy that was never finished is removed, and not started', async () => {
   await rm(join(dataDir, 'global', 'pg_control'))
   await note().write({ kind: 'copy' })

@@ -1,6 +1,7 @@
+import { basename } from 'node:path'
 import type { MarkedWork, Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { BootstrapMarker } from '../bootstrap-marker.ts'
-import { oldDataSuffix } from '../clone/old-data.ts'
+import { oldDataSuffix, oldDirectories } from '../clone/old-data.ts'
 import { emptyPlaces } from '../clone/outside-places.ts'
 import type { Context } from '../context.ts'
 import { type StartVerdict, startVerdict } from '../core/start-verdict.ts'
@@ -143,8 +144,8 @@ export class StartGuard implements UnfinishedData {
     const { step, because } = verdict
     if (step === 'leave' || step === 'rewind again') return verdict
     const isSetup = markedWork(marker) === 'setup'
-    if (isSetup && step === 'move aside' && (await whyNotMovable(this.#dataDir)) !== null)
-      return { step: 'leave', because: `${because}, and it cannot be renamed` }
+    const obstacle = isSetup && step === 'move aside' ? await this.#whyNotKept(replacements) : null
+    if (obstacle !== null) return { step: 'leave', because: `${because}, and ${obstacle}` }
     if (step === 'forget the marker') log.info(`Removing the marker of ${this.#dataDir}: ${because}`)
     else {
       log.warning(`${this.#dataDir} makes room for new data: ${because}`)
@@ -158,6 +159,13 @@ export class StartGuard implements UnfinishedData {
     await note().remove()
     this.#endRefusal()
     return verdict
+  }
+
+  /** No agent deletes kept data, so bootstraps that are interrupted again and again would fill the disk. A leader ends that series. */
+  async #whyNotKept(replacements: Replacements): Promise<string | null> {
+    if ((await whyNotMovable(this.#dataDir)) !== null) return 'it cannot be renamed'
+    const kept = (await oldDirectories(this.#dataDir)).find(({ suffix }) => suffix.startsWith('.kept'))
+    return kept && replacements !== 'leader' ? `${basename(kept.path)} has earlier data` : null
   }
 
   async #report(marker: Marker, because: string): Promise<void> {
