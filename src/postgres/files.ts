@@ -100,6 +100,11 @@ export async function exists(path: string): Promise<boolean> {
   )
 }
 
+export async function isSameFile(one: string, other: string): Promise<boolean> {
+  const [first, second] = await Promise.all([one, other].map((path) => realpath(path).catch(() => path)))
+  return first === second
+}
+
 export async function makeDirectory(path: string, mode: number): Promise<void> {
   await mkdir(path, { recursive: true, mode })
 }

@@ -36,7 +36,7 @@ import {
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './backups.ts'
 import { ANSWER_MS, type BinaryFacts, binaryFacts } from './binary-facts.ts'
 import { CONTROL_FILE_MINIMA, limitsToRaise } from './control-file-minima.ts'
-import { checkDirectories } from './directories.ts'
+import { provideDirectories } from './directories.ts'
 import { EditWatch } from './edit-watch.ts'
 import { type Following, following } from './following.ts'
 import { InstalledVersion } from './installed-version.ts'
@@ -246,7 +246,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.effective = { ...computed, parameters }
     this.pendingRestart = this.raised
     this.isReadElsewhere = false
-    const problems = await checkDirectories(this.config(role), parameters)
+    const problems = await provideDirectories(this.config(role).postgresql, parameters)
     for (const problem of problems) log.error(problem)
     if (problems.length > 0) {
       this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${problems.join('; ')}`)

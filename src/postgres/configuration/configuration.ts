@@ -1,4 +1,3 @@
-import { realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { isStarting, roleClass } from '../../cluster/instance.ts'
@@ -12,7 +11,7 @@ import { isRecoverySetting } from '../core/recovery-names.ts'
 import { humanForm } from '../core/setting-values.ts'
 import { type LiveSetting, strongestAction, type Verdict } from '../core/settings-plan.ts'
 import { inheritsSyncNames, mayCommitAlone } from '../core/sync-names.ts'
-import { errorText, exists } from '../files.ts'
+import { errorText, exists, isSameFile } from '../files.ts'
 import { accessFilesOf } from './access-files.ts'
 import { CommitRelease } from './commit-release.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
@@ -403,11 +402,6 @@ export class Configuration implements ServerConfiguration {
   #takeOverSyncNames(live: string | undefined): void {
     if (this.#isSyncUnknown() && live) this.#files.syncNames = live
   }
-}
-
-async function isSameFile(one: string, other: string): Promise<boolean> {
-  const [first, second] = await Promise.all([one, other].map((path) => realpath(path).catch(() => path)))
-  return first === second
 }
 
 function settingsFrom(live: LiveSettings, isTaken: (row: LiveSetting) => boolean): Parameters {

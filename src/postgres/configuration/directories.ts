@@ -1,49 +1,67 @@
+/*
+ * The directories that a start needs besides the data directory.
+ *
+ * Invariants:
+ * - The verdict on a directory comes from its state after the attempt to create it, so a concurrent creation is no error.
+ * - A data directory without data stays untouched, because initdb and pg_basebackup refuse one that is not empty.
+ */
 import { access, constants, stat } from 'node:fs/promises'
-import { dirname, isAbsolute, join } from 'node:path'
-import type { Config } from '../../config/types.ts'
-import { dataDirectoryModes, errorCode, inspectDataDirectory, isInside, makeDirectory } from '../files.ts'
+import { dirname, resolve } from 'node:path'
+import type { PostgresqlConfig } from '../../config/types.ts'
+import { dataDirectoryModes, errorCode, errorText, inspectDataDirectory, isInside, makeDirectory } from '../files.ts'
 import { type Parameters, valueOf } from './parameters.ts'
 
-/**
- * Sees to it that the directories named in the configuration exist and can be written, before PostgreSQL fails on them
- * (spec postgres.md 2.1).
- * @returns one message for each that does not do
- */
-export async function checkDirectories(config: Config, parameters: Parameters): Promise<string[]> {
-  const { postgresql } = config
+type Places = Pick<PostgresqlConfig, 'dataDir' | 'pgpass' | 'krbsrvname'>
+
+interface NeededDirectory {
+  readonly path: string
+  readonly setting: string
+}
+
+/** Creates what is missing. @returns one sentence for each directory that the server or the agent could not write to */
+export async function provideDirectories(places: Places, parameters: Parameters): Promise<readonly string[]> {
+  const hasData = (await inspectDataDirectory(places.dataDir)).kind === 'present'
+  const { directory: mode } = await dataDirectoryModes(places.dataDir)
   const problems: string[] = []
-  const check = async (path: string, name: string): Promise<void> => {
-    const problem = await checkDirectory(join0(postgresql.dataDir, path), postgresql.dataDir)
-    if (problem) problems.push(`'${path}' is defined in ${name}, ${problem}`)
+  for (const { path, setting } of neededDirectories(places, parameters, hasData)) {
+    const obstacle = await provide(path, mode)
+    if (obstacle !== null) problems.push(`'${path}' is defined in ${setting}, ${obstacle}`)
   }
-  for (const socket of (valueOf(parameters, 'unix_socket_directories') ?? '').split(',')) {
-    const path = socket.trim()
-    // "@" is the abstract name space: no directory
-    if (path !== '' && !path.startsWith('@')) await check(path, 'unix_socket_directories')
-  }
-  const statistics = valueOf(parameters, 'stats_temp_directory')
-  if (statistics) await check(statistics, 'stats_temp_directory')
-  if (!postgresql.krbsrvname) await check(dirname(postgresql.pgpass), 'postgresql.pgpass')
   return problems
 }
 
-function join0(base: string, path: string): string {
-  return isAbsolute(path) ? path : join(base, path)
+function neededDirectories(places: Places, parameters: Parameters, hasData: boolean): readonly NeededDirectory[] {
+  const named = {
+    unix_socket_directories: socketDirectories(valueOf(parameters, 'unix_socket_directories') ?? ''),
+    stats_temp_directory: [valueOf(parameters, 'stats_temp_directory') ?? ''],
+    // A Kerberos login needs no password file.
+    'postgresql.pgpass': places.krbsrvname ? [] : [dirname(places.pgpass)],
+  }
+  const dataDir = resolve(places.dataDir)
+  return Object.entries(named)
+    .flatMap(([setting, paths]) => paths.filter(Boolean).map((path) => ({ setting, path: resolve(dataDir, path) })))
+    .filter(({ path }) => hasData || !(path === dataDir || isInside(path, dataDir)))
 }
 
-async function checkDirectory(path: string, dataDir: string): Promise<string | null> {
-  if (isInside(path, dataDir) && (await inspectDataDirectory(dataDir)).kind !== 'present') return null
-  const found = await stat(path).catch((error: unknown) => errorCode(error))
-  if (typeof found === 'object') {
-    if (!found.isDirectory()) return 'is not a directory'
-    return access(path, constants.W_OK).then(
-      () => null,
-      () => 'the directory is not writable',
-    )
+/** Double quotes protect commas and blanks in an entry. An entry that begins with `@` is an abstract socket, which has no file. */
+function socketDirectories(list: string): readonly string[] {
+  return [...list.matchAll(/"((?:[^"]|"")*)"|[^,\s][^,]*/g)]
+    .map(([plain, quoted]) => quoted?.replaceAll('""', '"') ?? plain.trimEnd())
+    .filter((entry) => !entry.startsWith('@'))
+}
+
+/** @returns `null`: files can be created in it now */
+async function provide(path: string, mode: number): Promise<string | null> {
+  const refusal = await makeDirectory(path, mode).then(() => null, errorText)
+  try {
+    if (!(await stat(path)).isDirectory()) return 'is not a directory'
+  } catch (error) {
+    return ['ENOENT', 'ENOTDIR'].includes(errorCode(error))
+      ? `couldn't create the directory (${refusal ?? errorText(error)})`
+      : `couldn't inspect the directory (${errorText(error)})`
   }
-  if (found !== 'ENOENT') return "couldn't inspect the directory"
-  return makeDirectory(path, (await dataDirectoryModes(dataDir)).directory).then(
+  return access(path, constants.W_OK | constants.X_OK).then(
     () => null,
-    () => "couldn't create the directory",
+    () => 'the directory is not writable',
   )
 }

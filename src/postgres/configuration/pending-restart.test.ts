@@ -1,26 +1,48 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Config } from '../../config/types.ts'
-import type { SqlSessions } from '../connection/sql-sessions.ts'
+import type { SqlRow } from '../connection/sql.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { askPendingRestart } from './pending-restart.ts'
 
 const OWN = '/data/postgresql.conf'
 const DEBIAN = '/etc/postgresql/15/main/postgresql.conf'
 
-for (const { title, file, expected } of [
-  { title: 'a server that reads our file waits for nothing', file: OWN, expected: {} },
+const row = (name: string, setting: string, more: SqlRow = {}): SqlRow => ({
+  name,
+  setting,
+  shown: setting,
+  unit: null,
+  vartype: 'string',
+  flag: 'false',
+  ...more,
+})
+const BUFFERS = row('shared_buffers', '1024', { shown: '8MB', unit: '8kB', vartype: 'integer', flag: 'true' })
+
+for (const { title, rows, answer, expected } of [
+  { title: 'a server that reads our file waits for nothing', rows: [row('config_file', OWN)], expected: {} },
   {
     title: 'an adopted server that reads files of its own waits for a restart',
-    file: DEBIAN,
+    rows: [row('config_file', DEBIAN)],
     expected: { config_file: { old_value: DEBIAN, new_value: OWN } },
+  },
+  { title: 'the pending restart of a server that does not answer is unknown', rows: null, expected: null },
+  {
+    title: 'the program postgres tells the next value of a flagged parameter',
+    rows: [BUFFERS],
+    answer: { code: 0, stdout: '2048\n' },
+    expected: { shared_buffers: { old_value: '8MB', new_value: '16MB' } },
+  },
+  {
+    title: 'the next value is a question mark if that program fails',
+    rows: [BUFFERS],
+    answer: { code: 1, stdout: '' },
+    expected: { shared_buffers: { old_value: '8MB', new_value: '?' } },
   },
 ])
   test(title, async () => {
-    const rows = async (text: string) => (text.includes('config_file') ? [{ file }] : [])
-    const tool = (): never => assert.fail('no program is needed')
-    const sql = { rows } as unknown as SqlSessions
-    const commands = { tool } as unknown as Commands
+    const sql = { rows: async () => rows, serverVersion: 150018 }
+    const commands = { tool: async () => answer ?? assert.fail('no program is needed') } as unknown as Commands
     const config = { postgresql: { configDir: '/data', configBaseName: 'postgresql' } } as unknown as Config
     assert.deepEqual(await askPendingRestart(sql, config, new Map(), commands, new AbortController().signal), expected)
   })

@@ -1,13 +1,13 @@
-import { realpath } from 'node:fs/promises'
 import { later } from '../../cluster/time.ts'
 import { COMMAND_LINE_PARAMETERS } from '../../config/enforced-parameters.ts'
 import type { Config } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
-import { nullableText, textColumn } from '../connection/sql.ts'
+import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
-import { RECOVERY_NAMES } from '../core/recovery-names.ts'
-import { humanForm, isEquivalent } from '../core/setting-values.ts'
+import { changesAtNextStart, type RunningParameter } from '../core/next-start.ts'
+import { humanForm } from '../core/setting-values.ts'
+import { isSameFile } from '../files.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { configuredValue } from './binary-facts.ts'
 import { mainFilePath } from './main-file.ts'
@@ -17,10 +17,8 @@ const LOADED = 'SELECT pg_catalog.pg_conf_load_time()::text AS loaded'
 const LOAD_LIMIT_MS = 1000
 const LOAD_POLL_MS = 20
 
-const PENDING = `SELECT name, pg_catalog.current_setting(name) AS current, unit, vartype
-FROM pg_catalog.pg_settings WHERE pending_restart AND NOT name = ANY($1) ORDER BY name`
-
-const CONFIG_FILE = `SELECT pg_catalog.current_setting('config_file') AS file`
+const RUNNING = `SELECT name, setting, pg_catalog.current_setting(name) AS shown, unit, vartype, pending_restart::text AS flag
+FROM pg_catalog.pg_settings WHERE pending_restart OR name = ANY($1) ORDER BY name`
 
 /** Marks the moment before a reload. */
 export async function configurationLoadedAt(sql: SqlSessions, signal: AbortSignal): Promise<string | null> {
@@ -43,37 +41,42 @@ export async function waitForLoad(
   }
 }
 
-/** What waits for a restart by the server's own word; `null` where it cannot be asked. */
+/**
+ * What a restart by the agent would change in the running server.
+ * @param written what the agent's postgresql.conf has, from which a start also takes its command line
+ * @returns `null`: the server does not answer
+ */
 export async function askPendingRestart(
-  sql: SqlSessions,
+  sql: Pick<SqlSessions, 'rows' | 'serverVersion'>,
   config: Config,
   written: Parameters,
   commands: Commands,
   signal: AbortSignal,
 ): Promise<PendingRestart | null> {
-  const found = await sql.rows(PENDING, [[...RECOVERY_NAMES, 'hot_standby']], signal)
-  if (!found) return null
-  const reasons: Record<string, PendingRestart[string]> = {}
-  for (const row of found) {
-    const name = textColumn(row, 'name')
-    // The next start gets these on its command line, whatever ALTER SYSTEM has set.
-    const own = COMMAND_LINE_PARAMETERS.includes(name) ? valueOf(written, name) : undefined
-    const [vartype, unit, current] = [textColumn(row, 'vartype'), nullableText(row, 'unit'), textColumn(row, 'current')]
-    if (own !== undefined && isEquivalent(vartype, unit, current, own)) continue
-    const value = await configuredValue(name, config, commands, signal)
-    const shown = value === null ? '?' : humanForm(vartype, unit, value)
-    // PostgreSQL keeps the flag of a parameter that was added and removed again.
-    if (shown !== current) reasons[name] = { old_value: current, new_value: shown }
+  const commandLine = new Map(COMMAND_LINE_PARAMETERS.map((name) => [name, valueOf(written, name) ?? null]))
+  const running = (await sql.rows(RUNNING, [[...commandLine.keys(), 'config_file']], signal))?.map(runningParameter)
+  if (!running) return null
+  // A start also names the agent's postgresql.conf, and an adopted server may have reached that file through a link.
+  const ownFile = mainFilePath(config)
+  const readFile = running.find(({ name }) => name === 'config_file')?.setting ?? ownFile
+  commandLine.set('config_file', (await isSameFile(readFile, ownFile)) ? readFile : ownFile)
+
+  const pending: Record<string, PendingRestart[string]> = {}
+  const changes = changesAtNextStart({ running, commandLine, version: sql.serverVersion })
+  for (const { name, vartype, unit, shown, next } of changes) {
+    const value = next ?? (await configuredValue(name, config, commands, signal))
+    pending[name] = { old_value: shown, new_value: value === null ? '?' : humanForm(vartype, unit, value) }
   }
-  return { ...reasons, ...(await otherFile(sql, config, signal)) }
+  return pending
 }
 
-/** A server that was adopted may read files of its own (Debian's are in /etc): nothing that is set here counts until a restart. */
-async function otherFile(sql: SqlSessions, config: Config, signal: AbortSignal): Promise<PendingRestart> {
-  const [row] = (await sql.rows(CONFIG_FILE, [], signal)) ?? []
-  const [file, own] = [row ? nullableText(row, 'file') : null, mainFilePath(config)]
-  if (file === null || file === own || (await realPath(file)) === (await realPath(own))) return {}
-  return { config_file: { old_value: file, new_value: own } }
+function runningParameter(row: SqlRow): RunningParameter {
+  return {
+    name: textColumn(row, 'name'),
+    setting: textColumn(row, 'setting'),
+    shown: textColumn(row, 'shown'),
+    unit: nullableText(row, 'unit'),
+    vartype: textColumn(row, 'vartype'),
+    isFlagged: textColumn(row, 'flag') === 'true',
+  }
 }
-
-const realPath = (path: string): Promise<string> => realpath(path).catch(() => path)

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { chmod, mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { provideDirectories } from './directories.ts'
+import { parametersFrom } from './parameters.ts'
+
+// Permissions do not bind root.
+if (process.getuid?.() === 0) process.setuid?.(65534)
+
+async function host(t: TestContext) {
+  const root = await mkdtemp(join(tmpdir(), 'mt-directories-'))
+  t.after(() => rm(root, { recursive: true, force: true }))
+  const dataDir = join(root, 'data')
+  await mkdir(dataDir, 0o700)
+  return { root, dataDir, pgpass: join(root, 'secrets', 'pgpass'), krbsrvname: null }
+}
+
+test('missing directories are created with the mode of the data directory, and relative ones inside it', async (t) => {
+  const places = await host(t)
+  const { root, dataDir } = places
+  await writeFile(join(dataDir, 'PG_VERSION'), '14\n')
+  await chmod(dataDir, 0o750)
+  const sockets = `${root}/run/pg , "${root}/a, b",, @abstract, .`
+  const parameters = parametersFrom({ unix_socket_directories: sockets, stats_temp_directory: 'stats' })
+  assert.deepEqual(await provideDirectories(places, parameters), [])
+  assert.deepEqual((await readdir(root)).sort(), ['a, b', 'data', 'run', 'secrets'])
+  assert.deepEqual((await readdir(dataDir)).sort(), ['PG_VERSION', 'stats'])
+  assert.equal((await stat(join(root, 'run', 'pg'))).mode & 0o777, 0o750 & ~process.umask())
+})
+
+test('a data directory without data stays empty, and Kerberos needs no directory for passwords', async (t) => {
+  const places = { ...(await host(t)), krbsrvname: 'postgres' }
+  const parameters = parametersFrom({ unix_socket_directories: 'sockets, ../run' })
+  assert.deepEqual(await provideDirectories(places, parameters), [])
+  assert.deepEqual((await readdir(places.root, { recursive: true })).sort(), ['data', 'run'])
+})
+
+test('every unusable directory is named, with its setting and the reason', async (t) => {
+  const places = await host(t)
+  const { root } = places
+  const [file, loop, secrets] = [join(root, 'file'), join(root, 'loop'), join(root, 'secrets')]
+  await writeFile(file, '')
+  await symlink(loop, loop)
+  await mkdir(secrets, 0o500)
+  const parameters = parametersFrom({ unix_socket_directories: `${file},${file}/below`, stats_temp_directory: loop })
+  const problems = await provideDirectories(places, parameters)
+  assert.deepEqual(
+    problems.map((text) => text.replace(/(\(E[A-Z]+).*/, '$1)')),
+    [
+      `'${file}' is defined in unix_socket_directories, is not a directory`,
+      `'${file}/below' is defined in unix_socket_directories, couldn't create the directory (ENOTDIR)`,
+      `'${loop}' is defined in stats_temp_directory, couldn't inspect the directory (ELOOP)`,
+      `'${secrets}' is defined in postgresql.pgpass, the directory is not writable`,
+    ],
+  )
+})
