@@ -24,18 +24,16 @@ test('2.9 a keyword is left out for servers that do not know it', () => {
     target_session_attrs: 'read-write',
   }
   const shown = (major: number) => printConninfo(keywords, major).replace(/=\S+/g, '')
-  assert.equal(shown(90600), '')
-  assert.equal(shown(100000), 'target_session_attrs')
   assert.equal(shown(120000), 'gssencmode target_session_attrs')
   assert.equal(shown(130000), 'sslpassword gssencmode channel_binding target_session_attrs')
   assert.equal(shown(140000), 'sslpassword gssencmode channel_binding target_session_attrs')
   assert.equal(shown(170000), 'sslpassword gssencmode channel_binding target_session_attrs sslnegotiation')
 })
 
-test('2.9 a password is hidden by the password file, but only where the version knows one', () => {
+test('2.9 a password is hidden by the password file', () => {
   const keywords = { user: 'a', password: 'secret', passfile: '/p' }
-  assert.equal(printConninfo(keywords, 100000), 'user=a passfile=/p')
-  assert.equal(printConninfo(keywords, 90600), 'user=a password=secret')
+  assert.equal(printConninfo(keywords, 120000), 'user=a passfile=/p')
+  assert.equal(printConninfo({ ...keywords, passfile: '' }, 120000), 'user=a password=secret')
 })
 
 const READ: readonly (readonly [string, Record<string, string> | null])[] = [

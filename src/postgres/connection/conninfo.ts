@@ -3,31 +3,38 @@ import type { ServerVersion } from '../version.ts'
 /** libpq keywords (host, port, dbname, user, password, sslmode, application_name, options, replication, …). */
 export type ConnectionKeywords = Readonly<Record<string, string>>
 
-/** Order of keywords in every connection string that is written, and the major version from which each is known (spec postgres.md 2.9). */
-const ORDER: readonly (readonly [keyword: string, since: ServerVersion])[] = [
-  ['dbname', 0],
-  ['user', 0],
-  ['passfile', 100000],
-  ['password', 0],
-  ['host', 0],
-  ['port', 0],
-  ['sslmode', 0],
-  ['sslcompression', 0],
-  ['sslcert', 0],
-  ['sslkey', 0],
-  ['sslpassword', 130000],
-  ['sslrootcert', 0],
-  ['sslcrl', 0],
-  ['sslcrldir', 0],
-  ['application_name', 0],
-  ['krbsrvname', 0],
-  ['gssencmode', 120000],
-  ['channel_binding', 130000],
-  ['target_session_attrs', 100000],
-  ['sslnegotiation', 170000],
-  ['require_auth', 0],
-  ['ssl_min_protocol_version', 0],
+/** The order of keywords in every connection string that is written (spec postgres.md 2.9). */
+const ORDER: readonly string[] = [
+  'dbname',
+  'user',
+  'passfile',
+  'password',
+  'host',
+  'port',
+  'sslmode',
+  'sslcompression',
+  'sslcert',
+  'sslkey',
+  'sslpassword',
+  'sslrootcert',
+  'sslcrl',
+  'sslcrldir',
+  'application_name',
+  'krbsrvname',
+  'gssencmode',
+  'channel_binding',
+  'target_session_attrs',
+  'sslnegotiation',
+  'require_auth',
+  'ssl_min_protocol_version',
 ]
+
+/** An older libpq refuses these keywords. */
+const SINCE: Readonly<Record<string, ServerVersion>> = {
+  sslpassword: 130000,
+  channel_binding: 130000,
+  sslnegotiation: 170000,
+}
 
 /**
  * Prints a key/value connection string for libpq of that version. Where both are given, `passfile` hides `password`.
@@ -36,10 +43,10 @@ const ORDER: readonly (readonly [keyword: string, since: ServerVersion])[] = [
  */
 export function printConninfo(keywords: ConnectionKeywords, major: ServerVersion): string {
   const parts: string[] = []
-  for (const [keyword, since] of ORDER) {
+  for (const keyword of ORDER) {
     const value = keywords[keyword]
-    if (value === undefined || value === '' || (major < since && value !== 'require')) continue
-    if (keyword === 'password' && major >= 100000 && keywords['passfile']) continue
+    if (value === undefined || value === '' || (major < (SINCE[keyword] ?? 0) && value !== 'require')) continue
+    if (keyword === 'password' && keywords['passfile']) continue
     parts.push(`${keyword}=${value.replace(/['\\ \t\n\v\f\r]/g, (c) => `\\${c}`)}`)
   }
   return parts.join(' ')
