@@ -25,7 +25,7 @@ const ON_LOOPBACK = [...STORE_TRAPS, FAULTY_SWITCHOVER, DIVERGED_COMMITS]
 const ALL = [...OF_AGENTS, ...EVENTS, ...SLOW_WAL, SITE_LOST, DISK_HUNG, ...ON_LOOPBACK]
 const names = (scenarios: readonly Scenario[]): readonly string[] => scenarios.map(({ name }) => name)
 
-const USAGE = `usage: npm run bench -- [options]
+const USAGE = `usage: npm run bench -- failover [options]
 
 Measures three members as a client sees them. Each agent gets one cluster, and their runs alternate; rest watches all at once.
 Each run is added to failover.jsonl, from which failover.md and failover.svg are written.

@@ -14,7 +14,7 @@ import {
 
 const METHOD = `## Method
 
-\`npm run bench\` (as root) measures the rows and writes this page; \`--help\` lists further scenarios, DCSs and loads.
+\`npm run bench -- failover\` (as root) measures the rows and writes this page; \`--help\` lists further scenarios, DCSs and loads.
 Every run is in [failover.jsonl](failover.jsonl). A row counts the runs of the version that was measured last.
 
 - Three members in network namespaces of one machine; \`ttl\` 30, \`loop_wait\` 10, \`retry_timeout\` 10; asynchronous replication unless stated.

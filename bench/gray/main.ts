@@ -13,7 +13,7 @@ import { soak } from './soak.ts'
 const USAGE = `Measures gray failures: servers that are sick, not dead. Each scenario gets a new cluster, in network
 namespaces and on loop-mounted ext4 with fsync on. Needs root. Several runs can share a machine.
 
-  npm run gray-failures -- [OPTION]... [SCENARIO]...      default: all scenarios
+  npm run bench -- gray-failures [OPTION]... [SCENARIO]...      default: all scenarios
       --agent NAME     matriarch (default) or patroni
       --soak MINUTES   instead of scenarios: trouble that must not cause a failover
       --fast-failover  with --soak: DCS stalls, packet loss, replica restarts and package upgrades, with fast_failover on

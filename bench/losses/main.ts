@@ -19,7 +19,7 @@ import { type Notes, SHORTEST_TIMING, Stage } from './stage.ts'
 const USAGE = `Measures the distribution of failover times: the primary's host goes silent, boots again and rejoins, many times over.
 Needs root. Several runs can share a machine and a results folder.
 
-  npm run host-losses -- [OPTION]...
+  npm run bench -- host-losses [OPTION]...
       --events N       default: 100
       --seed TEXT      default: 1
       --timeout S      fast_failover_timeout; default: that of the product

@@ -46,7 +46,7 @@ export function page(records: readonly LossRecord[]): string {
   const paths = ALL_PATHS.filter((path) => gapsOn(records, path).length > 0)
   const parts = [
     '# Silent host losses',
-    "The primary's host goes silent at seeded random moments, many times over. `npm run host-losses` writes this page from [all recorded events](host-losses.jsonl). Times are seconds without commits, rounded up.",
+    "The primary's host goes silent at seeded random moments, many times over. `npm run bench -- host-losses` writes this page from [all recorded events](host-losses.jsonl). Times are seconds without commits, rounded up.",
     '![Seconds without commits after each loss](host-losses.svg)',
     table(
       ['Run', 'Events', ...paths.map((path) => `${PATHS[path]}: median / worst`), 'Lost commits'],
@@ -101,7 +101,7 @@ function details({ series, events }: RunOfEvents): readonly string[] {
   )
   const head = [
     `## ${titleOf(series)}`,
-    `\`npm run host-losses -- ${series.command}\`, seed ${series.seed}, on ${series.startedAt.slice(0, 10)}: ${series.machine}, load average ${Math.min(...loads)} to ${Math.max(...loads)}. The longest time without commits between the losses, while a host rejoined, was ${seconds(Math.max(0, ...waits))} s.`,
+    `\`npm run bench -- host-losses ${series.command}\`, seed ${series.seed}, on ${series.startedAt.slice(0, 10)}: ${series.machine}, load average ${Math.min(...loads)} to ${Math.max(...loads)}. The longest time without commits between the losses, while a host rejoined, was ${seconds(Math.max(0, ...waits))} s.`,
     ...failures,
   ]
   if (series.agent === 'patroni') return head

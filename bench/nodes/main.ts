@@ -18,7 +18,7 @@ const DEADLINE_MS = 1000
 const USAGE = `Measures what node faults cost the clients of an operator's cluster with fast failover, on real kubelets.
 Needs root and cgroup v1: docs/development/nodes.md.
 
-  npm run node-faults -- [OPTION]...
+  npm run bench -- node-faults [OPTION]...
       --rounds N      inflict each fault of --only N times; default: 5
       --only A,B      default: power-loss,dead-kubelet,drain; all: ${FAULT_NAMES.join(', ')}
       --faults N      instead, a seeded mix of N faults of all kinds

@@ -6,7 +6,7 @@ import { kills } from './kills.ts'
 import { manifests } from './manifests.ts'
 import { rollouts } from './rollouts.ts'
 
-const USAGE = `usage: npm run operator-campaign -- CAMPAIGN
+const USAGE = `usage: npm run bench -- operator-campaign CAMPAIGN
 
   rollouts            a cluster of three: time until it takes writes; errors of pgbench at a restart, a new image, a drain (root)
   kills [50]          the operator is killed so often while it carries out changes (root)

@@ -15,7 +15,7 @@ import { Writer } from '../../test/harness/writer.ts'
 import type { ZooKeeperStore } from '../../test/harness/zookeeper-store.ts'
 import { countHttp, countZooKeeper, type RequestCounter } from './counter.ts'
 
-const USAGE = `usage: npm run store-requests -- [options]
+const USAGE = `usage: npm run bench -- store-requests [options]
 
 Counts what each member of a cluster at rest, with clients that write, asks of its store.
 

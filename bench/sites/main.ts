@@ -8,7 +8,7 @@ import { until } from '../../test/harness/wait.ts'
 import { Writer } from '../../test/harness/writer.ts'
 import { destroyOnInterrupt } from '../interrupt.ts'
 
-const USAGE = `usage: npm run site-swaps -- [options]     swaps a primary cluster and its standby cluster while clients write
+const USAGE = `usage: npm run bench -- site-swaps [options]     swaps a primary cluster and its standby cluster while clients write
   --swaps 20       how often
   --synchronous    both clusters have synchronous_mode with synchronous_mode_strict
 `

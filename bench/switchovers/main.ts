@@ -9,7 +9,7 @@ import { accountTable, failoverTable, KINDS, type Round, roundOf } from './accou
 import { EVENTS, type Event, happen, isEvent } from './events.ts'
 import { Haproxy } from './haproxy.ts'
 
-const USAGE = `usage: npm run switchovers -- [options]
+const USAGE = `usage: npm run bench -- switchovers [options]
 
 Clients work through a PgBouncer with \`matriarch router\` while the primary moves and is restarted, and count their errors.
 

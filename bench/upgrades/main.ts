@@ -7,7 +7,7 @@ import { postgresOf } from '../../test/harness/upgrade/installation.ts'
 import { inPlace, toAndFro, verifyRows } from './campaign.ts'
 
 const RESULTS = 'bench/results/upgrades.md'
-const USAGE = `usage: npm run upgrades -- [options]     clients count their errors while a cluster of two members is upgraded
+const USAGE = `usage: npm run bench -- upgrades [options]     clients count their errors while a cluster of two members is upgraded
   --from 15 --to 17   the major versions
   --old-bin-dir PATH  another release of the old version: one that is younger than the new version may be refused
   --moves 100         moves to and fro between two clusters; 0: none

@@ -10,7 +10,7 @@ import { destroyAllOnInterrupt } from '../interrupt.ts'
 import { EVENTS, page, plot, type Run, table } from './page.ts'
 import { type Setup, Stage } from './stage.ts'
 
-const USAGE = `usage: npm run warm-standbys -- [options]
+const USAGE = `usage: npm run bench -- warm-standbys [options]
 
 Measures the throughput after a change of primary to a standby that began cold. Needs root, loop devices and cgroup v1.
 

@@ -18,7 +18,7 @@ type Series = readonly [Run, ...Run[]]
 
 const METHOD = `## Method
 
-\`npm run warm-standbys\` (as root) measures and writes this page; \`--help\` lists the options. Every run is in [warm-standbys.jsonl](warm-standbys.jsonl).
+\`npm run bench -- warm-standbys\` (as root) measures and writes this page; \`--help\` lists the options. Every run is in [warm-standbys.jsonl](warm-standbys.jsonl).
 
 - Two members on one machine, with asynchronous replication. Matriarch has \`warm_standbys\` and \`fast_failover\`.
 - Each member has a loop device whose reads a cgroup limits to 3,000 a second and 125 MB/s, like a cloud volume.

@@ -13,7 +13,7 @@ import { until } from '../harness/wait.ts'
 import { withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 60_000
-/** `npm run switchovers` has the long runs. */
+/** `npm run bench -- switchovers` has the long runs. */
 const SWITCHOVERS = 3
 const RESTARTS = 1
 const skip = spawnSync('pgbouncer', ['--version']).status === 0 ? false : 'pgbouncer is not installed'

@@ -21,7 +21,7 @@ import { runStress, type StressResult } from './stress.ts'
 const USAGE = `Runs three members and three etcd servers on hosts of their own (network namespaces), with clients that write and
 faults that hit them, and checks afterwards that nothing acknowledged is lost and no two members took writes at once.
 
-  npm run chaos -- --minutes 5 --seed 1 --mode quorum
+  npm run lab -- chaos --minutes 5 --seed 1 --mode quorum
       --minutes N         how long (default 2)
       --seed TEXT         decides which faults come when (default: a new one)
       --mode MODE         async (default), sync or quorum
@@ -32,15 +32,15 @@ faults that hit them, and checks afterwards that nothing acknowledged is lost an
       --faults N          with --verdict: so many faults, each on a healthy cluster, in place of --minutes
       --keep              keeps the logs also when nothing was wrong
       --quiet             only the result
-  npm run chaos -- --quick-start 3 --minutes 15
+  npm run lab -- chaos --quick-start 3 --minutes 15
       --quick-start N     the cluster that matriarch init writes, with 3 or 5 members (quorum, embedded Raft, fast failover,
                           ttl 30), heavy WAL and checked reads. Its further faults: ${QUICK_START_FAULTS.filter((kind) => !FAULT_NAMES.includes(kind)).join(', ')}
-  npm run chaos -- --against-patroni 34 --mode sync
+  npm run lab -- chaos --against-patroni 34 --mode sync
       --against-patroni N the same N rounds of faults against Matriarch and Patroni; ttl is 20 or more
       --first-round N     begins with this round of the seed
       --demanding-site    with PgBouncer, session defaults, triggers, subtransactions, a tablespace and rewritten files
-  npm run chaos -- --kills 50 --freezes 50 --ttl 5
-  npm run chaos -- --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
+  npm run lab -- chaos --kills 50 --freezes 50 --ttl 5
+  npm run lab -- chaos --stress 60 --ttl 10      minutes of a busy machine and a slow store: nothing may fail over
       kills and freezes the agent of the primary so many times instead, and measures
 
 Exit code: 0 nothing was wrong, 1 something was, 2 wrong usage, 3 this machine does not permit it.
@@ -144,7 +144,7 @@ async function attack(
   const only = run.only === undefined ? '' : ` --only ${run.only}`
   const length = common.singleFaults > 0 ? `--faults ${common.singleFaults}` : `--minutes ${run.minutes}`
   const cluster = common.quickStart === null ? '' : `--quick-start ${common.quickStart} `
-  const again = `npm run chaos -- ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
+  const again = `npm run lab -- chaos ${cluster}${length} --seed ${run.seed} --mode ${mode} --layout ${common.layout} --ttl ${timing.ttl}${only}${common.verdict ? ' --verdict' : ''}`
   say(again)
   const result = await runChaos({ ...common, kinds, seed: run.seed, lengthMs: run.minutes * 60_000 })
   say(`\n${mode}, ttl ${timing.ttl}, seed ${run.seed}, load of the machine ${load()}`)

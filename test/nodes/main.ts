@@ -1,4 +1,4 @@
-// `npm run nodes [-- COMMAND...]`: starts the lab with the operator, and runs the command or a shell among its clients.
+// `npm run lab -- nodes [COMMAND...]`: starts the lab with the operator, and runs the command or a shell among its clients.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { exitAfterOutput } from '../../src/system/exit.ts'

@@ -7,7 +7,7 @@ import { judge, type Observations } from './verdict.ts'
 const USAGE = `Runs two members with clients that write, while an unprivileged user of the same host and a client without a password
 attack them, and checks that nothing came of it: no failover, no row lost, no password read, health checks answered.
 
-  npm run siege -- --minutes 10 --seed 1
+  npm run lab -- siege --minutes 10 --seed 1
       --minutes N    how long (default 1)
       --seed TEXT    decides which attacks come when (default: a new one)
       --quiet        only the result

@@ -9,7 +9,7 @@ import { memberImage } from './image.ts'
 import { KubernetesLab } from './kubernetes-lab.ts'
 import { whyNoPods } from './permission.ts'
 
-const USAGE = `usage: npm run kubernetes -- [--operator] [FILE...]
+const USAGE = `usage: npm run lab -- kubernetes [--operator] [FILE...]
 
 A Kubernetes of this machine alone, until Ctrl-C: the real control plane, three nodes, and pods that are processes in namespaces. It
 applies the files and says how \`kubectl\` finds it. Whatever image a pod names, it gets this machine's PostgreSQL and this checkout.

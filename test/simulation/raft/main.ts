@@ -4,8 +4,8 @@ import { type RaftRunResult, RaftWorld } from './world.ts'
 
 const USAGE = `Runs Raft groups of the real code in a virtual world with faults, and checks what Raft promises.
 
-  npm run sim:raft -- --seeds 200                  seeds 1 to 200, a minute of faults each
-  npm run sim:raft -- --seed 17                    this seed
+  npm run lab -- sim-raft --seeds 200                  seeds 1 to 200, a minute of faults each
+  npm run lab -- sim-raft --seed 17                    this seed
       --first N         begin with seed N
       --seconds N       so many simulated seconds of faults for each seed (60)
       --until-elections N, --until-messages N      go on until there were so many
@@ -83,7 +83,7 @@ async function main(): Promise<number> {
     violations += 1
     const { invariant, text, atMs } = result.violation
     say(`seed ${result.seed}: VIOLATED after ${(atMs / 1000).toFixed(1)} s: ${invariant}: ${text}`)
-    say(`replay: npm run sim:raft -- --seed ${result.seed} --seconds ${seconds}`)
+    say(`replay: npm run lab -- sim-raft --seed ${result.seed} --seconds ${seconds}`)
     if (violations >= 5) break
   }
   const { user, system } = process.cpuUsage(before)

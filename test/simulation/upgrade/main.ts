@@ -7,7 +7,7 @@ const HOUR_MS = 3_600_000
 const { values } = parseArgs({ options: { hours: { type: 'string', default: '1000' }, seed: { type: 'string' } } })
 const count = Math.ceil((Number(values.hours) * HOUR_MS) / WORLD_MS)
 if (!(count > 0)) {
-  process.stderr.write('usage: npm run sim:upgrade -- [--hours 1000 | --seed N]\n')
+  process.stderr.write('usage: npm run lab -- sim-upgrade [--hours 1000 | --seed N]\n')
   process.exit(2)
 }
 const seeds = values.seed === undefined ? Array.from({ length: count }, (_, i) => String(i + 1)) : [values.seed]

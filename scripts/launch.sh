@@ -1,0 +1,53 @@
+#!/usr/bin/env bash
+# `npm run bench -- NAME` and `npm run lab -- NAME`: builds one benchmark or lab, and becomes it, so that it gets the signals.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# The command, the name, the program below .build/, and what it is for.
+readonly OFFERS='bench failover tools/bench.cjs failover times and resources, idle and busy (root, or --loopback)
+bench host-losses tools/host-losses.cjs the distribution of failover times over 100 silent host losses (root)
+bench gray-failures tools/gray-failures.cjs hung disks, frozen processes and blocked ports (root)
+bench warm-standbys tools/warm-standbys.cjs throughput after a change of primary (root)
+bench store-requests tools/store-requests.cjs the load on the DCS
+bench switchovers tools/switchovers.cjs errors that clients of PgBouncer see
+bench site-swaps tools/site-swaps.cjs swaps with a standby cluster
+bench upgrades tools/upgrades.cjs major upgrades under load
+bench operator-campaign tools/operator-campaign.cjs rolling updates, kills and 1,000 clusters
+bench node-faults all/bench/nodes/main.js seconds without writes when Kubernetes nodes fail (root, cgroup v1)
+lab sim-raft tools/sim-raft.mjs deterministic simulation of Raft
+lab sim-upgrade tools/sim-upgrade.mjs deterministic simulation of major upgrades
+lab chaos tools/chaos.cjs fault injection into a real cluster (root)
+lab siege tools/siege.cjs a cluster under attack by a local user and a client without a password (root)
+lab kubernetes tools/kubernetes.cjs a local Kubernetes for kubectl, without containers (root)
+lab nodes all/test/nodes/main.js four real kubelets with the operator (root, cgroup v1)'
+
+readonly kind=$1
+shift
+
+list() {
+  echo "usage: npm run $kind -- NAME [OPTION]..."
+  echo
+  while read -r command name _ purpose; do
+    if [[ $command == "$kind" ]]; then printf '  %-19s%s\n' "$name" "$purpose"; fi
+  done <<<"$OFFERS"
+}
+
+case "$kind ${1:---help}" in
+  *' --help' | *' -h') list && exit ;;
+  # Options without a name are those of the failover benchmark.
+  'bench -'*) set -- failover "$@" ;;
+esac
+
+program=
+while read -r command name file _; do
+  if [[ $command == "$kind" && $name == "$1" ]]; then program=.build/$file; fi
+done <<<"$OFFERS"
+if [[ -z $program ]]; then
+  echo "$kind: the name is \"$1\", expected one of those below" >&2
+  list >&2
+  exit 2
+fi
+
+node scripts/build.mjs
+if [[ $program == .build/all/* ]]; then node_modules/.bin/tsc -p . --noCheck; fi
+exec node "$program" "${@:2}"
