@@ -14,8 +14,9 @@ import { sleep, until } from '../test/harness/wait.ts'
 import { AGENT_TITLES, type Conditions } from './conditions.ts'
 import { Hosts } from './hosts.ts'
 import { fill, parametersFor } from './load.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import type { Figures } from './run.ts'
 
+export const HEAL_MS = 600_000
 const COPY_MS = 1_800_000
 
 export interface BenchOptions {

@@ -1,6 +1,6 @@
 import { run } from '../test/harness/ctl.ts'
-import type { Bench } from './bench.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
+import type { Figures } from './run.ts'
 
 const RUNS = 6
 

@@ -2,8 +2,8 @@ import { cutReplication, divergenceReport } from '../test/harness/divergence.ts'
 import type { ConfigDocument } from '../test/harness/member.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
-import type { Bench } from './bench.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
+import type { Figures } from './run.ts'
 import type { Scenario } from './scenarios.ts'
 
 /** This allows for drift between the wall clock and the monotonic one, and for commit times cut to milliseconds. */

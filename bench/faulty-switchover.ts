@@ -3,8 +3,8 @@ import { longestGap } from '../test/harness/ledger.ts'
 import { type LinkFault, ReplicationLinks } from '../test/harness/replication-links.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
-import type { Bench } from './bench.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
+import type { Figures } from './run.ts'
 import type { Scenario } from './scenarios.ts'
 
 const links = new ReplicationLinks()

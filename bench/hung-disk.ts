@@ -6,7 +6,8 @@ import type { ConfigDocument } from '../test/harness/member.ts'
 import { giveTo, serverUser } from '../test/harness/server-user.ts'
 import { sleep } from '../test/harness/wait.ts'
 import type { Bench } from './bench.ts'
-import { type Figures, probe } from './probe.ts'
+import { probe } from './probe.ts'
+import type { Figures } from './run.ts'
 import { forgetFailover, QUORUM, type Scenario } from './scenarios.ts'
 
 const DISK_MB = 1000

@@ -1,4 +1,3 @@
-import type { Run } from './results.ts'
 import {
   EVENT_TITLES,
   median,
@@ -11,6 +10,7 @@ import {
   titleOf,
   valuesOf,
 } from './rows.ts'
+import type { Run } from './run.ts'
 
 const METHOD = `## Method
 

@@ -4,13 +4,10 @@ import { type Acknowledged, dualWriteMs, longestGap } from '../test/harness/ledg
 import type { Member } from '../test/harness/member.ts'
 import { sleep, until } from '../test/harness/wait.ts'
 import { Writer } from '../test/harness/writer.ts'
-import type { Bench } from './bench.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
 import { startLoad } from './load.ts'
+import type { Figures } from './run.ts'
 
-/** What one run of a scenario measured; the unit ends the name. */
-export type Figures = Readonly<Record<string, number>>
-
-export const HEAL_MS = 600_000
 const OUTAGE_LIMIT_MS = 180_000
 /** The sessions of a killed postmaster end within this time. */
 const AFTERMATH_MS = 100

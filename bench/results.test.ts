@@ -3,9 +3,8 @@ import { test } from 'node:test'
 import { chart } from './chart.ts'
 import { DEFAULT_TIMING } from './conditions.ts'
 import { page, tables } from './page.ts'
-import type { Figures } from './probe.ts'
-import type { Run } from './results.ts'
 import { median, outageRows } from './rows.ts'
+import type { Figures, Run } from './run.ts'
 
 function run(figures: Figures, changes: Partial<Run> = {}): Run {
   return {

@@ -1,25 +1,9 @@
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { chart } from './chart.ts'
-import type { Conditions } from './conditions.ts'
 import { page } from './page.ts'
-import type { Figures } from './probe.ts'
 import { outageRows } from './rows.ts'
-
-/** One run of one scenario: a line of `failover.jsonl`. */
-export interface Run {
-  readonly scenario: string
-  readonly agent: string
-  readonly version: string
-  readonly conditions: Conditions
-  readonly date: string
-  readonly machine: string
-  /** The one-minute load average at the end of the run, including the benchmark's own processes. */
-  readonly loadAverage: number
-  readonly figures: Figures
-  /** Why the run did not finish. */
-  readonly failure?: string
-}
+import type { Run } from './run.ts'
 
 /** Appends, so that several commands may measure at the same time and an interrupted one keeps its runs. */
 export function record(folder: string, run: Run): void {

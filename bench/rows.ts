@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { AGENT_TITLES, type Conditions, DEFAULT_TIMING, LOADS } from './conditions.ts'
-import type { Run } from './results.ts'
+import type { Run } from './run.ts'
 
 /** The runs of one agent in one row. */
 export interface Series {

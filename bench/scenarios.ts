@@ -5,10 +5,11 @@ import type { ConfigDocument, Member } from '../test/harness/member.ts'
 import { processTitle, processTree, resourceUse } from '../test/harness/processes.ts'
 import type { StoreKind } from '../test/harness/store.ts'
 import { sleep, until } from '../test/harness/wait.ts'
-import type { Bench } from './bench.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
 import { ctlList } from './ctl-list.ts'
 import type { Loss } from './hosts.ts'
-import { type Figures, HEAL_MS, type Probe, probe } from './probe.ts'
+import { type Probe, probe } from './probe.ts'
+import type { Figures } from './run.ts'
 
 export interface Scenario {
   readonly name: string

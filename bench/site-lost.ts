@@ -1,6 +1,6 @@
 import type { Member } from '../test/harness/member.ts'
-import type { Bench } from './bench.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
+import type { Figures } from './run.ts'
 import { loseHosts, type Scenario } from './scenarios.ts'
 
 const SITES = ['east', 'east', 'west', 'west', 'north']

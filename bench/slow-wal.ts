@@ -4,8 +4,8 @@ import type { Cluster } from '../test/harness/cluster.ts'
 import type { Member } from '../test/harness/member.ts'
 import { query } from '../test/harness/sql.ts'
 import { sleep, until } from '../test/harness/wait.ts'
-import type { Bench } from './bench.ts'
-import { type Figures, HEAL_MS } from './probe.ts'
+import { type Bench, HEAL_MS } from './bench.ts'
+import type { Figures } from './run.ts'
 import { loseHosts, type Scenario } from './scenarios.ts'
 
 /** As `matriarch init` writes it. */

@@ -2,7 +2,8 @@ import type { ConsulStore } from '../test/harness/consul-store.ts'
 import { until } from '../test/harness/wait.ts'
 import { fakeTime, libraryOfFaketime, setWallClock } from '../test/harness/wall-clock.ts'
 import type { ZooKeeperStore } from '../test/harness/zookeeper-store.ts'
-import { HEAL_MS, probe } from './probe.ts'
+import { HEAL_MS } from './bench.ts'
+import { probe } from './probe.ts'
 import type { Scenario } from './scenarios.ts'
 
 /** Far more than any `ttl`, and less than certificates last. */

@@ -1,9 +1,9 @@
 // From the table and the options to the jobs of one run. A job is one process: a test file or a command.
 import { type Cost, costOf } from './costs.ts'
 import { NEED_OF_DCS, type Need } from './needs.ts'
-import type { Options } from './options.ts'
+import type { Dcs, Options } from './options.ts'
 import { compiled, matches, sourceOf } from './test-files.ts'
-import { type Dcs, type Row, TABLE, type Tier } from './tiers.ts'
+import { type Row, TABLE, type Tier } from './tiers.ts'
 
 export interface Job extends Cost {
   readonly suite: string

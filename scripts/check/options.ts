@@ -2,7 +2,9 @@ import { availableParallelism } from 'node:os'
 import { normalize } from 'node:path'
 import { parseArgs } from 'node:util'
 import { MAJORS } from '../provision/postgres.ts'
-import { DCS_NAMES, type Dcs } from './tiers.ts'
+
+export const DCS_NAMES = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zookeeper'] as const
+export type Dcs = (typeof DCS_NAMES)[number]
 
 const MOST_SHARDS = 100
 /** The default: more test processes than this allows would use up the ports of MATRIARCH_PORTS. */

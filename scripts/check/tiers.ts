@@ -1,5 +1,6 @@
 // The table of all checks and tests: their tier, their suite and what they need. CONTRIBUTING.md explains the tiers.
 import type { Need } from './needs.ts'
+import type { Dcs } from './options.ts'
 
 /** `./check`, `./check --servers`, and what only `./check --all` adds. */
 export type Tier = 'default' | 'servers' | 'long'
@@ -19,9 +20,6 @@ export interface Row {
   /** The DCS of the clusters; `chosen` is that of `--dcs`, or else etcd. */
   readonly dcs?: Dcs | 'chosen'
 }
-
-export const DCS_NAMES = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zookeeper'] as const
-export type Dcs = (typeof DCS_NAMES)[number]
 
 const LIFE = 'test/acceptance/life'
 const MACHINE: readonly Need[] = ['ports', 'PostgreSQL', 'etcd', 'tools']

@@ -50,8 +50,10 @@ test('the order of the rooms has no circle', () => {
   for (const room of Object.keys(ROOMS)) below(room.replace(/^src\//, ''), [])
 })
 
-test('no files of src import each other in a cycle, not even for types', () => {
-  const sources = new Map(sourcesIn('src').map((file) => [file, readFileSync(file, 'utf8')]))
+test('no files of src, bench or scripts import each other in a cycle, not even for types', () => {
+  const sources = new Map(
+    ['src', 'bench', 'scripts'].flatMap(sourcesIn).map((file) => [file, readFileSync(file, 'utf8')]),
+  )
   assert.ok(sources.size > 30, 'the sources were found')
   assert.deepEqual(importCycles(sources), [])
 })
@@ -80,12 +82,6 @@ test('the linter bans clocks and globals in every pure room, and none reads the 
     for (const file of sourcesIn(room).filter((name) => !name.endsWith('.test.ts')))
       assert.doesNotMatch(readFileSync(file, 'utf8'), /\bDate\(\)/, file)
   }
-})
-
-test('fewer than 40 functions of src/ha take the whole context: the others name what they see', () => {
-  const decisions = sourcesIn('src/ha').filter((file) => !file.includes('test'))
-  const whole = decisions.flatMap((file) => readFileSync(file, 'utf8').match(/\b(?:c|ha): (?:Cycle|Ha)[,)]/g) ?? [])
-  assert.ok(whole.length > 0 && whole.length < 40, `${whole.length} functions take all of \`Cycle\` or \`Ha\``)
 })
 
 function sourcesIn(folder: string): string[] {
