@@ -52,39 +52,107 @@ export interface CatchUpVerdict {
 /** For members that commits could do without. */
 export const GRACE_MS = 1000
 
+/** The facts, with the standbys sorted by what they can contribute. */
+interface Tally extends CatchUpFacts {
+  readonly isStrict: boolean
+  /** The delayed replicas, which are not waited for. */
+  readonly delayed: readonly Standby[]
+  /** The other standbys that have answered. */
+  readonly awaited: readonly Standby[]
+  /** Those of `awaited` that have all of the leader's WAL, and those that do not. */
+  readonly holders: readonly Standby[]
+  readonly behind: readonly Standby[]
+  /** How many holders are synchronous standbys, and how many a commit would need. */
+  readonly counted: number
+  readonly needed: number
+}
+
+/** @returns `null`: the next rule is asked */
+type CatchUpRule = (tally: Tally) => CatchUpVerdict | null
+
+/** The reasons to end the wait, in their order. The first rule that decides ends it. */
+const CATCH_UP_RULES: readonly CatchUpRule[] = [
+  onlyDelayedReplicasLeft,
+  synchronousStandbysHaveWal,
+  anyCopyAfterGrace,
+  standbysNeedPrimary,
+  strictWaitStalled,
+  waitTimedOut,
+]
+
 export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
-  const { view, settings, name, end, waitedMs, stalledMs } = facts
-  const alone = judgeDelayed(facts, facts.standbys)
-  if (alone) return alone
-  const hasAll = ({ lsn, timeline }: Standby): boolean => timeline === end?.timeline && lsn !== null && lsn >= end.lsn
-  // Without strict mode, counting its copy would make the first commits wait for it.
-  const delayed = facts.standbys.filter((one) => one.state === 'delayed' && !(minimumSync(settings) > 0 && hasAll(one)))
-  const standbys = facts.standbys.filter((one) => one.state !== 'silent' && !delayed.includes(one))
-  const holders = standbys.filter(hasAll)
-  const leftOut = new NameSet([name, ...delayed.map((one) => one.name)])
-  const voters = view.sync.voters.filter((voter) => !leftOut.has(voter))
-  const needed = Math.max(1, Math.min(view.sync.voters.length - view.sync.quorum, voters.length))
-  const counted = holders.filter(
-    (one) => voters.length === 0 || isVoter(view.sync, one.name) || isSyncLeader(view.sync, one.name),
-  )
-  const count = `${counted.length} of ${needed} synchronous standbys have its WAL`
-  if (counted.length >= needed) return { kind: 'replicated', because: count }
-  const isVoterBehind = standbys.some((one) => isVoter(view.sync, one.name) && !holders.includes(one))
-  if (holders.length > 0 && (isVoterBehind ? stalledMs : waitedMs) >= GRACE_MS)
-    return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
-  if (standbys.length > 0 && standbys.every((one) => one.state === 'empty' || hasDiverged(one, end)))
-    return { kind: 'give up', because: `${names(standbys)} must first be rewound or copied from a primary` }
-  const behind = names(standbys.filter((one) => !holders.includes(one)))
-  const rest = delayed.length > 0 ? delayedText(delayed) : 'no further standby answers'
-  const because = `${count}; ${behind ? `it is missing on ${behind}` : rest}`
-  // A server that does not open may be waiting for a primary.
-  const isNoneReady = standbys.length > 0 && standbys.every(({ state }) => state !== undefined)
+  const tally = tallyOf(facts)
+  for (const rule of CATCH_UP_RULES) {
+    const verdict = rule(tally)
+    if (verdict) return verdict
+  }
+  return { kind: 'wait', because: shortfallText(tally) }
+}
+
+function onlyDelayedReplicasLeft(tally: Tally): CatchUpVerdict | null {
+  return judgeDelayed(tally, tally.standbys)
+}
+
+/** The WAL is as safe as an acknowledged commit. */
+function synchronousStandbysHaveWal(tally: Tally): CatchUpVerdict | null {
+  return tally.counted >= tally.needed ? { kind: 'replicated', because: countText(tally) } : null
+}
+
+/** One copy is enough after the grace period. While a voter is behind, that period starts anew whenever a standby receives WAL. */
+function anyCopyAfterGrace({ view, holders, behind, stalledMs, waitedMs }: Tally): CatchUpVerdict | null {
+  const isVoterBehind = behind.some(({ name }) => isVoter(view.sync, name))
+  if (holders.length === 0 || (isVoterBehind ? stalledMs : waitedMs) < GRACE_MS) return null
+  return { kind: 'replicated', because: `its WAL is on ${names(holders)}` }
+}
+
+/** The leader and these standbys would wait for each other. */
+function standbysNeedPrimary({ awaited, end }: Tally): CatchUpVerdict | null {
+  if (awaited.length === 0 || !awaited.every((one) => one.state === 'empty' || hasDiverged(one, end))) return null
+  return { kind: 'give up', because: `${names(awaited)} must first be rewound or copied from a primary` }
+}
+
+/** A strict leader waits as long as a standby makes progress. */
+function strictWaitStalled(tally: Tally): CatchUpVerdict | null {
+  const { isStrict, standbys, awaited, settings, stalledMs } = tally
   // Without any other member a strict primary could not commit either, so that wait has no limit.
-  const isOverdue =
-    minimumSync(settings) > 0
-      ? facts.standbys.length > 0 && stalledMs >= (isNoneReady ? settings.retryTimeoutMs : settings.ttlMs)
-      : waitedMs >= (standbys.length > 0 ? settings.retryTimeoutMs : GRACE_MS)
-  return { kind: isOverdue ? 'give up' : 'wait', because }
+  if (!isStrict || standbys.length === 0) return null
+  // A server that does not open may be waiting for a primary.
+  const isNoneReady = awaited.length > 0 && awaited.every(({ state }) => state !== undefined)
+  const limitMs = isNoneReady ? settings.retryTimeoutMs : settings.ttlMs
+  return stalledMs >= limitMs ? { kind: 'give up', because: shortfallText(tally) } : null
+}
+
+/** Without strict mode, progress does not extend the wait, because clients cannot write meanwhile. */
+function waitTimedOut(tally: Tally): CatchUpVerdict | null {
+  const limitMs = tally.awaited.length > 0 ? tally.settings.retryTimeoutMs : GRACE_MS
+  return !tally.isStrict && tally.waitedMs >= limitMs ? { kind: 'give up', because: shortfallText(tally) } : null
+}
+
+function tallyOf(facts: CatchUpFacts): Tally {
+  const { end, standbys } = facts
+  const { sync } = facts.view
+  const isStrict = minimumSync(facts.settings) > 0
+  const hasAll = ({ lsn, timeline }: Standby): boolean => timeline === end?.timeline && lsn !== null && lsn >= end.lsn
+  // Without strict mode, counting the copy of a delayed replica would make the first commits wait for it.
+  const delayed = standbys.filter((one) => one.state === 'delayed' && !(isStrict && hasAll(one)))
+  const awaited = standbys.filter((one) => one.state !== 'silent' && !delayed.includes(one))
+  const holders = awaited.filter(hasAll)
+  const behind = awaited.filter((one) => !hasAll(one))
+  const leftOut = new NameSet([facts.name, ...delayed.map(({ name }) => name)])
+  const voters = sync.voters.filter((voter) => !leftOut.has(voter))
+  const counts = ({ name }: Standby): boolean => voters.length === 0 || isVoter(sync, name) || isSyncLeader(sync, name)
+  const needed = Math.max(1, Math.min(sync.voters.length - sync.quorum, voters.length))
+  return { ...facts, isStrict, delayed, awaited, holders, behind, counted: holders.filter(counts).length, needed }
+}
+
+function countText({ counted, needed }: Tally): string {
+  return `${counted} of ${needed} synchronous standbys have its WAL`
+}
+
+function shortfallText(tally: Tally): string {
+  const { behind, delayed } = tally
+  if (behind.length > 0) return `${countText(tally)}; it is missing on ${names(behind)}`
+  return `${countText(tally)}; ${delayed.length > 0 ? delayedText(delayed) : 'no further standby answers'}`
 }
 
 /** Where only delayed replicas are left, a leader that is not strict goes on as it would without them. */
