@@ -9,6 +9,18 @@
  *
  * The two cannot be written together, and the primary can fail between any two writes. So the plan has one step at a time, which
  * keeps the invariant whether it takes effect at once, late or never.
+ *
+ * Example in mode `quorum`, in which standby b joins and then a leaves:
+ *
+ *   step            setting       voters  quorum  why it is safe
+ *   (before)        ANY 1 (a)     a       0       a has every commit.
+ *   write key       ANY 1 (a)     a, b    1       An election now needs both, so it still includes a.
+ *   write setting   ANY 1 (a, b)  a, b    1       Either may lack a commit, but not both.
+ *   write setting   ANY 1 (b)     a, b    1       The key stays, because a may be the only one with an earlier commit.
+ *   await catch-up  ANY 1 (b)     a, b    1       b receives those commits.
+ *   write key       ANY 1 (b)     b       0       b has every commit.
+ *
+ * With the first two writes swapped, b could acknowledge a commit while the key lets a be elected alone, without that commit.
  */
 
 import { electionSize, type SyncState } from '../../cluster/keys/sync-state.ts'
