@@ -12,7 +12,7 @@ after(() => rmSync(folder, { recursive: true }))
 
 function launch(...words: readonly string[]) {
   const env = { ...process.env, PATH: `${folder}:${process.env['PATH']}` }
-  return spawnSync('scripts/launch.sh', words, { encoding: 'utf8', env })
+  return spawnSync('bash', ['scripts/launch.sh', ...words], { encoding: 'utf8', env })
 }
 
 test('the documents use exactly the names that `npm run bench` and `npm run lab` list', () => {
