@@ -27,8 +27,7 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   // No standby has the data that count from now on. `claimStore` has emptied the `sync` key, whose next voter ends the suspension.
   const isAlone = phase === 'upgraded' || phase === 'returned'
   const isStrict = syncMode(c.settings) !== 'off' && c.settings.synchronousModeStrict
-  const dynamic =
-    isAlone && isStrict && !record.strict ? { ...config.document, strict_mode_suspended: true } : config.document
+  const dynamic = isAlone && isStrict ? { ...config.document, strict_mode_suspended: true } : config.document
   // An upgrade that is called off must leave no pending restart behind, so this waits until the data are converted.
   const isDoubled =
     record.phase === 'converting' && phase === 'starting' && needsMoreLocks(record.old.major, record.new.major)

@@ -228,7 +228,7 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
   }),
   strict_mode_suspended: setting(BOOLEAN, false, {
     meaning:
-      'Set by `matriarchctl recover`, by `--suspend-strict-mode`, and by an in-place upgrade that has no replica to copy. Strict mode is off until a standby has caught up; the leader then removes this key.',
+      'Set by `matriarchctl recover`, `restore --suspend-strict-mode` and an in-place upgrade. Strict mode is off until a standby has caught up; the leader then removes this key.',
     isOurs: true,
   }),
   recovered_at: setting(NUMBER, 0, {

@@ -80,7 +80,6 @@ export const CLUSTER_KEYS: readonly Key[] = [
     kept: ['The replica that keeps the old data for rollback.', { type: 'string' }],
     ready: ['Replicas that do not take over while the leader converts.', { schema: { type: 'array' } }],
     reason: ['Why the upgrade was aborted.', { type: 'string' }],
-    strict: ['Strict mode stays in force while the replicas are reinitialized.', { type: 'boolean' }],
   }),
   ...section('bootstrap.dcs', 'reload', {
     cluster_swap: ['Written by `matriarchctl swap-clusters` while it runs.', { type: 'mapping' }],

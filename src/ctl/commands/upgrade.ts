@@ -5,7 +5,6 @@ import { defineCommand } from '../cli/command.ts'
 import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { SUSPEND_OPTION } from '../recovery/ending.ts'
 import type { Session } from '../session.ts'
 import { changeSides } from '../upgrade/change-sides.ts'
 import { checkText, checkUpgrade, standsInTheWay } from '../upgrade/check.ts'
@@ -60,7 +59,6 @@ export default defineCommand({
     inPlace: flag('--in-place', 'Run check or rehearse for an in-place upgrade'),
     keep: text('--keep', 'The replica that keeps the old data (in-place; default: the last by name)', 'NAME'),
     force: flag('--force', 'Do not ask for confirmation; switch and back end transactions that stay open'),
-    suspends: SUSPEND_OPTION,
     afterSwitchover: flag(
       '--after-switchover',
       'A new leader of either cluster came by a planned switchover: no rows are missing',
@@ -114,7 +112,7 @@ export default defineCommand({
         return
       case 'switch':
       case 'back':
-        if (inPlace) return backInPlace(session, inPlace, options)
+        if (inPlace) return backInPlace(session, inPlace, options.force)
         return changeSides(session, cluster, {
           to: action === 'switch' ? 'new' : 'old',
           limitMs: limit * 1000,

@@ -35,7 +35,7 @@ export function strictModeText(settings: ClusterSettings, suspends: boolean): st
 }
 
 /** Whether a member that is there now can confirm the commits of `leader` once it has the new data. */
-export function hasFutureStandby(members: readonly Member[], leader: string | null): boolean {
+function hasFutureStandby(members: readonly Member[], leader: string | null): boolean {
   return members.some(
     ({ name, data }) =>
       name !== leader &&

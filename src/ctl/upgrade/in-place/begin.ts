@@ -8,21 +8,19 @@ import { ServerRefused } from '../../../upgrade/server.ts'
 import { readSnapshot } from '../../dcs/reading.ts'
 import type { Group } from '../../dcs/snapshot.ts'
 import { CtlError } from '../../errors.ts'
-import { awaitCommits, settleStrictMode, strictModeText } from '../../recovery/ending.ts'
+import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
 import type { Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
 import { confirm } from '../../term/prompts.ts'
 import { checkText, checkUpgrade, standsInTheWay } from '../check.ts'
 import { leaderServer } from '../leader-server.ts'
 import { awaitPrimary, type InPlace, inPlaceText, readInPlace, writeInPlace } from './progress.ts'
-import { keepsStrictMode } from './strict-mode.ts'
 
 export interface InPlaceOptions {
   readonly to: number
   readonly binDir: string | null
   readonly keep: string | null
   readonly force: boolean
-  readonly suspends: boolean
 }
 
 const NO_CITUS = 'A Citus formation cannot be upgraded in place'
@@ -54,7 +52,6 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
   const done = await awaitPrimary(session, scope)
   if (done.record.phase === 'called off' || done.record.phase === 'returned')
     throw new CtlError(inPlaceText(done).trim())
-  await settleStrictMode(session, scope, { group: null, suspends: options.suspends })
   await awaitCommits(session, scope, null)
   session.terminal.write('Clients go on. Gathering statistics for the planner\n')
   const display = new ProgressDisplay(session)
@@ -93,8 +90,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
       ? `Reinitialized: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
       : `No member can take over from ${leader} before the upgrade is finished.`,
   ]
-  const strict = keepsStrictMode(group, plan, options.suspends)
-  terminal.write(`\n${lines.join('\n')}\n${strictModeText(group.settings, !strict)}`)
+  terminal.write(`\n${lines.join('\n')}\n${strictModeText(group.settings, true)}`)
   if (!options.force && !(await confirm(terminal, `Upgrade ${scope} to PostgreSQL ${options.to} now?`)))
     throw new CtlError('Nothing was changed')
   const dynamic = view.config?.document
@@ -111,7 +107,6 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
     kept,
     ready: [],
     reason: null,
-    ...(strict ? { strict } : {}),
   } as const
   await writeInPlace(session, { scope, group, record })
 }

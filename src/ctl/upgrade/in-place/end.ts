@@ -2,11 +2,10 @@ import { lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradeRecord } from '../../../upgrade/core/record.ts'
 import { CtlError } from '../../errors.ts'
-import { awaitCommits, settleStrictMode, strictModeText } from '../../recovery/ending.ts'
+import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
 import type { Session } from '../../session.ts'
 import { confirmName } from '../../term/prompts.ts'
 import { awaitPrimary, type InPlace, inPlaceText, primaryRuns, readInPlace, writeInPlace } from './progress.ts'
-import { keepsStrictMode } from './strict-mode.ts'
 
 /**
  * Returns the in-place upgrade that `status`, `back`, `finish` and `abort` refer to, or `null` if they refer to an
@@ -19,11 +18,7 @@ export async function latestInPlace(session: Session, scope: string): Promise<In
 }
 
 /** The replica with the old data takes over. It has nothing of what was written on the new version. */
-export async function backInPlace(
-  session: Session,
-  upgrade: InPlace,
-  { force, suspends }: { readonly force: boolean; readonly suspends: boolean },
-): Promise<void> {
+export async function backInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
   const { terminal } = session
   const { scope, record, group } = upgrade
   const { phase, kept } = record
@@ -33,16 +28,14 @@ export async function backInPlace(
     if (!memberNamed(group.view, kept)?.data.problems.some(({ code }) => code === 'way_back'))
       throw new CtlError(`${kept} does not say that it has the old data. Does its agent run?`)
     const leader = lockOwner(group.view) ?? record.leader
-    const strict = keepsStrictMode(group, { leader: kept, kept: null }, suspends)
     terminal.write(
-      `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n${strictModeText(group.settings, !strict)}`,
+      `${scope} LOSES all that was written since the upgrade. ${leader} keeps it beside its data directory, in *.before-back-*\n${strictModeText(group.settings, true)}`,
     )
     if (!force) await confirmName(session.terminal, scope)
-    await change(session, upgrade, { phase: 'returning', leader, ...(strict || record.strict ? { strict } : {}) })
+    await change(session, upgrade, { phase: 'returning', leader })
   } else if (phase !== 'returning' && phase !== 'returned') throw refusal('There is no way back now', upgrade)
   const done = await awaitPrimary(session, scope)
   if (done.record.phase !== 'returned') throw refusal('The way back was given up', done)
-  await settleStrictMode(session, scope, { group: null, suspends })
   await awaitCommits(session, scope, null)
   terminal.write(`Success: ${inPlaceText(done)}`)
 }

@@ -46,8 +46,6 @@ export interface InPlaceRecord {
   readonly reason: string | null
   /** The upgrade was begun without `upgrade check`, so the leader also runs the schema trial while it prepares. */
   readonly unchecked?: true
-  /** Strict mode stays in force when the data are exchanged. Otherwise the agents suspend it, as those of 5.3 always do. */
-  readonly strict?: boolean
 }
 
 /**
@@ -75,7 +73,6 @@ export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord 
     ready: names,
     reason: textOrNull(reason),
     ...unchecked,
-    ...(section['strict'] === true ? { strict: true } : {}),
   }
 }
 
