@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { STRICT_PLACEHOLDER } from '../../../src/cluster/connections/standby-names.ts'
 import { until } from '../../harness/wait.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
@@ -13,6 +14,10 @@ const PGBACKREST = 'pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.con
 const REBOOT = `set -e; systemctl stop 'postgresql-*'; [ -z "$(pgrep -x postgres)" ]
   rm -rf /tmp/* /dev/shm/* /run/postgresql; systemd-tmpfiles --create --prefix /run/postgresql
   systemctl start multi-user.target`
+
+const LOGICAL_SLOTS = "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical'"
+/** Strict mode leaves this line if no standby streams when the pause begins. */
+const PLACEHOLDER = `echo "synchronous_standby_names = '${STRICT_PLACEHOLDER}'" >> /var/lib/postgresql/15/orders/postgresql.conf`
 
 const step = (title: string): string => `set -e; ${stepOf('docs/operations.md', title)[0]}`
 const sql = async (host: DebianHost, text: string): Promise<string> =>
@@ -32,15 +37,34 @@ async function clusterWithBackups(hosts: Hosts): Promise<DebianHost> {
   return hosts.get(await settled(db1, 3))
 }
 
+/** Gives the cluster a permanent logical slot, of which each replica gets a copy. */
+async function addLogicalSlot(hosts: Hosts, primary: DebianHost): Promise<void> {
+  await primary.do('matriarchctl edit-config --force -p wal_level=logical')
+  for (const host of hosts.all)
+    await until(`${host.name} can decode`, HEAL_MS, async () => {
+      await host.do(`matriarchctl restart orders ${host.name} --force --pending`)
+      return (await sql(host, 'SHOW wal_level')) === 'logical'
+    })
+  await primary.do(
+    "matriarchctl edit-config --force -s 'slots.cdc={type: logical, database: postgres, plugin: pgoutput}'",
+  )
+  for (const host of hosts.all)
+    await until(`${host.name} has the slot`, HEAL_MS, async () => (await sql(host, LOGICAL_SLOTS)) === 'cdc')
+  assert.equal(await settled(primary, 3), primary.name)
+}
+
 async function tell(hosts: Hosts): Promise<void> {
   const primary = await clusterWithBackups(hosts)
+  await addLogicalSlot(hosts, primary)
   const replicas = hosts.all.filter((host) => host !== primary)
   const all = [...replicas, primary]
   await primary.do(step('1. Pause the cluster'))
   for (const host of all) await host.do(step('2. Stop the agents'))
+  await primary.do(PLACEHOLDER)
   for (const host of all) await host.do(step('3. Give each server a service'))
   for (const host of replicas) await host.do(step('4. Drop the unused slots'))
-  for (const host of all) await host.do(step('5. Remove the package'), 'y\n')
+  await primary.do(step('5. Name the synchronous standbys'))
+  for (const host of all) await host.do(step('6. Remove the package'), 'y\n')
 
   for (const host of all) await host.do(REBOOT)
   for (const host of all) await host.do('systemctl is-active postgresql-orders')
@@ -53,6 +77,11 @@ async function tell(hosts: Hosts): Promise<void> {
     await until('the replica has the row', HEAL_MS, async () => (await sql(host, 'TABLE later')) === '1')
     assert.equal(await sql(host, 'SELECT slot_name FROM pg_replication_slots'), '')
   }
+  assert.equal(await sql(primary, LOGICAL_SLOTS), 'cdc')
+  await until("no replica holds back the primary's catalogs", HEAL_MS, async () => {
+    const held = "pg_replication_slots WHERE slot_type = 'physical' AND catalog_xmin IS NOT NULL"
+    return (await sql(primary, `SELECT count(*) FROM ${held}`)) === '0'
+  })
   const segment = await sql(primary, 'SELECT pg_walfile_name(pg_switch_wal())')
   const fetch = `cd /; sudo -u postgres ${PGBACKREST} archive-get ${segment} /tmp/segment`
   await until(
