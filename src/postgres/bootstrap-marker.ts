@@ -28,7 +28,7 @@ export class BootstrapMarker {
     return this.#isSettingUp
   }
 
-  /** For data that are whole and synced. @throws where the marker cannot be written */
+  /** Call this once the data are complete and synced. @throws if the marker cannot be written */
   async beginSetup(isByInitdb: boolean): Promise<void> {
     const { config, note } = this.#context
     const control = await controlIdentity(config().postgresql.dataDir)
@@ -51,7 +51,7 @@ export class BootstrapMarker {
     }
   }
 
-  /** Deals with data that could not be moved aside. */
+  /** Handles the data of a failed bootstrap that could not be moved aside. */
   async abandon(isRunning: boolean): Promise<void> {
     const { config, log, note } = this.#context
     const { dataDir } = config().postgresql

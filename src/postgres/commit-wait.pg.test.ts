@@ -37,7 +37,7 @@ async function primary(t: TestContext, library = join(folder, 'matriarch_commit_
     await cluster.sql('SELECT pg_reload_conf()')
   }
   await waitFor('away')
-  // The checkpointer tells the sessions of it, and reads the configuration before it takes a request.
+  // Sessions learn of the setting from the checkpointer, which reloads its configuration before it serves a CHECKPOINT.
   await until('it is in force', LIMIT_MS, async () => (await cluster.sql('SHOW synchronous_standby_names')) === 'away')
   await cluster.sql('CHECKPOINT')
   const begin = async (statement: string) => {

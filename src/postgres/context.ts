@@ -27,30 +27,30 @@ export interface AgentHooks {
   lastView(): ClusterView | null
 }
 
-/** What the parts of the adapter are made with. Nothing here knows the server; each part names what it needs of it. */
+/** What every part of the adapter gets. It contains nothing about the server: each part declares what it needs of that. */
 export interface Context extends Pick<Surroundings, 'agent'> {
   /** The configuration in force now; a reload replaces it. */
   readonly config: () => Config
-  /** The same with the overlay for a role. */
+  /** The configuration with the overrides for a role. */
   readonly configFor: (role: Role) => Config
   readonly settings: () => ClusterSettings
   readonly clock: Clock
   readonly log: Log
-  /** Where it is reported what a person has to mend. */
+  /** The problems of this member that an operator has to correct. */
   readonly problems: MemberProblems
-  /** Tells the supervisor (systemd) something. */
+  /** Sends a state notification to systemd. */
   readonly notify: (state: string) => void
   readonly commands: Commands
   readonly connector: SqlConnector
   readonly passwordFile: PasswordFile
-  /** Of the data directory in force. */
+  /** The marker of unfinished work for the configured data directory. */
   readonly note: () => WorkNote
   /** The umask that the agent was started with: for files outside the data directory. */
   readonly originalUmask: number
 }
 
 export interface Surroundings {
-  /** The configuration in force. Whoever changes it has it applied: see `Configuration.apply`. */
+  /** The configuration in force. After a change the caller has to call `Configuration.apply`. */
   readonly config: () => Config
   readonly clock: Clock
   readonly log: Log
@@ -81,7 +81,7 @@ export function createContext({ config, clock, log, problems, notify, agent }: S
   }
 }
 
-/** Parsed once for each configuration: a cycle asks for them many times. */
+/** The settings are parsed once for each configuration, because a cycle asks for them many times. */
 function settingsOf(config: () => Config): () => ClusterSettings {
   let last: { readonly of: Config; readonly settings: ClusterSettings } | null = null
   return () => {
@@ -110,7 +110,7 @@ function rolewise(config: () => Config, log: Log): (role: Role) => Config {
   }
 }
 
-/** A container may run as a user without one. */
+/** A container may run as a user without a home directory. */
 function home(): readonly string[] {
   try {
     return [homedir()]

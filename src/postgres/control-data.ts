@@ -6,7 +6,7 @@ import type { WalSizes } from '../pg-tools/wal-record.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
 import type { Commands } from './tools/command-runner.ts'
 
-/** Makes tools print what we read in English. */
+/** The agent parses the output of tools, so that must be in English. */
 export const C_LOCALE = { LANG: 'C', LC_ALL: 'C' } as const
 
 /** @returns `null` when pg_controldata cannot be run, or finds nothing it can read */

@@ -50,11 +50,11 @@ export async function lockDataDirectory(
   signal: AbortSignal,
 ): Promise<boolean> {
   if (process.platform !== 'linux') return true
-  // Beside the directory, which a reinitialization replaces and initdb wants empty. packaging/image/run-member knows this name.
+  // The file is beside the data directory, which a reinitialization replaces and initdb wants empty. packaging/image/run-member knows this name.
   const path = join(dirname(dataDir), `.${basename(dataDir)}.lock`)
   let descriptor: number | null = null
   try {
-    // There any user could take the lock, and keep the agent from starting.
+    // In a world-writable directory any user could take the lock, and keep the agent from starting.
     if (statSync(dirname(path)).mode & constants.S_IWOTH) throw new Error(`${dirname(path)} is writable for all users`)
     descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT | constants.O_NOFOLLOW, 0o600)
     for (let poll = 0; !signal.aborted; poll++) {

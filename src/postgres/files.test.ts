@@ -54,7 +54,7 @@ test('2.1 files follow the mode of the data directory, elsewhere the umask of th
   assert.equal(await fileModeFor(closed, dataDir, 0o022), 0o640)
 })
 
-test('what is inside a directory', () => {
+test('a path is inside a directory only if it is below it', () => {
   assert.equal(isInside('/a/b', '/a'), true)
   assert.equal(isInside('/a', '/a'), false)
   assert.equal(isInside('/ab', '/a'), false)

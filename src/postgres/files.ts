@@ -25,8 +25,8 @@ export async function dataDirectoryModes(dataDir: string): Promise<FileModes> {
 }
 
 /**
- * Mode for a generated file: by the data directory inside it. Elsewhere a file keeps the mode that it has (Debian closes
- * pg_hba.conf to others: a rule may hold a password), and a new one gets it by the umask that the agent was started with.
+ * A generated file inside the data directory follows the mode of that directory. Elsewhere a file keeps its mode, because Debian closes
+ * pg_hba.conf, which may hold a password, to other users. A new file there follows the umask that the agent was started with.
  */
 export async function fileModeFor(path: string, dataDir: string, originalUmask: number): Promise<number> {
   if (isInside(path, dataDir)) return (await dataDirectoryModes(dataDir)).file
@@ -67,7 +67,7 @@ export async function updateFile(path: string, text: string, mode: number): Prom
   return true
 }
 
-/** The rights come first: what is written is never open to more users than it will be. */
+/** The mode is set first, so that the new text is never readable by more users than intended. */
 async function overwrite(path: string, text: string | Uint8Array, mode: number): Promise<void> {
   const file = await open(path, 'r+')
   try {
@@ -80,7 +80,7 @@ async function overwrite(path: string, text: string | Uint8Array, mode: number):
   }
 }
 
-/** None for a directory that is missing. */
+/** A missing directory has no entries. */
 export async function entriesOf(directory: string): Promise<readonly string[]> {
   return readdir(directory).catch((error: unknown) => {
     if (errorCode(error) === 'ENOENT') return []

@@ -117,12 +117,12 @@ test('1.5 no password and no variable of the agent is in the arguments or the en
   assert.doesNotMatch(a.log.lines.join('\n'), /super secret|rep'l/)
 })
 
-test('5 a second member is copied and follows; on_start tells it', async () => {
+test('5 a second member is copied and follows, and on_start reports its role', async () => {
   const { server, copies, postgres, lifecycle, dataDirectory, configuration, sql } = b
   await server.adopt(never)
   assert.equal(await copies.make({ source: a.upstream }, never), true)
   assert.equal(postgres.state, 'stopped')
-  // The slot is the primary's to make, in its next cycle.
+  // In a cluster the primary would create this slot in its next cycle.
   await runStatement(a.root, `SELECT pg_create_physical_replication_slot('node_b', true)`)
   const follow = { upstream: a.upstream, role: 'replica', timeoutMs: null, reload: false } as const
   assert.equal(await lifecycle.follow(follow, never), 'running')
@@ -135,7 +135,7 @@ test('5 a second member is copied and follows; on_start tells it', async () => {
 
 test('1.7 and 9.1 the two change their roles; each step calls its callback in order', async () => {
   await until(async () => (await look(a)).walSenders.some(({ state }) => state === 'streaming'), 'node-b streams')
-  // As PostgreSQL prints an address; its text has the length of the network behind it.
+  // The address must come as PostgreSQL prints it. A cast to text would append the netmask.
   assert.equal((await look(a)).walSenders[0]?.clientAddr, '127.0.0.1')
   a.postgres.becomes('primary')
   a.callbacks.fire('on_start', 'primary')
@@ -186,7 +186,7 @@ test('another upstream is followed by a reload from 13 on, without a callback fo
   assert.equal((await a.calls()).at(-1), 'on_reload replica demo')
 })
 
-test('a killed primary is told at once and starts in place on its timeline', async (t) => {
+test('the end of a killed primary is reported at once, and it restarts on its timeline', async (t) => {
   const { postgres, lifecycle } = b
   let told = 0
   const forget = postgres.onEnded(() => (told += 1))

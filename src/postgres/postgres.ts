@@ -27,11 +27,11 @@ import { WalKeeper } from './wal-space/keeper.ts'
 
 /** PostgreSQL beside this agent, and what only the agent does with it. */
 export interface LocalPostgres {
-  /** Each implemented by the part that does the work. */
+  /** Each port is implemented by the part that does the work. */
   readonly ports: ReturnType<typeof createPorts>
   /** Looks for a server that runs already, before the first cycle. */
   adopt(signal: AbortSignal): Promise<void>
-  /** Of a coordinator, with its own connection to the database in which Citus is. */
+  /** A coordinator's `pg_dist_node`, with its own connection to the Citus database. */
   nodeTable(database: string): NodeTable
   /** Ends the watch and drops the connections. The server runs on. */
   close(): void
@@ -45,7 +45,7 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
   return {
     ports,
     async adopt(signal) {
-      // Whatever children create is for the owner, or his group as well, as the data directory says (spec 2.1).
+      // Files that child processes create get the access of the data directory: the owner only, or also the group (spec 2.1).
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {

@@ -60,7 +60,7 @@ test('the note lies beside a data directory whose surroundings have still to be 
   assert.deepEqual(await note().read(), { kind: 'copy' })
 })
 
-test('where everybody may write the note lies in a folder of its own, which goes with it', async () => {
+test('in a world-writable directory the note gets a folder of its own, which is removed with it', async () => {
   await chmod(root, 0o1777)
   await note().write({ kind: 'copy' })
   assert.deepEqual(await note().read(), { kind: 'copy' })

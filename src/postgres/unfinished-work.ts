@@ -11,25 +11,24 @@ import { errorCode, errorText, exists, isInside, readText, syncDirectory } from 
 import { argumentsOf, executableOf, processIds } from './processes/process-table.ts'
 
 /**
- * Remembers work that leaves a data directory unusable if it is cut off: making or removing one, or pg_rewind after it has begun to
- * write. Neither leaves a trace of its own that PostgreSQL would notice: pg_rewind changes pg_control last, so a
- * half-rewound directory looks like a cleanly stopped server and would start, and serve, a mixture of two histories.
- * The note lies beside the data directory, because pg_rewind removes every file that its source does not have. For a
- * rewind there is a second one inside: it travels with a volume whose surroundings are made anew, and pg_rewind takes it
- * away only with its last steps.
+ * The marker of work that leaves a data directory unusable if it is interrupted: making or removing one, or a pg_rewind that has begun to
+ * write. PostgreSQL would not notice either. pg_rewind changes pg_control last, so a half-rewound directory looks like a cleanly stopped
+ * server, and would start and serve a mixture of two histories.
+ * The note is beside the data directory, because pg_rewind removes every file that its source lacks. A rewind also has a second note
+ * inside. That one travels with a volume whose parent directory is created anew, and pg_rewind removes it only in its last steps.
  *
  * Invariant: the note is on disk before the first change, and goes only when the data are whole, synced and set up, or out of the way.
  * Only a program's exit status shows that it has finished: its last files can reach the disk before the others.
  *
- * A note can have data deleted. It is believed only where no other user can have written it: a file of our own, in a folder
- * that only we and root can change, or in one of our own below it.
+ * A note can cause data to be deleted. So the agent trusts it only if no other user can have written it: the file must be its own, in a
+ * directory that only its user and root can change, or in its own directory below such a place.
  */
 export type UnfinishedWork = CopyWork | RewindWork
 
 /** Data are being made or removed. The optional fields tell them from data that a DBA puts in their place: see marked-data.ts. */
 export interface CopyWork {
   readonly kind: 'copy'
-  /** Outside of the data directory, and free before the copy began. */
+  /** Directories outside the data directory that were empty before the copy began. */
   readonly places?: readonly string[]
   readonly by?: 'replica method' | 'bootstrap'
   /** The backup label of this run of pg_basebackup, which no other backup has. */
@@ -50,11 +49,11 @@ export interface Marker {
 
 export interface RewindWork {
   readonly kind: 'rewind'
-  /** Of the files before pg_rewind. */
+  /** The fingerprint of the files before pg_rewind ran. */
   readonly fingerprint: string
-  /** Of the source. */
+  /** The timeline of the source. */
   readonly timeline: number
-  /** After a reboot any unsynced write may be missing, so the files prove nothing. Without it, that must be assumed. */
+  /** The kernel's boot ID. After a reboot any unsynced write may be missing, so the files prove nothing. Without the ID a reboot is assumed. */
   readonly boot?: string
 }
 
@@ -64,7 +63,7 @@ const BYTES_MAX = 100_000
 
 interface NotePlace {
   readonly path: string
-  /** Made for the note alone; `null`: it lies beside other things. */
+  /** A directory that was made for the note alone; `null`: the note is in a directory with other files. */
   readonly ownFolder: string | null
 }
 
@@ -79,7 +78,7 @@ export class WorkNote {
   readonly #outside: readonly string[]
   readonly #inside: string
 
-  /** @param others places to use where nobody may write beside the data directory: a mount point, for instance */
+  /** @param others directories to use if the agent cannot write beside the data directory, for example because that is a mount point */
   constructor(dataDir: string, others: readonly string[]) {
     this.#dataDir = dataDir
     this.#outside = [dirname(dataDir), ...others].filter((place) => place !== dataDir && !isInside(place, dataDir))
@@ -101,7 +100,7 @@ export class WorkNote {
     return { work: first.work, paths, isInside: paths.includes(this.#inside), writtenMs }
   }
 
-  /** On disk when it returns. @throws where it can be written nowhere: then the work must not begin */
+  /** The note is on disk when this returns. @throws if it can be written nowhere; the work must then not begin */
   async write(work: UnfinishedWork): Promise<void> {
     const text = JSON.stringify({ ...work, data_dir: this.#dataDir, at: Date.now() })
     if (Buffer.byteLength(text) > BYTES_MAX) throw new Error('the copy would write to too many places')
@@ -109,7 +108,7 @@ export class WorkNote {
       await putFile(this.#inside, text, 0o600)
       await syncDirectory(this.#dataDir)
     }
-    // Before the first copy there may be nothing yet; whoever makes the data directory would make this one too.
+    // Before the first copy the parent may not exist yet. The tool that makes the data directory would create it too.
     await mkdir(dirname(this.#dataDir), { recursive: true, mode: 0o700 }).catch(() => undefined)
     let refusal = 'there is no directory for it'
     for (const place of this.#outside) {
@@ -127,8 +126,9 @@ export class WorkNote {
   }
 
   /**
-   * To be called before a note is acted upon: writes it anew where it lies. One that stays after the data was deleted would
-   * have the next copy deleted too. @throws where it cannot be replaced, so that it could not be removed either
+   * Rewrites the note in place before the agent acts on it, to prove that it can be removed. A note that outlasted the deletion of the data
+   * would have the next copy deleted too.
+   * @throws if the note cannot be replaced
    */
   async confirm(): Promise<void> {
     for (const { path, text } of await this.#present()) {
@@ -166,7 +166,7 @@ export class WorkNote {
   }
 }
 
-/** Where other users may write as well, the note lies in a folder that only we can enter. */
+/** If other users can write to the directory, the note goes into a subdirectory that only the agent's user can enter. */
 async function placeIn(folder: string, dataDir: string): Promise<NotePlace> {
   if (await isPrivateFolder(folder)) return { path: join(folder, `.${basename(dataDir)}.unfinished`), ownFolder: null }
   const name = createHash('sha256').update(dataDir).digest('hex').slice(0, 16)
@@ -176,9 +176,9 @@ async function placeIn(folder: string, dataDir: string): Promise<NotePlace> {
 
 function parseWork(text: string, dataDir: string, isTravelling: boolean): UnfinishedWork | null {
   const document = parseJson(text)
-  // a note that cannot be read says that something was going on, and not what: nothing is started, nothing is deleted
+  // An unreadable note shows that some work was under way, but not which. So the data are neither started nor deleted.
   if (!isObject(document)) return BEYOND_REPAIR
-  // inside it may have been moved with its directory; outside it may lie beside another one
+  // A note inside may have moved with its directory. A note outside that names another path is about another directory.
   if (document['data_dir'] !== dataDir && !isTravelling) return null
   const { kind, fingerprint, timeline, boot } = document
   if (kind === 'rewind' && typeof fingerprint === 'string' && typeof timeline === 'number')
@@ -202,8 +202,8 @@ function parsePlaces(value: Json | undefined): readonly string[] {
 }
 
 /**
- * Tells whether pg_rewind has begun to write: identity, size and time of change of files that it replaces in any case,
- * and of the first ones it replaces. Nothing else writes them while the server is down.
+ * The fingerprint changes once pg_rewind has begun to write. It covers the inode, size and times of files that pg_rewind always replaces,
+ * and of those that it replaces first. Nothing else writes them while the server is down.
  */
 export async function dataFingerprint(dataDir: string): Promise<string> {
   const hash = createHash('sha256')
@@ -239,7 +239,7 @@ async function bootId(): Promise<string> {
  * so a second one, or a start, would not notice the first.
  */
 export function orphanedTools(dataDir: string): readonly number[] {
-  // the kernel keeps the name of a replaced executable; what matters is that the process lives
+  // The kernel keeps the name of a replaced executable, so the check of the executable only shows that the process lives.
   const isOrphan = (pid: number): boolean => isToolOn(argumentsOf(pid), dataDir) && executableOf(pid) !== null
   return processIds().filter((pid) => pid !== process.pid && isOrphan(pid))
 }

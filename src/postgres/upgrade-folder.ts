@@ -10,14 +10,14 @@ import { processIds, signalProcess, titleOf, workingDirectoryOf } from './proces
 /** In a data directory these belong to one version. All else is the operator's: configuration, certificates, logs. */
 const OF_ONE_VERSION =
   /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact)|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
-/** Not the shell of an operator who looks around there. */
+/** The shell of an operator who looks around in the folder does not match, and is not killed. */
 const CONVERTERS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
 const KILL_ROUNDS = 100
 const KILL_PAUSE_MS = 50
 
 /**
- * The folder beside the data directory in which an upgrade in place converts the data. Where the directories lie says how far it has come,
- * and each step is one rename: `settle` finds its way from every crash.
+ * The folder beside the data directory in which an upgrade in place converts the data. The location of the directories shows how far it has
+ * come, and each step is one rename, so `settle` can continue after any crash.
  */
 export class UpgradeFolder {
   readonly path: string
@@ -32,7 +32,7 @@ export class UpgradeFolder {
     this.newData = join(this.path, 'new')
   }
 
-  /** A folder of that name without the mark is not ours. */
+  /** A folder of that name without the mark is not the agent's. */
   get isThere(): boolean {
     return existsSync(this.#mark)
   }
@@ -134,7 +134,7 @@ export class UpgradeFolder {
   }
 }
 
-/** Also while the link leads nowhere. */
+/** This also works while the link is dangling. */
 function linkTarget(path: string): string {
   try {
     return resolve(dirname(path), readlinkSync(resolve(path)))

@@ -22,7 +22,7 @@ after(async () => {
   await rm(scripts, { recursive: true, force: true })
 })
 
-/** A script that restores a backup, here: takes one of the running source. */
+/** Writes a restore script, which takes a base backup of the running source instead of restoring one. */
 async function restore(): Promise<string> {
   const path = join(scripts, 'restore')
   const socket = join(source.root, 'socket')
@@ -75,7 +75,7 @@ test('4.2 to 4.4 a custom bootstrap restores, recovers, promotes, and ends with 
   assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
   assert.match(await readFile(join(member.dataDir, 'pg_hba.conf'), 'utf8'), /scram-sha-256/)
   assert.ok(!(await exists(join(member.dataDir, 'recovery.signal'))))
-  // it had to start with what its source had; the restart at the end brought its own
+  // The server had to start with the limits of its source. The final restart has applied the configured ones.
   assert.equal(await member.ask('SHOW max_connections'), '100')
   assert.equal(await member.ask('SHOW hot_standby'), 'on')
   assert.doesNotMatch(await readFile(join(member.dataDir, 'postgresql.conf'), 'utf8'), /recovery_target/)
@@ -122,7 +122,7 @@ test('2.6 lines of bootstrap.pg_hba are appended where nothing else decides abou
   assert.match(text, /^# PostgreSQL Client Authentication/)
 })
 
-test('a configuration directory that is still empty gets what initdb made', async () => {
+test('an empty configuration directory gets the files that initdb made', async () => {
   const configDir = join(scripts, 'conf')
   await mkdir(configDir)
   const member = await herd.member('node-6', {

@@ -51,7 +51,7 @@ test('4.4 replicas need a replication user, and a rewind user where it is anothe
   assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }), ['replicator 6'])
 })
 
-test('literals are right with any characters', () => {
+test('literals are quoted correctly, whatever characters they contain', () => {
   assert.equal(quoteLiteral("a'b"), "'a''b'")
   assert.equal(quoteLiteral('a\\b'), " E'a\\\\b'")
   const statement =

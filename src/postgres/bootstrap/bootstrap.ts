@@ -100,7 +100,7 @@ export class ClusterBootstrap implements Bootstrap {
     return (await lifecycle.restart({ timeoutMs: null, callback: false }, signal)) !== 'failed'
   }
 
-  /** A data directory that was never finished is of no use to the next agent, if we are killed meanwhile. */
+  /** Creates the data under the bootstrap marker, so that after a kill the next agent recognizes them as unfinished. */
   async #noted(make: () => Promise<boolean>): Promise<boolean> {
     const { guard, log } = this.#parts
     try {
@@ -148,7 +148,7 @@ export class ClusterBootstrap implements Bootstrap {
     return sql.query(statement, [], budgetOf(this.#parts.clock, ROLE_LIMIT_MS, signal))
   }
 
-  /** @returns whether the role is as wanted now; the statement itself is never shown, it holds a password */
+  /** The log never shows the statement, because it contains a password. @returns whether all statements succeeded */
   async #ensureRole(sql: SqlConnection, wanted: RoleStatements, signal: AbortSignal): Promise<boolean> {
     for (const statement of wanted.statements) {
       const outcome = await this.#run(sql, statement, signal)
@@ -160,7 +160,7 @@ export class ClusterBootstrap implements Bootstrap {
     return true
   }
 
-  /** Whether the server would make a SCRAM secret of a password: then we can do it. */
+  /** If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. */
   async #secretFor(sql: SqlConnection, signal: AbortSignal): Promise<Secret> {
     const question = `SELECT pg_catalog.current_setting('password_encryption') AS encryption`
     const outcome = await this.#run(sql, question, signal)

@@ -20,12 +20,12 @@ export const STOP_RECORDING = `SELECT pg_catalog.set_config(name, silent, false)
   ('track_activities', 'off')) AS wanted (name, silent) USING (name)`
 
 export interface RoleStatements {
-  /** Whom it is about: what a message may say instead of the statement. */
+  /** Messages name the role instead of quoting the statements, which contain its password. */
   readonly role: string
   readonly statements: readonly string[]
 }
 
-/** What is put into a statement for a password: a hash where the server takes one, else the password. */
+/** Gives the text that a statement uses for a password: its SCRAM secret if possible, else the password itself. */
 export type Secret = (password: string) => string
 
 export function superuserStatements(config: Config, secret: Secret): RoleStatements | null {

@@ -3,8 +3,8 @@ import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto'
 const ITERATIONS = 4096
 
 /**
- * What PostgreSQL (10+) stores for a password with password_encryption = scram-sha-256: given this, it stores it as it
- * is, and the password itself is in no statement that something might log.
+ * Computes the secret that PostgreSQL stores with password_encryption = scram-sha-256. The server stores such a secret unchanged, so the
+ * password itself is in no statement that might be logged.
  * @returns `null` for a password that would have to be normalized first (RFC 4013); PostgreSQL does that itself
  */
 export function scramSecret(password: string, salt: Buffer = randomBytes(16)): string | null {
@@ -15,13 +15,13 @@ export function scramSecret(password: string, salt: Buffer = randomBytes(16)): s
   return `SCRAM-SHA-256$${ITERATIONS}:${salt.toString('base64')}$${storedKey}:${hmac('Server Key').toString('base64')}`
 }
 
-/** More roles than the agents have; each costs some milliseconds. */
+/** Checking a secret takes some milliseconds, so the number is limited. The agents have fewer roles than this. */
 const SECRETS_MAX = 20
 
 /**
- * A copy has the secrets of its roles already. They stay: a PgBouncer that knows no password but the secret can log in only where it is the
- * same one.
- * @returns the one of `secrets` that is of this password; `null`: none of the first ones is
+ * A copied cluster already has secrets for its roles. They must not change, because a PgBouncer that knows only the secret can log in only
+ * to a server with the identical one.
+ * @returns the secret that matches this password; `null`: none of the first `SECRETS_MAX` does
  */
 export function knownSecret(password: string, secrets: readonly string[]): string | null {
   const found = secrets.slice(0, SECRETS_MAX).find((secret) => {

@@ -4,9 +4,9 @@ import { failureText, type SqlConnection, textColumn } from '../connection/sql.t
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 
-/** Connections to other servers that Citus would keep may have ended when they are needed, and it takes that for an error. */
+/** Citus must cache no connections to other servers, because it fails on a cached connection that has ended meanwhile. */
 const OPTIONS = '-c citus.max_cached_conns_per_worker=0'
-/** On top of the time that transactions in the way are given: the change is sent to the other servers too. */
+/** This is added to the cooldown for blocking transactions, because Citus also sends the change to the other servers. */
 const STATEMENT_LIMIT_MS = 60_000
 
 const READ = 'SELECT nodeid, groupid, nodename, nodeport, noderole FROM pg_catalog.pg_dist_node'
@@ -45,7 +45,7 @@ export class CitusNodeTable implements NodeTable {
 
   async run(steps: readonly NodeStep[], cooldownMs: number, signal: AbortSignal): Promise<string | null> {
     for (const step of steps) {
-      // A connection that is lost is opened anew, without the transaction.
+      // The query would silently reconnect, and then run outside the transaction.
       if (this.#isInTransaction && !this.#connection.isOpen)
         return this.#failed('the connection to the server was lost')
       const [text, parameters] = statement(step, cooldownMs)

@@ -8,7 +8,7 @@ import { setUpCitus } from './setup.ts'
 
 const DONE: SqlOutcome = { kind: 'rows', rows: [] }
 
-/** What is run where when Citus is set up in a group. */
+/** Sets Citus up in a group, and records each statement with its database. */
 async function setUp(group: number, answers: Readonly<Record<string, SqlOutcome>> = {}) {
   const run: string[] = []
   const log: string[] = []
@@ -48,7 +48,7 @@ test('10.3 a new group has its database with Citus in it, and knows how to log i
   assert.match((await setUp(0)).run[3] ?? '', COORDINATOR)
 })
 
-test('10.3 a database that exists is as good; without the extension there is no group', async () => {
+test('10.3 the setup accepts an existing database, and fails without the extension', async () => {
   const exists: SqlOutcome = { kind: 'error', sqlState: '42P04', message: 'exists' }
   assert.ok((await setUp(1, { DATABASE: exists })).ok)
   const missing: SqlOutcome = { kind: 'error', sqlState: '0A000', message: 'extension "citus" is not available' }

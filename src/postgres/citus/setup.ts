@@ -55,7 +55,7 @@ function statements(config: Config, sql: SqlSessions): readonly Statement[] {
   const { host, port } = splitHostPort(postgresql.connectAddress ?? sql.clientAddress, 5432)
   return [
     ['CREATE EXTENSION IF NOT EXISTS citus'],
-    // How the servers of the formation log in to each other. The statement holds the password.
+    // The servers of the formation log in to each other with this row. The statement contains the password, so logging is turned off.
     ...(secrets === ''
       ? []
       : [

@@ -20,7 +20,7 @@ export async function baseBackup(
     inheritOutput: true,
     onErrorLine(line) {
       if (backup.onErrorLine?.(line)) return true
-      // After its WAL stream has filled the disk, it says only that a child has exited.
+      // After the WAL stream has filled the disk, the last message of pg_basebackup says only that a child has exited.
       if (!saysDiskIsFull(lastWord)) lastWord = complaintOf(lastWord, line)
       return false
     },

@@ -72,7 +72,7 @@ exec ${await postgresBinDir()}/pg_basebackup -D "$D" -d "$C" -c fast --no-sync`,
   await follow(member, source)
 })
 
-test('5.3 while a base backup runs it tells how many bytes of how many it has', async () => {
+test('5.3 a running base backup reports the copied and the total bytes', async () => {
   const member = await herd.member('node-6', { postgresql: { basebackup: [{ 'max-rate': '8M' }] } })
   const seen: CloneProgress[] = []
   const end = new AbortController()
@@ -161,7 +161,7 @@ test('5.4 a base backup that is cut off leaves no directory, and no note', async
   assert.ok(!(await exists(noteOf(member))))
 })
 
-test('5.4 an agent killed in a copy: the next one removes it once there is a leader', async () => {
+test('5.4 the next agent removes the copy of a killed agent once there is a leader', async () => {
   const member = await herd.member('node-5')
   await mkdir(member.dataDir)
   await writeFile(join(member.dataDir, 'PG_VERSION'), '15\n')
@@ -181,7 +181,7 @@ test('5.3 what a killed base backup left in tablespaces and in the WAL directory
   await mkdir(there)
   await source.ask(`CREATE TABLESPACE elsewhere LOCATION '${there}'`)
   await source.ask('CREATE TABLE public.elsewhere (i int) TABLESPACE elsewhere')
-  // Of a data directory that is gone.
+  // A data directory that no longer exists has left this WAL.
   await mkdir(join(wal, 'archive_status'), { recursive: true })
   await writeFile(join(wal, '000000010000000000000001'), '')
   const dies = await script(
@@ -204,7 +204,7 @@ exec ${await postgresBinDir()}/pg_basebackup "$@"`.replace('$DATA', '${1#--pgdat
   await source.ask('DROP TABLESPACE elsewhere')
 })
 
-test('5.4 an agent killed in a copy: the next one empties the places that the copy had for itself, and no others', async () => {
+test('5.4 after a kill during a copy, the next agent empties only the directories that this copy alone used', async () => {
   const member = await herd.member('node-11')
   const [ours, others] = [join(scripts, 'ours'), join(scripts, 'others')]
   for (const place of [ours, others]) await mkdir(join(place, 'PG_15_202209061', '5'), { recursive: true })
@@ -257,7 +257,7 @@ test('5.6 a data directory that is moved aside keeps its WAL and tablespaces, an
   await rename(`${dataDir}.failed`, dataDir)
 })
 
-test('before data are given up for a copy it is known that one can be made', async () => {
+test('the agent checks that a copy can be made before it gives up any data', async () => {
   const member = await herd.member('node-8', {})
   const elsewhere = await herd.member('node-9', { postgresql: { createReplicaMethods: ['own'] } })
   const obstacle = (of: TestMember, upstream: Upstream, basebackupOnly = false): Promise<string | null> =>
@@ -274,7 +274,7 @@ test('before data are given up for a copy it is known that one can be made', asy
   assert.match((await obstacle(elsewhere, at('postgres://127.0.0.1:1/postgres'))) ?? '', /ECONNREFUSED/)
   assert.equal(await obstacle(member, at(null)), 'the source has no address')
 
-  // who may not stream can still be given a copy by a method of the operator's own
+  // A member that may not open a replication connection can still get a copy by a custom replica method.
   member.change({ postgresql: { replication: NOBODY } })
   elsewhere.change({ postgresql: { replication: NOBODY, createReplicaMethods: ['own'] } })
   assert.match((await obstacle(member, source.upstream)) ?? '', /nobody/)

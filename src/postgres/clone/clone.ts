@@ -59,17 +59,17 @@ interface CopyParts extends Context {
 const BY_METHOD = { kind: 'copy', by: 'replica method' } as const
 const RETRY_AFTER_MS = 5000
 const ANSWER_LIMIT_MS = 3000
-/** `cannot_connect_now`: it starts, stops or recovers. */
+/** The SQLSTATE `cannot_connect_now` means that the server is starting, stopping or recovering. */
 const NOT_READY = '57P03'
 
-/** One copy on its way: what every method is given. */
+/** What every replica method is given for one copy. */
 interface Copy {
   readonly config: Config
   /** `null`: there is no source. */
   readonly keywords: ConnectionKeywords | null
   readonly env: Readonly<Record<string, string>>
   readonly upstream: Upstream | null
-  /** The cluster's; `null`: not known. */
+  /** The system identifier of the cluster; `null`: it is not known. */
   readonly systemIdentifier: string | null
 }
 
@@ -87,7 +87,7 @@ export class ReplicaCopies implements Copies {
     this.#progress = new BackupProgress(parts.clock, parts.log)
   }
 
-  /** Of the base backup under way; `null`: none is. */
+  /** The progress of the running copy; `null`: none is running. */
   get progress(): CloneProgress | null {
     return this.#progress.current
   }
@@ -103,8 +103,8 @@ export class ReplicaCopies implements Copies {
   }
 
   /**
-   * The source may have lost everything, and then this member has the last copy. A method of the operator's own may do without
-   * a replication connection, so there it suffices that a server answers.
+   * Checks that the source can deliver a copy. It may have lost everything, and then this member has the only data. A custom replica method
+   * may need no replication connection, so for that it suffices that the server answers.
    */
   async obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null> {
     const config = this.#parts.config()
@@ -257,7 +257,7 @@ export class ReplicaCopies implements Copies {
     this.#progress.begin(name)
     const run = (): Promise<RunResult> =>
       underMarker(this.#parts, BY_METHOD, () => commands.run(argv, { env: copy.env, inheritOutput: true, signal }))
-    // Only the method knows its total. Where it updates old files, their size says nothing at all.
+    // The agent measures the data directory and knows no total. If the method updates old files, their size shows no progress.
     const measure = async (ended: AbortSignal): Promise<void> =>
       this.#progress.note({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
     const running = !isEmpty && keep ? run() : whileMeasuring(this.#parts.clock, measure, run)
@@ -286,7 +286,7 @@ export class ReplicaCopies implements Copies {
     await removeDataDirectory(dataDir, this.#parts.log)
   }
 
-  /** @returns what the copy alone writes to */
+  /** Sets old WAL and tablespaces aside. @returns the directories outside the data directory that only this copy writes to */
   async #prepareOutside(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
@@ -295,7 +295,7 @@ export class ReplicaCopies implements Copies {
     return freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
   }
 
-  /** For tools of any version: nothing that an older libpq would not know. */
+  /** A replica method may use a libpq of any version, so the string omits keywords that an older one would not know. */
   #conninfo(
     { password: _hidden, sslpassword: _lent, ...open }: ConnectionKeywords,
     { postgresql: { krbsrvname } }: Config,

@@ -16,7 +16,7 @@ export function methodSection(config: Config, name: string): JsonObject {
   return config.postgresql.methodSections[name] ?? {}
 }
 
-/** Whether a method can make a replica although nobody can be asked for data. */
+/** Whether a method can make a replica without a running source (`no_leader`). */
 export function needsNoSource(config: Config, name: string): boolean {
   return name !== 'basebackup' && isTruthy(methodSection(config, name)['no_leader'])
 }

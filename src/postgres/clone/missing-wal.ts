@@ -37,7 +37,7 @@ interface Segment {
   readonly begin: Lsn
 }
 
-/** Asks the sources and the archive for the WAL that this standby needs next. It changes nothing, but see `fork-segment.ts`. */
+/** Asks the sources and the archive for the WAL that this standby needs next. Its only write is that of `fork-segment.ts`. */
 export async function searchWal(parts: Parts, request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch> {
   try {
     return await search(parts, request, signal)
@@ -112,7 +112,7 @@ function firstAbsent({ segments, segmentBytes }: LocalWal, ancestry: Ancestry, s
   return at
 }
 
-/** Asks as the WAL receiver does, but without a slot. @returns as text what the last one said, if all have removed the segment */
+/** Asks as the WAL receiver does, but without a slot. @returns the error text of the last source, if all have removed the segment */
 async function askSources(
   parts: Parts,
   sources: readonly Upstream[],

@@ -25,9 +25,9 @@ import { readSpace } from '../wal-space/wal-disk.ts'
  */
 
 const SUFFIX = /^\.(replaced|kept)-\d{8}T\d{9}Z$/
-/** For the WAL that is written during the copy. */
+/** The margin is for the WAL that is written during the copy. */
 const HEADROOM = 1.1
-/** Two WAL segments. */
+/** A disk counts as full if it has no room for two WAL segments. */
 const FULL_BELOW_BYTES = 32 * 2 ** 20
 
 interface OldDirectory {
@@ -101,7 +101,7 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
 }
 
 /**
- * The links go last, so that the next agent finds what a killed one has left.
+ * Removes the directory with the links last, so that the next agent finds what a killed one has left.
  * @param system the source's identifier, while there is no copy yet
  */
 export async function deleteReplacedData(dataDir: string, log: Log, because: string, system?: string): Promise<void> {
@@ -125,7 +125,7 @@ export async function deleteReplacedData(dataDir: string, log: Log, because: str
   }
 }
 
-/** Somebody may have started a server there to rescue rows. */
+/** A DBA may have started a server there to rescue rows. */
 async function isWorkedIn(directory: string): Promise<boolean> {
   for (const pid of processIds()) if ((await resolved(`/proc/${pid}/cwd`)) === directory) return true
   return false

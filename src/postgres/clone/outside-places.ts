@@ -14,14 +14,14 @@ import { processIds } from '../processes/process-table.ts'
 import { newWalPlace } from '../wal/wal-place.ts'
 
 /*
- * pg_basebackup writes tablespaces first, to the paths that they have at the source, and the links to them last. One that is cut
- * off leaves them behind, and does not begin again before they are empty. So it is remembered before the copy begins which
- * places were free: what lies there afterwards is of that copy alone.
+ * pg_basebackup writes tablespaces first, to the paths that they have at the source, and the links to them last. An interrupted run leaves
+ * them behind, and the next run refuses directories that are not empty. So the agent records before the copy which directories were empty:
+ * what they contain afterwards belongs to that copy alone.
  */
 
 /** What PostgreSQL makes in a tablespace: `PG_15_202209061`. */
 const VERSION_FOLDER = /^PG_\d+(?:\.\d+)?_\d+$/
-/** What lies in `pg_wal`: segments, also unfinished ones, histories, labels of backups, and folders. */
+/** The entries of `pg_wal`: segments (also partial ones), history files, backup history files and subdirectories. */
 const WAL_ENTRY =
   /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+)$/
 
@@ -45,7 +45,7 @@ export async function tablespacePlaces(
   )
 }
 
-/** Those that are empty or missing now. */
+/** Keeps the directories that are empty or missing now. */
 export async function freePlaces(places: readonly string[]): Promise<string[]> {
   const free: string[] = []
   for (const place of places) {
@@ -119,7 +119,7 @@ async function setAside(place: string, what: string, log: Log): Promise<void> {
   }
 }
 
-/** A server works in its data directory: the links there tell where its WAL and its tablespaces are. */
+/** A server's working directory is its data directory, whose links show where its WAL and its tablespaces are. */
 async function isInUse(place: string): Promise<boolean> {
   const real = await realpath(place)
   for (const pid of processIds()) {

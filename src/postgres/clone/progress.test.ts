@@ -15,7 +15,7 @@ test('5.3 lines of pg_basebackup --progress are understood, others are not', () 
   for (const [line, expected] of lines) assert.deepEqual(parseBaseBackupLine(line), expected, line)
 })
 
-test('5.3 a long copy is told in the log twice a minute', () => {
+test('5.3 a long copy logs its progress twice a minute', () => {
   let now = 0
   const lines: string[] = []
   const log = { debug() {}, warning() {}, error() {}, critical() {}, info: (text: string) => void lines.push(text) }

@@ -9,10 +9,10 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 
-/** A copy that takes long is told in the log so often. */
+/** A long copy logs its progress at this interval. */
 const LOG_EVERY_MS = 30_000
 
-/** How far the base backup under way is. */
+/** Tracks the progress of the running copy. */
 export class BackupProgress {
   readonly #log: Log
   readonly #clock: Clock
@@ -45,7 +45,7 @@ export class BackupProgress {
     this.#meter.end()
   }
 
-  /** @returns false for a line that says something else */
+  /** @returns false if the line is not a progress report */
   read(line: string): boolean {
     const amount = parseBaseBackupLine(line)
     if (amount) this.note(amount)

@@ -20,7 +20,7 @@ after(() => herd.removeAll())
 
 const fate = (of: TestMember) => of.copies.fateOfOldData({ source: source.upstream, mayHoldRealData: false }, never)
 
-/** Like a mount point, its data directory cannot be renamed meanwhile. */
+/** Asks for the fate of the old data while their directory cannot be renamed, as if it were a mount point. */
 async function fateWhileFixed(of: TestMember): Promise<string> {
   await chmod(of.root, 0o500)
   try {

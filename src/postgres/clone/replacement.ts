@@ -29,7 +29,7 @@ const TRIAL_OPTION = /^--(?:checkpoint|max-rate|no-verify-checksums)\b/
 /** What becomes of a member's data when a new copy takes their place (docs/data-safety.md). */
 export class Replacement {
   readonly #parts: Parts
-  /** Old data may wait for a stream that is seen after this moment; `null`: none do. */
+  /** Only an observation after this moment can allow the deletion of old data; `null`: no old data wait for one. */
   #waitsSince: Instant | null
   #refusalEnds: Instant | null = null
 
@@ -109,8 +109,8 @@ export class Replacement {
   }
 
   /**
-   * A copy has filled the disk, so the estimate was wrong: the replaced data go on the same proof as data that never had room.
-   * @returns why they stay
+   * Deletes the replaced data after a copy has filled the disk. As for data that never had room, a trial backup has to succeed first.
+   * @returns why the data stay
    */
   async makeRoom(request: CopyRequest, method: string, signal: AbortSignal): Promise<string | null> {
     const old = await oldDirectories(this.#parts.dataDirectory.path)
@@ -147,7 +147,7 @@ export class Replacement {
     else log.warning(`The old data may be the only copy of some commits: they stay in ${moved} until you delete them`)
   }
 
-  /** After each cycle. @param streams whether this member is meant to; one that is not has a whole copy when it answers */
+  /** Runs after each cycle. @param streams whether this member should stream; if not, its copy counts as complete once it answers */
   async notice(seen: Observation | null, streams: boolean): Promise<void> {
     const { clock, problems, server } = this.#parts
     if (this.#refusalEnds !== null && clock.now() >= this.#refusalEnds) {

@@ -3,10 +3,10 @@ import { peekSystemIdentifier } from '../control-data.ts'
 import { dataDirectoryVersion, majorName, majorOf, type ServerVersion } from '../version.ts'
 
 /**
- * A backup tool restores what it was told to: after a major upgrade the old version, with a wrong stanza another cluster. Started as a
- * replica it would end the agent, so it is found out before.
+ * A backup tool restores whatever it is told to: the old version after a major upgrade, or another cluster with a wrong stanza. Starting
+ * such a copy as a replica would end the agent, so it is checked first.
  * @param expected the cluster's system identifier; `null`: not known
- * @returns why it cannot be used; `null`: nothing speaks against it
+ * @returns why the copy cannot be used; `null`: no mismatch was found
  */
 export async function wrongCopy(
   { postgresql: { dataDir } }: Config,

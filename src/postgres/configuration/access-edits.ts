@@ -7,7 +7,7 @@ import type { ManagedFiles } from './managed-files.ts'
 /** Access rules that were edited by hand may keep an intruder out. Invariant: they are reported while they last, and after they were replaced. */
 export class AccessEdits {
   readonly #managed: ManagedFiles
-  /** By path. A rewind or a new copy replaces the file before the agent writes it, so the text is remembered. */
+  /** The edited text of each path is kept in memory, because a rewind or a new copy replaces the file before the agent writes it. */
   readonly #edits = new Map<string, string>()
   readonly #dropped = new Map<string, string>()
 
@@ -32,7 +32,7 @@ export class AccessEdits {
     })
   }
 
-  /** Before the file gets this text. */
+  /** Call this before the file gets this text, so that an edit is saved and reported. */
   async replace(path: string, text: string): Promise<void> {
     const edit = this.#edits.get(path)
     this.#edits.delete(path)

@@ -13,7 +13,7 @@ function config(postgresql: object = {}): Config {
 
 const LOCAL = ['local\treplication\tstandby\t\ttrust', 'local\tall\tpostgres\t\ttrust']
 
-test('4.3 while the passwords of a restored cluster are not known, this host alone is trusted: each address by itself', async () => {
+test('4.3 while the passwords of a restored cluster are unknown, only the single addresses of this host are trusted', async () => {
   const at = (host: string): Promise<string[]> => {
     const address = { host, port: '5432' }
     return trustLines(config(), { superuser: address, replication: address, tcp: address })
@@ -31,14 +31,14 @@ test('4.3 while the passwords of a restored cluster are not known, this host alo
   ])
 })
 
-test('4.3 without a configured superuser anybody on this host is trusted for so long', async () => {
+test('4.3 without a configured superuser, the temporary rules trust every user on this host', async () => {
   const address = { host: '/run', port: '5432' }
   const nobody = config({ superuser: { username: null } })
   const [, all] = await trustLines(nobody, { superuser: address, replication: address, tcp: address })
   assert.equal(all, 'local\tall\tall\t\ttrust')
 })
 
-test('2.6 a file that the configuration places elsewhere is not ours to write', () => {
+test('2.6 the agent does not write a file that the configuration places elsewhere', () => {
   const lines = ['local all all trust']
   const own = config({ pgHba: lines })
   assert.deepEqual(managedLines('pg_hba.conf', own, new Map()), lines)

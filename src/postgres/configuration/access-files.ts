@@ -17,18 +17,18 @@ const FILES = {
 export type AccessFile = keyof typeof FILES
 const ANY_PORT = 9
 
-/** Those that this version reads. */
+/** The access files that this major version reads. */
 export function accessFilesOf(major: number): readonly AccessFile[] {
   return (Object.keys(FILES) as AccessFile[]).filter((file) => major >= FILES[file].since)
 }
 
-/** Whether the configuration sends PostgreSQL to a file that is not ours to write. */
+/** Whether the configuration points PostgreSQL to a file that the agent does not manage. */
 export function isForeign(file: AccessFile, config: Config, parameters: Parameters): boolean {
   const path = valueOf(parameters, FILES[file].parameter)
   return path !== undefined && path !== join(config.postgresql.configDir, file)
 }
 
-/** The configured lines that we write; `null`: the file is left alone. */
+/** The configured lines that the agent writes; `null`: it leaves the file alone. */
 export function managedLines(file: AccessFile, config: Config, parameters: Parameters): readonly string[] | null {
   const lines = config.postgresql[FILES[file].key]
   return lines && lines.length > 0 && !isForeign(file, config, parameters) ? lines : null
@@ -78,12 +78,12 @@ export async function trustLines(config: Config, address: LocalAddress): Promise
   const { host } = address.replication
   if (host === '' || host.startsWith('/')) return lines('local', '')
   const addresses = await addressesAt(host)
-  // one address each: /32 of IPv6 would let in a whole provider
+  // Each rule covers one address. In IPv6 the mask /32 would admit a whole provider.
   const hosts = addresses.flatMap((one) => lines('host', `${one}/${isIPv6(one) ? 128 : 32}`))
   return [...lines('local', ''), ...hosts]
 }
 
-/** What a name of this host stands for, and where this host's connections to it come from. */
+/** Resolves a name of this host, and adds the source address that a local connection to each result would have. */
 async function addressesAt(host: string): Promise<readonly string[]> {
   const targets = (await lookup(host, { all: true }).catch(() => [])).map((one) => one.address)
   return [...new Set([...targets, ...(await Promise.all(targets.map(sourceAddress)))])]

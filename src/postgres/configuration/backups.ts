@@ -6,7 +6,7 @@ import { dataDirectoryModes, errorCode, exists, fileModeFor, replaceFile } from 
 /** Which configuration files belong to a server, by what is redirected elsewhere (spec postgres.md 2.1). */
 export interface ConfigurationFileSet {
   readonly postgresql: PostgresqlConfig
-  /** `hba_file` points to a file that we do not write. */
+  /** `hba_file` points to a file that the agent does not manage. */
   readonly hbaIsForeign: boolean
   readonly identIsForeign: boolean
 }

@@ -9,9 +9,9 @@ import { mainFilePath } from './main-file.ts'
 /** The HA cycle may be the caller, so it waits no longer for an answer that usually takes milliseconds. */
 export const ANSWER_MS = 2_000
 
-/** What the installed `postgres` says about itself. Asked anew only when the file was replaced. */
+/** What the installed `postgres` reports about itself. The agent asks again only after the file was replaced. */
 export interface BinaryFacts {
-  /** 0 where it cannot be run. */
+  /** @returns 0 if the program cannot be run */
   version(signal: AbortSignal): Promise<ServerVersion>
 }
 
@@ -30,7 +30,7 @@ export function binaryFacts(commands: Commands): BinaryFacts {
   }
 }
 
-/** @returns `null`: it is late, and goes on */
+/** @returns `null` if the answer is late; the work is not cancelled */
 export async function inTime<T>(answer: Promise<T>, clock: Clock, limitMs = ANSWER_MS): Promise<T | null> {
   const timer = new AbortController()
   const late = (): null => null

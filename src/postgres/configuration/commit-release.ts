@@ -97,7 +97,7 @@ export class CommitRelease {
     }
   }
 
-  /** @returns why it has ended */
+  /** @returns why the receiver has ended */
   async #receive(signal: AbortSignal): Promise<string> {
     const { clock, files, log, sql } = this.#parts
     if (!(await this.#mayWrite())) return 'it leaves postgresql.conf alone during the pause'

@@ -55,7 +55,7 @@ import { Trials } from './trials.ts'
 import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted-parameters.ts'
 
 const ASK_MS = 5000
-/** Without an answer about its settings, a start may fail. */
+/** A start waits this long for the trial of its settings, because it may fail with untried ones. */
 const TRIAL_BEFORE_START_MS = 30_000
 
 /** What the files are made from. */
@@ -99,29 +99,29 @@ export class ConfigurationFiles implements ServerFiles {
   syncOverride: string | null = null
   /** What this agent last wrote into postgresql.conf, or else what the server that it found has from there. */
   written: Parameters = new Map()
-  /** What the running server last reported; `null`: nothing since its start. */
+  /** The settings that the running server last reported; `null`: it has reported none since its start. */
   live: LiveSettings | null = null
-  /** The last plan. */
+  /** The result of the last `plan`. */
   verdicts: readonly Verdict[] = []
   hasOtherStandbys = false
   readonly standbyNames: StandbyNamesFile
   forcedForSlots: Readonly<Record<string, string>> = {}
   custom: CustomBootstrap | null = null
   pendingRestart: PendingRestart = {}
-  /** The part of it that only we know: the server was started with more than is configured. */
+  /** The pending restarts that only the agent knows of, because it started the server with higher limits than are configured. */
   raised: PendingRestart = {}
-  /** Rules that PostgreSQL refused, as a whole file, and what it said. */
+  /** For each refused access file: its whole text, and PostgreSQL's error. */
   readonly refusedAccess = new Map<AccessFile, { readonly text: string; readonly complaint: string }>()
   /** By lower-case name: the refused value, and the last good one; `null`: it was not set. */
   readonly refusedValues = new Map<string, { readonly value: string; readonly accepted: string | null }>()
   /**
-   * What a start is given. After one that failed the next begins with the rules that were accepted before (`accepted only`);
-   * once the server runs, a reload brings in the others, and the server says what it thinks of them.
+   * Which access rules a start gets. After a failed start, the next one uses the last accepted rules (`accepted only`). Once the server
+   * runs, a reload applies the new rules, and the server reports any errors in them.
    */
   trust: 'all' | 'start failed' | 'accepted only' = 'all'
   /** A standby was adopted, and its file is still that of its former agent. */
   rewriteAfterJoin = false
-  /** The running server was started by somebody else, with another postgresql.conf than ours. */
+  /** The running server was not started by the agent, and reads another postgresql.conf than the agent's. */
   isReadElsewhere = false
   /** The last write put the agent's own synchronous_standby_names into postgresql.auto.conf. */
   #hasSyncNamesInAutoConf = false
@@ -139,7 +139,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.installed = new InstalledVersion(parts, this.#binary)
   }
 
-  /** With the overlay for the role. */
+  /** The configuration includes the overrides for this role. */
   config(role = this.#parts.server.role): Config {
     return this.#parts.configFor(role)
   }
@@ -148,16 +148,16 @@ export class ConfigurationFiles implements ServerFiles {
     return this.#parts.dataDirectory.path
   }
 
-  /** Of the data directory; 0 unknown. */
+  /** The major version of the data directory; 0: it is unknown. */
   get majorVersion(): ServerVersion {
     return dataDirectoryVersion(this.dataDir)
   }
 
-  /** Of the running server; else of the binary, as far as it fits the data directory. */
+  /** The version of the running server, or else that of the binary, provided that its major version fits the data directory. */
   async exactVersion(signal: AbortSignal): Promise<ServerVersion> {
     const { server, sql } = this.#parts
     const running = sql.serverVersion
-    // a major version alone: nobody has been connected yet
+    // The version lacks its minor number until a session has connected.
     if (server.isAlive() && running > majorOf(running)) return running
     const major = this.majorVersion
     const installed = await this.#binary.version(signal)
@@ -182,7 +182,7 @@ export class ConfigurationFiles implements ServerFiles {
     }
   }
 
-  /** A value that PostgreSQL has refused would keep it from starting: the last good one stands in until there is another. */
+  /** A value that PostgreSQL has refused would keep it from starting, so the last good one replaces it until the configuration changes. */
   #withoutRefused(parameters: Parameters): Parameters {
     const replaced: Record<string, string | null> = {}
     for (const [name, { value, accepted }] of this.refusedValues) {
@@ -299,7 +299,7 @@ export class ConfigurationFiles implements ServerFiles {
     }
   }
 
-  /** A standby starts with no less than its primary had. */
+  /** A standby must start with limits that are at least those of its primary. */
   async #raisedFor(role: Role, parameters: Parameters, signal: AbortSignal): Promise<Parameters> {
     if (roleClass(role) === 'primary') return parameters
     const { dataDirectory, log } = this.#parts
@@ -411,7 +411,7 @@ export class ConfigurationFiles implements ServerFiles {
         ? await trustLines(config, sql.address)
         : managedLines(file, config, this.inForce.parameters)
       if (!lines) {
-        // Others see to this file from now on: what we gave it is no rule to fall back to later.
+        // The file is no longer managed, so a later start must not fall back to the rules that the agent once wrote.
         this.refusedAccess.delete(file)
         await rm(acceptedPath(file, config), { force: true })
         await this.#bringFromDataDirectory(file, config)
@@ -443,14 +443,14 @@ export class ConfigurationFiles implements ServerFiles {
     })
   }
 
-  /** `config_dir` is still empty, and nothing is configured: the rules that initdb made count. */
+  /** If `config_dir` lacks the file and no rules are configured, the rules that initdb made are used. */
   async #bringFromDataDirectory(file: AccessFile, config: Config): Promise<void> {
     if (isForeign(file, config, this.inForce.parameters) || (await exists(accessPath(file, config)))) return
     const text = await readText(join(config.postgresql.dataDir, file))
     if (text !== null) await writeAccessFile(file, config, text, this.#parts.originalUmask)
   }
 
-  /** What PostgreSQL has refused, or perhaps could not start with, is not given to it again. */
+  /** Prefers the last accepted rules if PostgreSQL has refused the wanted ones, or if they may have made a start fail. */
   async #usableRules(file: AccessFile, config: Config, wanted: string): Promise<string> {
     const isRefused = this.refusedAccess.get(file)?.text === wanted
     if (!isRefused) this.refusedAccess.delete(file)
@@ -520,7 +520,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   async backupConfiguration(): Promise<void> {
     if (this.custom) return
-    // Asked for at the end of each start, whatever became of it.
+    // Each start ends with this call, whether it has succeeded or not.
     if (this.trust !== 'accepted only')
       this.trust = this.#parts.server.state === 'start failed' ? 'start failed' : 'all'
     await backupConfiguration(this.#fileSet)
@@ -542,7 +542,7 @@ export class ConfigurationFiles implements ServerFiles {
     await appendFile(join(configDir, 'pg_hba.conf'), `\n${lines.join('\n')}\n`)
   }
 
-  /** The operator's script has made the data: recovers as its section says. */
+  /** Sets up recovery after a custom bootstrap script, as the method's section says. */
   async recoverAsRestored({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
     if (recoveryConf) {
       this.recovery = withTodaysNames(recoveryConf)

@@ -99,7 +99,7 @@ test('a standby that reads its settings elsewhere, as on Debian, streams on when
   assert.match(String(await next.ask('SHOW config_file')), /data\/postgresql\.conf$/)
 })
 
-test('2.2 a standby starts with the greater settings that its primary had', async () => {
+test('2.2 a standby starts with the higher limits that its primary had', async () => {
   const first = await herd.primary('node-1', { parameters: { max_connections: 130 } })
   const second = await herd.replicaOf(first, 'node-2')
   assert.equal(await second.ask('SHOW max_connections'), '130')
@@ -117,7 +117,7 @@ test('a change of the configuration during the start of a standby does not lower
   assert.equal(second.log.lines.filter((line) => line.includes('exited during its start')).length, 0)
 })
 
-test('a standby that PostgreSQL 14 has paused, because its primary was given more, goes on to its end and starts with as much', async () => {
+test('a standby that has paused replay for a higher limit of its primary is restarted with that limit', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   first.close()
@@ -195,7 +195,7 @@ test('2.6 access rules are written as configured, and a change of them is a relo
   assert.equal(await readFile(join(first.root, 'hba'), 'utf8'), 'local all all trust\n')
 })
 
-test('a change that passes us by and needs a restart is seen when the server has read it', async () => {
+test('a change outside the agent that needs a restart is reported once the server has read it', async () => {
   const first = await herd.primary('node-1')
   const loaded = async () => {
     first.sql.forgetObservation()

@@ -37,7 +37,7 @@ export class Configuration implements ServerConfiguration {
   readonly #release: CommitRelease
   /** What has to wait until this postmaster accepts connections. */
   #postponed: { readonly step: 'join' | 'apply'; readonly server: string | null } | null = null
-  /** Load time of the configuration for which the server was last asked what waits for a restart. */
+  /** The configuration load time for which the agent last asked the server about pending restarts. */
   #askedFor: string | null = null
   #isAdopted = false
   #inRecoveryAt: Instant | null = null
@@ -111,7 +111,7 @@ export class Configuration implements ServerConfiguration {
     this.#parts.sql.forgetObservation()
   }
 
-  /** What logical slots need, whatever is configured: replicas must keep their catalogue rows on the primary (spec 7.8). */
+  /** Overrides the configuration for logical slots, whose replicas must keep their catalog rows on the primary (spec 7.8). */
   async forceForSlots(forced: Readonly<Record<string, string>>, signal: AbortSignal): Promise<void> {
     if (isDeepStrictEqual(this.#files.forcedForSlots, forced)) return
     this.#files.forcedForSlots = forced
@@ -268,8 +268,8 @@ export class Configuration implements ServerConfiguration {
   }
 
   /**
-   * Asks what waits for a restart when somebody has made the server read its files again: ALTER SYSTEM and changes of
-   * included files pass nobody here. @param loadedAt when the server has read them last
+   * Asks for pending restarts after any reload, because the agent does not otherwise learn of ALTER SYSTEM or of changes in included files.
+   * @param loadedAt when the server last read its files
    */
   async #noticeReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     const files = this.#files
@@ -294,7 +294,7 @@ export class Configuration implements ServerConfiguration {
     return true
   }
 
-  /** If the server does not run the next start will write. */
+  /** If the server is not running, its next start writes the file. */
   async #writeAndReload(signal: AbortSignal, reason: WriteReason = 'change'): Promise<void> {
     if (this.#parts.server.state !== 'running') return
     await this.#files.writeServerConfiguration(signal, this.#parts.server.role, reason)
@@ -332,7 +332,7 @@ export class Configuration implements ServerConfiguration {
     // Each start decides on hot_standby, and the cycle on the recovery settings.
     const verdicts = (await files.plan(signal)).filter(({ name }) => name !== 'hot_standby' && !isRecoverySetting(name))
     const expected = this.#announce(live ? verdicts : [])
-    // Without an answer it is better to write and reload once too often than not.
+    // If the server does not answer, a needless write and reload is safer than a missed one.
     const differs = !live || strongestAction(verdicts) !== 'nothing'
     const isRepair = verdicts.every(({ name, value }) => value === (valueOf(files.written, name) ?? null))
     const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
@@ -394,7 +394,7 @@ export class Configuration implements ServerConfiguration {
     return expected
   }
 
-  /** An agent that was restarted maintains nothing yet, while its primary waits for standbys all the same. */
+  /** A restarted agent has not chosen synchronous standbys yet, although its primary still waits for the former ones. */
   #isSyncUnknown(): boolean {
     return inheritsSyncNames(this.#files.syncFacts())
   }

@@ -109,7 +109,7 @@ for (const [what, more, drop] of [
     await member.configuration.apply({ force: false }, never)
   })
 
-test('an edit of postgresql.base.conf or by ALTER SYSTEM is reported while it has no effect, or takes that of another', async () => {
+test('an edit of postgresql.base.conf or by ALTER SYSTEM is reported while it has no effect or overrides a configured value', async () => {
   const base = join(member.dataDir, 'postgresql.base.conf')
   const good = await textOf(base)
   await appendFile(base, 'work_mem = 9MB\nfsync = false\njit = off\n').then(reload)

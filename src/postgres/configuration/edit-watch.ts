@@ -27,7 +27,7 @@ export class EditWatch {
   readonly #parts: Parts
   readonly #managed: ManagedFiles
   readonly #firstBootstrap: Json | undefined
-  /** By path. The DBA acknowledges them by deleting the kept text. */
+  /** The dropped lines of each path. The DBA acknowledges them by deleting the `.replaced` file. */
   readonly #dropped = new Map<string, readonly FileLine[]>()
   /** The included lines at the first look. */
   #original: ReadonlySet<string> | null = null

@@ -37,7 +37,7 @@ test('access, synchronous replication and recovery settings never fall back', ()
   assert.deepEqual(planFallback(wanted, last, {}), {})
 })
 
-test("no limit falls below the control file's, or back at all where that is unknown", () => {
+test("a limit never falls below the control file's value, and does not fall back if that value is unknown", () => {
   const last = [good('max_connections', '100', { vartype: 'integer' })]
   const plan = (control: Record<string, string>) =>
     planFallback(parametersFrom({ max_connections: 900 }), last, control)

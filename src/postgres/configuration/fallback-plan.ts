@@ -20,7 +20,7 @@ export interface GoodSetting {
   readonly isManaged: boolean
 }
 
-/** A reload accepts values of these with which the next start fails. */
+/** For these parameters a reload accepts values with which the next start fails. */
 export const CHECKED_AT_START: readonly string[] = [
   'dynamic_library_path',
   'log_directory',

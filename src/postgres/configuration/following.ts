@@ -23,7 +23,7 @@ interface Standby {
   readonly version: ServerVersion
 }
 
-/** They are written out, so that the server's environment cannot change them. */
+/** These defaults are written explicitly, so that the server's environment cannot change them. */
 const LIBPQ_DEFAULTS: ConnectionKeywords = {
   sslmode: 'prefer',
   gssencmode: 'prefer',

@@ -41,7 +41,7 @@ test('of bootstrap.dcs only a change counts, and only while the DCS lacks it', (
   assert.match(text({ bootstrap: { dcs: { ttl: 20, loop_wait: 2 } } }) ?? '', /^loop_wait in bootstrap.dcs: no effect/)
 })
 
-test('recovery_conf may repeat what the agent chooses, and nothing else of that', () => {
+test('a setting in recovery_conf that the agent chooses is reported unless it repeats the choice', () => {
   const of = (recovery: JsonObject) => text({}, { recoveryConf: parametersFrom(recovery) })
   assert.equal(of({ recovery_target_timeline: 'latest', restore_command: 'x' }), null)
   assert.equal(

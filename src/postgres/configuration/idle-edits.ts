@@ -15,7 +15,7 @@ import type { LiveSettings } from './live-settings.ts'
 import { SYNC_NAMES } from './main-file.ts'
 import { type Parameters, parametersFrom, valueOf } from './parameters.ts'
 
-/** With a lower-case name, and the file's name without its directory. */
+/** `name` is in lower case, and `file` has no directory. */
 export interface FileLine extends Setting {
   readonly file: string
 }

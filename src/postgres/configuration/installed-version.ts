@@ -29,7 +29,7 @@ export class InstalledVersion {
     return { server_version: { old_value: printed(running), new_value: printed(installed) } }
   }
 
-  /** The cycle does not wait for it. */
+  /** The cycle does not await this call. */
   async refresh(signal: AbortSignal): Promise<void> {
     const { clock, config } = this.#context
     const pauseMs = config().postgresql.binDir === '' ? PATH_PAUSE_MS : 0

@@ -6,7 +6,7 @@ import { leaveRoot } from '../../../test/support/postgres.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
-/** More reserved connections than connections. */
+/** PostgreSQL does not start with more reserved connections than `max_connections`. */
 const BAD = { superuser_reserved_connections: 500 }
 let member: TestMember
 

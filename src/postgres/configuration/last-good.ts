@@ -35,7 +35,7 @@ interface Fallback {
 
 type Parts = Pick<Context, 'commands' | 'config' | 'log' | 'problems'> & { readonly sql: Pick<SqlSessions, 'rows'> }
 
-/** The parameters with which PostgreSQL last started, and their use in place of those with which it does not. */
+/** Records the parameters with which PostgreSQL last started, and falls back to them when a start with new ones fails. */
 export class LastGoodParameters {
   readonly #parts: Parts
   /** Start time of the server whose parameters are in the file. */
@@ -78,7 +78,7 @@ export class LastGoodParameters {
     this.#recordedFor = startTime
   }
 
-  /** After initdb, so that the first start has something to fall back to. */
+  /** Call this after initdb, so that the first start has something to fall back to. */
   async recordInitdb(signal: AbortSignal): Promise<void> {
     const good = settingsOfInitdb(await startParameters(this.#parts.commands, signal))
     await this.#save(null, good)
@@ -94,7 +94,7 @@ export class LastGoodParameters {
   }
 
   /**
-   * @param configured the parameters, and `tried`: as the failed start had them, raised for a standby
+   * @param configured the wanted parameters; `tried` are those of the failed start, with the limits raised for a standby
    * @returns false: there is nothing to fall back to
    */
   async fallBack(

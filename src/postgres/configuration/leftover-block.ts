@@ -2,7 +2,7 @@ import { readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readText, replaceFile } from '../files.ts'
 
-/** In the data directory. It names the file that has the block. */
+/** This file in the data directory names the access file that has the block. */
 const NOTE = 'matriarch.gate'
 const BLOCK = /^# BEGIN Matriarch: no clients until the synchronous standbys have the WAL\.[^]*?^# END Matriarch\n/m
 /** The user's file need not be UTF-8, and every byte of it has to stay. */

@@ -20,11 +20,11 @@ export interface CustomBootstrap {
 
 export interface MainFileContent {
   readonly config: Config
-  /** As planned, with the recovery settings. */
+  /** The planned settings, including those for recovery. */
   readonly settings: Parameters
   readonly version: ServerVersion
   readonly originalUmask: number
-  /** The running server was started by somebody else and reads another postgresql.conf until it is restarted: Debian's in /etc. */
+  /** The running server was not started by the agent, and reads another postgresql.conf, such as Debian's in /etc, until it restarts. */
   readonly isReadElsewhere: boolean
   /** Synchronous mode: ALTER SYSTEM must not set synchronous_standby_names. */
   readonly ownsSyncNames: boolean
@@ -77,15 +77,15 @@ function isSyncNames(name: string): boolean {
 }
 
 /**
- * The file that was there before us becomes the included one. Where a copy brought our generated file but not the
- * original, renaming it would make a file that includes itself; an empty original is right then.
+ * Renames the original postgresql.conf, which the agent's file then includes. A copy may have brought the generated file without the
+ * original. Renaming that would make a file that includes itself, so an empty original is created instead.
  */
 async function keepOriginal(config: Config, mode: number): Promise<void> {
   const { configDir, configBaseName } = config.postgresql
   const base = join(configDir, `${configBaseName}.base.conf`)
   if (await exists(base)) return
   const text = await readText(mainFilePath(config))
-  // `config_dir` is still empty: what initdb made lies in the data directory. Without a file to include there is no start.
+  // `config_dir` is still empty, and initdb's file is in the data directory. PostgreSQL does not start without the included file.
   if (text === null) return replaceFile(base, (await originalInDataDirectory(config)) ?? '', mode)
   if (text.startsWith(HEADER) && text.includes(`include '${configBaseName}.base.conf'`))
     await replaceFile(base, '', mode)
@@ -98,8 +98,9 @@ async function originalInDataDirectory({ postgresql }: Config): Promise<string |
 }
 
 /**
- * ALTER SYSTEM beats our file: a forgotten primary_conninfo there would make a standby follow a dead server (spec postgres.md 2.12).
- * @param own what a server that does not read our file finds there; one replacement, so that no reload finds a standby without a primary
+ * ALTER SYSTEM overrides the agent's file: a forgotten primary_conninfo would make a standby follow a dead server (spec postgres.md 2.12).
+ * @param own the settings for a server that does not read the agent's file. A single write replaces them, so that no reload finds a standby
+ * without a primary.
  */
 async function replaceInAutoConf(
   { config, isReadElsewhere, ownsSyncNames }: MainFileContent,

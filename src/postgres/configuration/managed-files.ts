@@ -10,7 +10,7 @@ type ManagedParts = Pick<Context, 'log'> & {
   readonly server: WatchedServer
 }
 
-/** Differs after any write, also after one that was taken back. */
+/** The stamp changes with any write, even with one that was undone. */
 export async function stampOf(path: string): Promise<string> {
   const found = await stat(path).catch(() => null)
   return found ? [found.ino, found.size, found.ctimeMs].join() : 'missing'

@@ -125,15 +125,15 @@ test("a DBA's primary_conninfo in postgresql.conf outlasts a restart by hand in 
   assert.notEqual(await member.configuration.recoveryDifference(upstream, never), 'none')
 })
 
-test('the recovery.signal of a replica method', async (t) => {
+test('the recovery.signal that a replica method leaves causes no trouble later', async (t) => {
   let member = await herd.primary('node-1')
   const path = `${member.dataDir}/recovery.signal`
   await stop(member)
   await writeFile(path, '')
   await member.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs: null, reload: false }, never)
   await member.ask('SELECT pg_promote()')
-  await t.test('does not outlast a promotion', () => assert.rejects(readFile(path), { code: 'ENOENT' }))
-  await t.test('is no manual recovery where an earlier agent has left it to a primary', async () => {
+  await t.test('a promotion removes the file', () => assert.rejects(readFile(path), { code: 'ENOENT' }))
+  await t.test('the file is no manual recovery on a primary where an earlier agent has left it', async () => {
     await writeFile(path, '')
     member.close()
     member = await herd.member('node-1', { at: member })

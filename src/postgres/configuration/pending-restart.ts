@@ -26,7 +26,7 @@ export async function configurationLoadedAt(sql: SqlSessions, signal: AbortSigna
   return row ? nullableText(row, 'loaded') : null
 }
 
-/** Resolves once our own session has read the files anew: what it then says about itself is true. At most a second. */
+/** Waits at most a second until the agent's session has reloaded the files, because only then does it report the new settings. */
 export async function waitForLoad(
   sql: SqlSessions,
   before: string | null,

@@ -1,7 +1,7 @@
 import type { SqlRow } from '../connection/sql.ts'
 import { textColumn } from '../connection/sql.ts'
 
-/** Parameters that name libraries. Where one is missing, PostgreSQL does not start, or lets nobody in any more. */
+/** If a library in one of these parameters is missing, PostgreSQL does not start, or refuses every new session. */
 export const PRELOAD_PARAMETERS = [
   'shared_preload_libraries',
   'session_preload_libraries',
@@ -9,8 +9,8 @@ export const PRELOAD_PARAMETERS = [
 ] as const
 
 /**
- * Which of these libraries are not installed beside the server. Only where it looks for them in its own folder, and where that
- * is the folder of what every server has.
+ * Lists those of the given libraries that are not installed. A bare name is checked only if `dynamic_library_path` is `$libdir`. Nothing is
+ * listed unless `plpgsql.so`, which every server has, is in PKGLIBDIR and so shows that the directory is the right one.
  */
 export const MISSING_LIBRARIES = `SELECT lib.name
 FROM pg_catalog.unnest($1::text[]) AS lib(name), pg_catalog.pg_config() AS folder,

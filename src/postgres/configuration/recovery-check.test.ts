@@ -15,7 +15,7 @@ const never = new AbortController().signal
 const RIGHT = 'user=r passfile=/pgpass host=a port=1'
 const LOGIN = { user: 'r', password: 'secret', host: 'a', port: '1' }
 
-/** A standby of PostgreSQL 15 with `archive_cleanup_command = old`, with a clock to turn. */
+/** Fakes a standby of PostgreSQL 15 with `archive_cleanup_command = old`. The test sets the clock. */
 function standby(t: { after(end: () => void): void }) {
   const dataDir = mkdtempSync(join(tmpdir(), 'matriarch-recovery-check-'))
   t.after(() => rmSync(dataDir, { recursive: true }))
@@ -77,7 +77,7 @@ test('the files of a standby that follows as wanted are looked at once a minute,
   assert.equal(world.looks, 2)
 })
 
-test('a change by hand is seen within a minute: of a setting, or that the server would not be a standby', async (t) => {
+test('a setting or a standby.signal that was changed by hand is noticed within a minute', async (t) => {
   const { world, difference, forgetStandby } = standby(t)
   assert.equal(await difference(), 'none')
   world.live['archive_cleanup_command'] = 'new'
@@ -100,7 +100,7 @@ test('in a pause a vanished standby.signal calls for no restart, even with a new
   assert.equal(await difference(NEW), 'restart')
 })
 
-test('what is wanted anew, another postmaster and a rewrite that waits are seen at once', async (t) => {
+test('new wanted settings, another postmaster and a pending rewrite are noticed at once', async (t) => {
   const { world, server, files, difference } = standby(t)
   assert.equal(await difference(), 'none')
   assert.notEqual(await difference(NEW), 'none')

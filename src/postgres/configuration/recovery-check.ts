@@ -19,7 +19,7 @@ import { liveSettings } from './live-settings.ts'
 import { autoConfPath, mainFilePath } from './main-file.ts'
 import { valueOf } from './parameters.ts'
 
-/** The files belong to the user as well, but looking at them has its price: that nothing differs is good for so long. */
+/** The user can change the files too, but reading them is costly. So a check that finds no difference stays valid for this long. */
 const NOTHING_DIFFERS_MS = 60_000
 /** For so long a session and the WAL receiver may still show the settings from before a reload. */
 const RELOAD_MS = 1000
@@ -27,11 +27,11 @@ const RELOAD_MS = 1000
 type CheckParts = Pick<RunningParts, 'clock' | 'files' | 'passwordFile' | 'server' | 'settings' | 'sql'>
 type Receiver = Pick<NonNullable<Observation['walReceiver']>, 'sender' | 'slotName'>
 
-/** Compares what a running standby recovers with and what it should. */
+/** Compares the recovery settings of a running standby with the wanted ones. */
 export class RecoveryCheck {
   readonly #parts: CheckParts
   #settled: { readonly question: string; readonly at: Instant } | null = null
-  /** What was last wanted of this postmaster, and whether a difference from it can only be the DBA's work. */
+  /** The settings last wanted of this postmaster, and whether only the DBA can have caused a difference from them. */
   #wish: { readonly server: string; readonly text: string; isByHand: boolean } | null = null
   /** A pause has kept the agent from undoing such a difference. */
   isLeft = false
@@ -40,7 +40,7 @@ export class RecoveryCheck {
     this.#parts = parts
   }
 
-  /** What it would take that the running server follows as wanted. `none` where it cannot be asked. */
+  /** Says what the running server needs in order to follow as wanted. The answer is `none` if the server cannot be asked. */
   async difference(wanted: Following, seen: Observation | null, signal: AbortSignal): Promise<RecoveryDifference> {
     const { clock, files, passwordFile, settings } = this.#parts
     const receiver = seen?.walReceiver
@@ -60,7 +60,7 @@ export class RecoveryCheck {
     return isPromotedByHand(await promotionSigns(files.dataDir), settings().paused) ? 'none' : found
   }
 
-  /** A postmaster counts anew when it opens, because only then it can be asked. */
+  /** The key changes when the postmaster begins to accept connections, because only then can it be asked. */
   get #server(): string {
     const { identity, state } = this.#parts.server
     return `${identity} ${isStarting(state)}`
@@ -106,7 +106,7 @@ export class RecoveryCheck {
     return difference === 'none' ? withInheritedFile(difference, files.rewriteAfterJoin) : 'unknown'
   }
 
-  /** The server's word counts. The file stands in for a server that cannot answer, and for a reload that is on its way. */
+  /** The server's own settings decide. The file is used instead if the server cannot answer, or while a reload takes effect. */
   async #ofSettings(
     wanted: Following,
     isOpen: boolean,
@@ -133,7 +133,7 @@ export class RecoveryCheck {
     const settings = wanted.settings(passwordFile.path)
     const { host, port } = receiver?.sender ?? connection ?? {}
     const isConnectedRight = !connection || (host === connection['host'] && port === connection['port'])
-    /** The wanted text where the server's has the same effect. */
+    /** Gives the wanted text if the server's value has the same effect. */
     const inEffect = ({ name, setting, changedBy }: LiveSetting): string => {
       const value = valueOf(settings, name) ?? ''
       if (name === 'primary_conninfo' && !isConnectedRight) return `host=${host} port=${port}`

@@ -14,7 +14,7 @@ after(() => herd.removeAll())
 const GOOD = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust']
 const BAD = [...GOOD, 'hostsll all all 127.0.0.1/32 trust']
 
-/** As the cycle does: a look, and what follows from it. */
+/** Observes the server as a cycle does, which also runs the checks of the configuration. */
 async function look(member: TestMember): Promise<void> {
   member.sql.forgetObservation()
   assert.equal((await member.sql.observe(never)).kind, 'observed')
@@ -30,7 +30,7 @@ const start = (member: TestMember) =>
 const stop = (member: TestMember) => member.lifecycle.stop({ mode: 'fast', checkpoint: false, limitMs: null }, never)
 const problems = (member: TestMember) => member.problems.list.map(({ text }) => text)
 
-test('rules that PostgreSQL refuses are told with their line, and never wait for the next start', async () => {
+test('rules that PostgreSQL refuses are reported with their line, and taken out before the next start', async () => {
   const member = await herd.primary('node-1', { postgresql: { pgHba: GOOD } })
   await look(member)
   assert.deepEqual(problems(member), [])
@@ -91,7 +91,7 @@ test('a value that PostgreSQL refuses leaves the last good one in force, also th
   assert.equal(await member.ask('SHOW log_timezone'), 'UTC')
 })
 
-test('misspelled parameters and unreadable values are told as long as they last', async () => {
+test('misspelled parameters and unreadable values are reported as long as they last', async () => {
   const member = await herd.primary('node-1')
   member.change({
     parameters: { max_conections: 7, shared_buffers: '12XB', log_statement: 'sometimes', work_mem: '5MB' },
@@ -148,7 +148,7 @@ test('a new cluster starts without what PostgreSQL refuses, also where its messa
   assert.match(problems(member).join(), /^PostgreSQL refuses default_with_oids = 'on', timezone_abbreviations/)
 })
 
-test('a mistake in a file of the operator is told before the next start fails on it', async () => {
+test('a mistake in a file of the operator is reported before the next start fails on it', async () => {
   const member = await herd.primary('node-1')
   await look(member)
   const included = join(member.dataDir, 'postgresql.base.conf')
@@ -170,7 +170,7 @@ test('a mistake in a file of the operator is told before the next start fails on
   assert.deepEqual(problems(member), [])
 })
 
-test('a library that is not installed is left out until it is: it would let nobody in, or keep the server down', async () => {
+test('a library is left out until it is installed, because it would refuse all sessions or keep the server down', async () => {
   const member = await herd.primary('node-1')
   await look(member)
   const missing = join(member.dataDir, 'new_extension')

@@ -10,7 +10,9 @@ import { mainFilePath } from './main-file.ts'
 import { valueOf } from './parameters.ts'
 import { librariesIn, MISSING_LIBRARIES, PRELOAD_PARAMETERS, withoutLibraries } from './preload-libraries.ts'
 
-/** From this version on the server shows what it thinks of each line. `parsed` is a column that is null in a line that it refuses. pg_hosts.conf has no view. */
+/**
+ * These views report the errors of each line from version `since` on. The column `parsed` is null in a refused line. pg_hosts.conf has no view.
+ */
 const VIEWS: Readonly<
   Partial<Record<AccessFile, { readonly name: string; readonly since: number; readonly parsed: string }>>
 > = {
@@ -25,8 +27,9 @@ FROM pg_catalog.pg_file_settings f JOIN pg_catalog.pg_settings s ON pg_catalog.l
 WHERE f.error IS NOT NULL AND f.sourcefile = $1 AND NOT s.pending_restart AND s.context <> 'internal'`
 
 /**
- * What stands in other files: ours include the operator's. After one unknown name or one syntax error anywhere PostgreSQL uses
- * nothing of what it has just read. A removed setting that waits for a restart, as after each promotion, has a row too: its text is never translated.
+ * Finds errors in the user's files, which the agent's file includes. After one unknown name or syntax error anywhere, PostgreSQL ignores
+ * the whole reload. A removed setting that waits for a restart, as after each promotion, also has a row. The query can skip that row by its
+ * message, which is never translated.
  */
 const BROKEN_LINES = `SELECT f.sourcefile, f.sourceline, f.name, f.error, pg_catalog.current_setting('config_file') AS config_file
 FROM pg_catalog.pg_file_settings f LEFT JOIN pg_catalog.pg_settings s ON pg_catalog.lower(s.name) = pg_catalog.lower(f.name)
@@ -37,13 +40,13 @@ ORDER BY f.seqno LIMIT 3`
 type RefusalParts = Pick<RunningParts, 'clock' | 'commands' | 'files' | 'log' | 'problems' | 'sql'>
 
 /**
- * What PostgreSQL refuses in the files that were written for it. A running server goes on with what it had and says so only
- * in its own log; the next start would fail. So what it refuses is taken out again at once, and told.
+ * Finds what PostgreSQL refuses in the agent's files. A running server keeps its old values and complains only in its own log, but the next
+ * start would fail. So the agent removes a refused value at once, and reports it.
  */
 export class Refusals {
   readonly #parts: RefusalParts
   readonly #files: RunningParts['files']
-  /** Parameters that are refused for nothing but a library that is missing. */
+  /** Parameters that are refused only because a library is missing. */
   readonly #incomplete = new Set<string>()
 
   constructor(parts: RefusalParts) {
@@ -86,7 +89,7 @@ export class Refusals {
     if (text !== this.#files.managed.textOf(accessPath(file, config))) return
     const sql = `SELECT line_number, error FROM pg_catalog.${name} WHERE error IS NOT NULL AND ${parsed} IS NULL ORDER BY line_number`
     const refused = await this.#parts.sql.rows(sql, [], signal)
-    // Whatever stands there now may be another file than the one that was judged.
+    // The file may have changed since the server judged it.
     if (!refused || text === null || text !== (await readText(accessPath(file, config)))) return
     if (refused.length === 0) {
       if (text !== (await readText(acceptedPath(file, config)))) await this.#write(acceptedPath(file, config), text)
@@ -125,7 +128,7 @@ export class Refusals {
     await this.#files.writeServerConfiguration(signal)
   }
 
-  /** @returns what a person has to mend; `null`: nothing, or the server does not tell */
+  /** @returns what the DBA has to correct; `null`: there is nothing, or the server does not answer */
   async #brokenFiles(signal: AbortSignal): Promise<string | null> {
     const broken = await this.#errors(BROKEN_LINES, signal)
     if (broken.length === 0) return null
@@ -158,7 +161,7 @@ export class Refusals {
   /** What the plan leaves out never reaches PostgreSQL's files, so its log says nothing of it. */
   #leftOut(): string | null {
     const { refusedValues, verdicts } = this.#files
-    // Many configurations still have a trigger file, which PostgreSQL 16 has abolished. The log tells of that.
+    // Many configurations still have a trigger file, which PostgreSQL 16 has abolished. That is only logged, and is no problem.
     const leftOut = (...reasons: readonly LeftOut[]) =>
       verdicts.flatMap(({ name, value: kept, leftOut: why }) =>
         why && reasons.includes(why.reason) && name !== 'promote_trigger_file' ? [{ name, kept, ...why }] : [],
@@ -184,7 +187,7 @@ export class Refusals {
   }
 }
 
-/** Lines are counted as the operator sees them, without our header. */
+/** The line number is that of the configured rules, without the agent's header. */
 function complaint(row: SqlRow): string {
   const line = Number(row['line_number']) - (HEADER.split('\n').length - 1)
   return `line ${line}: ${inOneLine(nullableText(row, 'error') ?? '', 150)}`

@@ -16,7 +16,7 @@ const RETRY_MS = 60_000
 export class Trials {
   readonly #parts: Pick<Context, 'clock' | 'commands'>
   readonly #fitsData: (signal: AbortSignal) => Promise<boolean>
-  /** By name and value. */
+  /** The key is the name with the value. */
   readonly #answers = new Map<string, Trial>()
   #isAsking = false
   /** When a question last ended without an answer. */
@@ -34,7 +34,7 @@ export class Trials {
     for (const [key, answer] of this.#answers) if (which === 'all' || answer !== 'accepted') this.#answers.delete(key)
   }
 
-  /** By lower-case name. Only the first caller waits for a question, and a late answer serves the next ones. */
+  /** Gives the answers by lower-case name. Only the first caller waits for a trial, and a late answer serves later callers. */
   async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
     const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
     const open = settings.filter((one) => answerTo(one) === undefined)
@@ -45,7 +45,7 @@ export class Trials {
       const accepted = settings.filter((one) => answerTo(one) === 'accepted')
       const asking = this.#fitsData(signal)
         .then((fits) => (fits ? this.#sift(accepted, open, signal) : undefined))
-        // Without an answer the table decides alone.
+        // Without an answer, the built-in table of parameters decides alone.
         .catch(() => undefined)
         .finally(() => {
           this.#isAsking = false
@@ -63,7 +63,7 @@ export class Trials {
 
   /**
    * Halves `open` until each refusal has its setting, because not every message names one, and some values are refused only together.
-   * @param accepted the program takes these as a whole; what it takes of `open` is added
+   * @param accepted settings that the program accepts together; the accepted ones of `open` are appended
    */
   async #sift(accepted: Setting[], open: readonly Setting[], signal: AbortSignal): Promise<void> {
     const answer = await this.#try([...accepted, ...open], signal)

@@ -7,7 +7,7 @@ import { protocolOptions, tlsOptions } from './connection-tls.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { lookUpPassword } from './password-lookup.ts'
 
-/** One host of a connection string, and the ways to speak with it in their order: with these TLS options, or in clear. */
+/** One host of a connection string, with the attempts in their order: each has its TLS options, or is unencrypted. */
 export interface HostAttempts {
   readonly host: string
   readonly port: string
@@ -64,7 +64,7 @@ function hosts(keywords: ConnectionKeywords): readonly { readonly host: string; 
   }))
 }
 
-/** What the client of one attempt is made with. @param noPassword the error where the server asks for a password and there is none */
+/** The driver's options for one attempt. @param noPassword the error text if the server asks for a password and there is none */
 export function clientOptions(
   keywords: ConnectionKeywords,
   { host, port, way }: Pick<HostAttempts, 'host' | 'port'> & { readonly way: HostAttempts['ways'][number] },
@@ -78,7 +78,7 @@ export function clientOptions(
     port: Number(port),
     user,
     database,
-    // Always a function: the driver must not look into the environment or into files by itself.
+    // This is always a function, because the driver would otherwise look for a password in the environment or in files.
     password: async () => {
       const found = password || (await lookUpPassword(passfile, { host, port, database, user }))
       if (!found) throw new LoginRefused(noPassword)
@@ -93,7 +93,7 @@ export function clientOptions(
   }
 }
 
-/** Whether the same host should be asked in the next way: TLS failed, or pg_hba.conf wants the other. */
+/** Whether to try the same host with the other encryption, because TLS failed or pg_hba.conf rejected this attempt. */
 export function mayTryNextWay(error: unknown): boolean {
   const code = (error as { code?: unknown }).code
   if (code === '28000') return true

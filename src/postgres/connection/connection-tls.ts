@@ -17,7 +17,7 @@ export async function tlsOptions(mode: string, keywords: ConnectionKeywords): Pr
     throw new Error(`sslmode=${mode} needs a file with root certificates: set sslrootcert`)
   if (mode === 'require' && !hasAuthorities && (keywords['sslcrl'] || keywords['sslcrldir']))
     throw new Error('sslcrl and sslcrldir need a file with root certificates: set sslrootcert')
-  // As libpq: with root certificates at hand, `require` checks the chain as well.
+  // As in libpq, `require` also verifies the chain if there are root certificates.
   const verifies = hasAuthorities && mode !== 'allow' && mode !== 'prefer'
   const crl = verifies ? await revocationLists(keywords) : []
   return {
@@ -69,7 +69,7 @@ async function revocationLists(keywords: ConnectionKeywords): Promise<string[]> 
   ]
 }
 
-/** Node.js reads only the first list of a text. */
+/** Node.js reads only the first CRL of a text. */
 function splitLists(text: string, ifNone: string): string[] {
   const lists = text.match(/-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g)
   if (!lists) throw new Error(ifNone)

@@ -107,7 +107,7 @@ test('2.11 without a password the password file is asked, and one that others ma
   assert.equal((await login()).kind, 'unreachable')
 })
 
-test('values come as what JavaScript holds exactly, everything else as text', async () => {
+test('values that JavaScript can hold exactly are converted, and all others stay text', async () => {
   const outcome = await connection().query(
     `SELECT 9007199254740993 AS big, 42::bigint AS small, true AS yes, NULL AS nothing, '{"a":1}'::json AS doc,
       '0/3000060'::pg_lsn AS lsn, '2025-01-02 03:04:05+00'::timestamptz AS at, $1::text AS given`,
@@ -177,7 +177,7 @@ test('a server that takes the connection and says nothing costs no more than the
   silent.close()
 })
 
-test('the loss of an idle connection is told, our own close is not', async () => {
+test('the loss of an idle connection is reported, but a deliberate close is not', async () => {
   const one = connection()
   const losses: number[] = []
   one.onLost(() => losses.push(performance.now()))
@@ -222,7 +222,7 @@ test('13 with TLS: prefer encrypts, verify-ca checks the chain and not the name,
   await cluster.sql('SELECT pg_reload_conf()')
   const trusted = { sslrootcert: join(keys, 'ca.crt') }
   const stranger = { sslrootcert: join(keys, 'other.crt') }
-  // Until the reload is done, and because it is remembered that the server spoke no TLS, prefer may still be in clear.
+  // `prefer` may still be unencrypted until the reload is done, and afterwards with a connector that remembers the lack of TLS.
   for (let i = 0; i < 100; i++) {
     if (why(await connection({ sslmode: 'require' }).open(within(3000))).startsWith('not unreachable')) break
     await new Promise((resolve) => setTimeout(resolve, 20))

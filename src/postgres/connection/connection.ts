@@ -26,7 +26,7 @@ import {
   type SqlRow,
 } from './sql.ts'
 
-/** A type of value that JavaScript holds exactly is read; everything else stays the text that PostgreSQL sent. */
+/** Only types that JavaScript can hold exactly are converted. All others stay the text that PostgreSQL sent. */
 const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
   16: (text) => text === 't',
   17: (text) => (text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text),
@@ -41,7 +41,7 @@ const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
 }
 const identity = (text: string): unknown => text
 
-/** Why a `START_REPLICATION` that succeeds has no result: the connection ends with its first data. */
+/** A successful `START_REPLICATION` ends with this reason, because the agent closes the connection at the first WAL data. */
 export const SENDS_WAL = 'the server sends WAL'
 
 /** The login named a parameter that the server does not have, or that the user may not set. */
@@ -49,7 +49,7 @@ const SETTING_REFUSED = /^(42704|42501)$/
 
 /** What the agent expects of the servers that it logs in to. */
 export interface OwnSessions {
-  /** Asked only until that server has told its version. */
+  /** The expected version, which is used only until the server has reported its own. */
   readonly version: () => ServerVersion
   readonly isSuperuser: (user: string | undefined) => boolean
 }
@@ -110,7 +110,7 @@ class PgConnection implements SqlConnection {
     this.#session = null
     if (!session) return
     session.client.end().catch(() => {})
-    session.socket.destroySoon() // After the farewell is written; a server that hangs shall not keep the socket.
+    session.socket.destroySoon() // This flushes the Terminate message, and does not wait for a server that hangs.
   }
 
   open(budget: Budget): Promise<SqlOutcome | null> {
@@ -149,7 +149,7 @@ class PgConnection implements SqlConnection {
       const inTime = await within(this.#clock, budget, (signal) =>
         Promise.race([before.then(() => true), aborted(signal)]),
       )
-      // The one before it is still busy: it keeps its turn, and those after us wait for it as well.
+      // The previous statement is still running. It keeps its turn, so later statements wait for it too.
       if (!inTime) return over(budget)
       return await work()
     } finally {
@@ -201,7 +201,7 @@ class PgConnection implements SqlConnection {
     const target = { isSuperuser: own.isSuperuser(keywords['user']), inherits: keywords['inherits']?.split(',') ?? [] }
     const major = majorNumber(versions.get(key) ?? own.version())
     let result = await this.#tryWays(keywords, host, { ...target, major }, signal)
-    // A wrong expectation must not lock the agent out.
+    // The server may lack a setting of the expected version, which must not lock the agent out.
     if (result.kind === 'unreachable' && result.sourceFile === 'guc.c' && SETTING_REFUSED.test(result.sqlState ?? ''))
       result = await this.#tryWays(keywords, host, { ...target, major: 0 }, signal)
     if (result.kind === 'connected') versions.set(key, result.version)
@@ -219,7 +219,7 @@ class PgConnection implements SqlConnection {
     for (const way of host.ways) {
       const result = await connectOnce(keywords, { ...host, way }, target, signal)
       if (result.kind === 'connected') return result
-      // That the server speaks no TLS must not hide why it has refused the login in clear.
+      // The error that the server has no TLS must not hide why it has refused the unencrypted login.
       if (way === host.ways[0] || !saysNoTls(result.error)) failure = describe(result.error)
       if (saysNoTls(result.error)) this.#shared.refusesTls.add(key)
       else if (way === 'plain') this.#shared.refusesTls.delete(key)
@@ -247,7 +247,7 @@ class PgConnection implements SqlConnection {
       } catch (error) {
         if (signal.aborted) return over(budget)
         const code = error instanceof pg.DatabaseError ? error.code : undefined
-        // Classes 08 and 57P: this session is at its end, whatever the statement was.
+        // The SQLSTATE classes 08 and 57P mean that the session has ended, whatever the statement was.
         if (code !== undefined && !code.startsWith('08') && !code.startsWith('57P'))
           return { kind: 'error', sqlState: code, message: errorText(error) }
         if (this.#session === session) session.socket.destroy()
@@ -285,7 +285,7 @@ async function executePrepared(
   return client.query<SqlRow>(execute)
 }
 
-/** PostgreSQL may hang: then only the end of the socket frees us (and a later answer could be taken for another's). */
+/** Only closing the socket ends the wait for a server that hangs. It also keeps a late answer from being taken for the next query's. */
 async function cutAtAbort<T>(socket: Socket, signal: AbortSignal, work: () => Promise<T>, reason?: Error): Promise<T> {
   const cut = (): void => void socket.destroy(reason)
   if (signal.aborted) cut()

@@ -62,7 +62,7 @@ export function parseConninfo(text: string): ConnectionKeywords | null {
 
 function parseKeyValues(text: string): Record<string, string> | null {
   const keywords: Record<string, string> = {}
-  // libpq's idea of a blank, not Unicode's
+  // Only libpq's whitespace characters separate tokens, not all those of Unicode.
   const token =
     /[ \t\n\v\f\r]*([A-Za-z_]+)[ \t\n\v\f\r]*=[ \t\n\v\f\r]*(?:'((?:[^'\\]|\\[^])*)'|((?:[^ \t\n\v\f\r'\\]|\\[^])(?:[^ \t\n\v\f\r\\]|\\[^])*|))(?=[ \t\n\v\f\r]|$)/y
   while (/[^ \t\n\v\f\r]/.test(text.slice(token.lastIndex))) {

@@ -33,13 +33,13 @@ export function configuredListening(config: Config): Listening {
   return listeningBy(withParameters(parametersFrom(config.postgresql.parameters), derivedParameters(config)))
 }
 
-/** Where Debian puts the socket when nobody says; the running server tells better. */
+/** This is Debian's default socket directory. The one that a running server reports takes precedence. */
 const DEFAULT_SOCKET_DIRECTORY = '/var/run/postgresql'
 
 /**
  * How the agent reaches the server that listens as given (spec postgres.md 2.7).
- * @param runningSocketDirectory the directory that the running server wrote into postmaster.pid; used where no
- *        directory is configured, which means libpq's default, and that only libpq knows
+ * @param runningSocketDirectory the directory that the running server wrote into postmaster.pid. It is used if none is configured, because
+ * the agent cannot know the compiled-in default.
  */
 export function localAddress(
   config: Config,

@@ -31,7 +31,7 @@ function logsIn(expected: RegExp): Promise<void> {
   return until(holds, `a login ends with ${expected}`, 30_000)
 }
 
-/** Over the session that the agent has kept. */
+/** Runs a statement in the agent's open session, so that it needs no new login. */
 async function run(sql: string): Promise<void> {
   assert.equal((await member.sql.query(sql, [], never)).kind, 'rows')
 }

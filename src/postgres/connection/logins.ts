@@ -19,7 +19,7 @@ const ERROR_MAX = 200
 /**
  * Whose fault a failed login is, by SQLSTATE and PostgreSQL's source file, which no locale translates. Whatever a setting, a
  * password or the load can cause is `other`: it would follow the clients to the next primary.
- * @returns `null`: it says nothing about logins
+ * @returns `null`: the failure says nothing about the ability to log in
  */
 export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
   const { sqlState = '' } = failure
@@ -33,7 +33,7 @@ export function loginFault(failure: SqlFailure): LoginFailure['fault'] | null {
 
 type Server = Pick<WatchedServer, 'state' | 'stateSince' | 'isAlive'>
 
-/** What has become of the agent's last logins to its own server. The only reporter of `cannot_log_in`. */
+/** Tracks the failures of the agent's logins to its own server. Only this class reports `cannot_log_in`. */
 export class Logins {
   readonly #context: Pick<Context, 'clock' | 'config' | 'log' | 'problems'>
   readonly #server: Server
@@ -44,7 +44,7 @@ export class Logins {
     this.#server = server
   }
 
-  /** Of the server that runs now. */
+  /** A failure counts only if it concerns the server that runs now. */
   get failure(): LoginFailure | null {
     const { state, stateSince } = this.#server
     return this.#failure && state === 'running' && this.#failure.since >= stateSince ? this.#failure : null

@@ -10,13 +10,13 @@ import type { Log } from '../../ports/log.ts'
 import { errorCode, errorText } from '../files.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 
-/** Of a password file that is read back; one line is needed for each host. */
+/** The agent reads at most this much of a password file, which needs only one line for each host. */
 const BYTES_MAX = 1_000_000
 
 /**
- * The password files of the adapter (spec postgres.md 2.11): passwords reach tools and the server by them, never by arguments.
- * `postgresql.pgpass` may lie in a folder where other users may write, `/tmp/pgpass0` in many configurations. Where another
- * user's file has that name, the passwords go into a folder of our own instead: he can neither read them nor keep a standby down.
+ * Tools and the server get passwords through these files, never as arguments (spec postgres.md 2.11). `postgresql.pgpass` may be in a
+ * directory that other users can write to, such as `/tmp/pgpass0` in many configurations. If another user's file has that name, the
+ * passwords go into a private directory, so that user can neither read them nor keep a standby down.
  */
 export class PasswordFile {
   readonly #config: () => Config
@@ -29,13 +29,13 @@ export class PasswordFile {
     this.#log = log
   }
 
-  /** The configured file, or what stands in for it; what `primary_conninfo` names. */
+  /** The path that `primary_conninfo` names: the configured file or its substitute. */
   get path(): string {
     const { pgpass } = this.#config().postgresql
     return this.#standIn?.configured === pgpass ? this.#standIn.path : pgpass
   }
 
-  /** What is in it; `null` where there is none, or one that another user could have written. */
+  /** @returns `null` if the file is missing, or another user could have written it */
   read(): Promise<string | null> {
     return readOwn(this.path, BYTES_MAX, { othersMay: 'do nothing' }).catch(() => null)
   }
@@ -76,7 +76,7 @@ export class PasswordFile {
       }
       return await use({
         ...(lines.length > 0 ? { PGPASSFILE: await put('pgpass', lines) } : {}),
-        // It has no variable, and on the command line every user of the host could read it.
+        // libpq has no environment variable for `sslpassword`, and every user of the host could read it on the command line.
         ...(sslpassword
           ? {
               PGSERVICE: 'matriarch',
@@ -91,8 +91,9 @@ export class PasswordFile {
 }
 
 /**
- * The file is replaced as a whole: never something else that the operator put there (spec postgres.md 2.1). What another user
- * put there keeps no agent from starting: see `write`. @returns `null`: it will do
+ * The agent replaces the password file, so it must not be a device or directory of the operator (spec postgres.md 2.1). Another user's file
+ * does not keep the agent from starting: see `write`.
+ * @returns `null`: the path is usable
  */
 export async function passwordFileProblem(path: string): Promise<string | null> {
   const found = await lstat(path).catch(() => null)

@@ -31,12 +31,12 @@ test('half a message decides nothing, bytes of another protocol are no response'
 const notThere = (status: string | null, state: InstanceState): boolean =>
   isNotThereYet(status === null ? null : ({ status } as PostmasterFile), state)
 
-test('nobody connects to a server that has not yet written its file: he would arrive while it starts', () => {
+test('the agent does not connect to a starting server that has not yet written postmaster.pid', () => {
   assert.equal(notThere(null, 'starting'), true)
   assert.equal(notThere(null, 'running'), false)
 })
 
-test('nobody connects to a server that says that it lets nobody in yet', () => {
+test('the agent does not connect to a server whose postmaster.pid says that it is not ready', () => {
   for (const status of ['starting', 'standby', '']) assert.equal(notThere(status, 'starting'), true, status)
   assert.equal(notThere('ready', 'starting'), false)
 })

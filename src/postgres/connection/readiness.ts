@@ -8,12 +8,12 @@ import type { PostmasterFile } from '../processes/postmaster-file.ts'
 /** What pg_isready would answer with 0, 1 and 2. */
 export type Readiness = 'accepting' | 'rejecting' | 'no-response'
 
-/** In `postmaster.pid`. A server that starts its processes anew after a crash of one of them leaves `ready` there. */
+/** These are statuses in `postmaster.pid`. During a restart after the crash of a backend the status stays `ready`. */
 const NOT_YET: readonly string[] = ['starting', 'standby']
 
-/** The server says itself that it lets nobody in yet. @param file what it has written about itself */
+/** Whether postmaster.pid shows that the server accepts no connections yet. */
 export function isNotThereYet(file: PostmasterFile | null, state: InstanceState): boolean {
-  // It writes the file before it listens: whoever is on his way now arrives while it starts.
+  // The postmaster writes the file before it listens, so a connection that is begun now would arrive during the start.
   if (!file) return isStarting(state)
   // It writes its status some moments after its sockets are there.
   return file.status === '' || NOT_YET.includes(file.status)

@@ -138,7 +138,7 @@ test('crash recovery in single-user mode works under these defaults', async (t) 
   assert.equal(await singleUserRecovery(agent, never), 'done', agent.log.lines.join('\n'))
 })
 
-test('on a server with ordinary defaults', async (t) => {
+test("the agent's sessions work on a server with ordinary defaults", async (t) => {
   const cluster = await newCluster()
   t.after(() => cluster.remove())
   await cluster.start()

@@ -10,7 +10,7 @@ import type { WatchedServer } from '../processes/watched-server.ts'
 import { sqlConnector } from './connection.ts'
 import { SqlSessions } from './sql-sessions.ts'
 
-test('a statement that fails is told, one that was given up because the agent stops is not', async () => {
+test('a failed statement is logged, unless it was given up because the agent stops', async () => {
   const log = new LogBook()
   const query = () => Promise.resolve({ kind: 'unreachable', reason: 'no answer' })
   const connector = { connection: () => ({ query, onLost: () => {} }) }

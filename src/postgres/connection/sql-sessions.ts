@@ -42,13 +42,13 @@ import { TimelineSession } from './timeline-session.ts'
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /** These sessions change no table and parse no date, and must see the values that the server has loaded. */
 const MONITOR_INHERITS = 'default_transaction_read_only,DateStyle'
-/** How long a lost heartbeat connection stays away before the next attempt, doubled each time up to the limit. */
+/** The pause before the agent reopens a lost heartbeat connection. It doubles with each attempt, up to the limit. */
 const REOPEN_MS = 500
 const REOPEN_LIMIT_MS = 10_000
 const OPEN_LIMIT_MS = 3000
 /** The server cancels the statement after 2 s; a server that does not even do that hangs. */
 const LOOK_LIMIT_MS = 2600
-/** A slower login check may be counted as a client's session. */
+/** An observation waits this long for a running login check. A slower check may be counted as a client's session. */
 const LOGIN_WAIT_MS = 250
 const READINESS_LIMIT_MS = 1000
 const STATEMENT_LIMIT_MS = 2500
@@ -69,9 +69,9 @@ export const WRITE_WAL = `SELECT pg_catalog.txid_current() FROM pg_catalog.set_c
 type Look = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
 
 interface SessionHooks {
-  /** Told of what the loop sees. */
+  /** Receives each observation of the HA cycle. */
   onObserved(seen: Observation, signal: AbortSignal): Promise<void>
-  /** While it is, each attempt to connect would hold up the cycle until its time limit. */
+  /** While the postmaster is silent, each attempt to connect would hold up the cycle until its time limit. */
   isPostmasterSilent(): boolean
 }
 
@@ -81,9 +81,9 @@ export class SqlSessions implements ServerSql {
   readonly #server: WatchedServer
   /** For sessions on this server. It refuses to log in during a shutdown: that would only leave a FATAL line in the server's log. */
   readonly connector: SqlConnector
-  /** Of the loop. It stays open while the server runs: its end is the first sign that the server ended. */
+  /** The connection of the HA cycle. It stays open while the server runs, so its loss is the first sign that the server has ended. */
   readonly heartbeat: SqlConnection
-  /** Of the REST server. */
+  /** The connection of the REST server. */
   readonly #restapi: SqlConnection
   readonly timelines: TimelineSession
   readonly logins: Logins
@@ -93,11 +93,11 @@ export class SqlSessions implements ServerSql {
   /** Aborted when the login check that is under way ends. */
   #loginCheck: AbortController | null = null
   readonly #own = { sessions: 0, transactions: 0 }
-  /** As the server was started to listen; `null`: it was found running. */
+  /** The addresses with which the agent started the server; `null`: it found the server running. */
   #listening: Listening | null = null
   /** Identity of the postmaster that was told to stop. */
   #signalled: string | null = null
-  /** Attempts to open the heartbeat connection that are under way. */
+  /** The number of running attempts to open the heartbeat connection. */
   #logins = 0
   #seen: Promise<ObservationOutcome> | null = null
   /** The newest result of `observe`, for readers that must not cause a query. */
@@ -169,13 +169,13 @@ export class SqlSessions implements ServerSql {
     return { port: file?.port || this.address.tcp.port, socketDir: file?.socketDirectory || null }
   }
 
-  /** Of a superuser connection to itself, without options; add `options`, `dbname`, `application_name`. */
+  /** The keywords of a superuser connection to this server. The caller adds `options` and `application_name`, and may change `dbname`. */
   get superuserKeywords(): ConnectionKeywords {
     const { superuser, database } = this.#context.config().postgresql
     return { ...userKeywords(superuser), ...this.address.superuser, dbname: database }
   }
 
-  /** The start that is on its way will make the server listen so. */
+  /** Notes where the server will listen after the coming start. */
   listensAs(listening: Listening): void {
     this.#listening = listening
   }
@@ -186,7 +186,7 @@ export class SqlSessions implements ServerSql {
     this.#keepHeartbeat()
   }
 
-  /** The postmaster was told to stop. On a busy host its file says so only later. */
+  /** Notes that the postmaster was told to stop, because on a busy host postmaster.pid shows that only later. */
   signalled(): void {
     this.#signalled = this.#server.identity
   }
@@ -251,7 +251,7 @@ export class SqlSessions implements ServerSql {
 
   async look(signal: AbortSignal): Promise<ObservationOutcome> {
     const own = await this.#lookWith(this.#restapi, signal)
-    // No free connection for it, for example: the loop's will do.
+    // The REST server's connection may fail for lack of a free connection slot, for example. The heartbeat connection then answers.
     if (own.kind === 'observed' || own.final || !this.heartbeat.isOpen) return own
     return this.#lookWith(this.heartbeat, signal)
   }
@@ -275,12 +275,12 @@ export class SqlSessions implements ServerSql {
     if (first.kind === 'observed' || first.final) return first
     const second = await this.#lookWith(this.heartbeat, signal)
     if (second.kind === 'observed' || server.state !== 'running') return second
-    // The postmaster is there but starts its processes anew after a crash of one of them.
+    // A postmaster that lives but rejects connections is restarting its processes after one of them has crashed.
     if ((await this.readiness(signal)) === 'rejecting' && server.isAlive()) server.enters('starting')
     return second
   }
 
-  /** The kept sessions do not show whether a new one gets in. */
+  /** Tries a new login, because the open sessions do not show whether one would succeed. */
   async testLogin(): Promise<void> {
     if (this.#loginCheck || this.#server.state !== 'running') return
     const check = new AbortController()
@@ -340,14 +340,13 @@ export class SqlSessions implements ServerSql {
 
   // -- statements
 
-  /** The timeline a running server is on, by its own word to its standbys; the only way for a standby that receives nothing. */
+  /** Asks the server with IDENTIFY_SYSTEM, which is the only way to learn the timeline of a standby that receives no WAL. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null> {
     return this.timelines.identify(() => ['replica', 'promoted'].includes(this.#server.role), signal)
   }
 
   /**
-   * On a connection of its own without a statement timeout: it may take minutes. Failing is no
-   * reason to stop what it was for.
+   * A checkpoint may take minutes, so it gets its own connection without a statement timeout. Callers go on if it fails.
    */
   async checkpoint(signal: AbortSignal, limitMs: number | null = null): Promise<'done' | 'failed'> {
     const sql = this.heartbeat.serverVersion >= 190000 ? 'CHECKPOINT (FLUSH_UNLOGGED)' : 'CHECKPOINT'
@@ -357,7 +356,7 @@ export class SqlSessions implements ServerSql {
     return 'failed'
   }
 
-  /** On the connection of the REST server, so that the loop never waits for it. */
+  /** Uses the connection of the REST server, so that the HA cycle never waits for this query. */
   async commitSettings(signal: AbortSignal): Promise<CommitSettings | null> {
     if (!this.#server.isAlive() || this.isNotThereYet()) return null
     const outcome = await this.#restapi.query(
@@ -375,7 +374,7 @@ export class SqlSessions implements ServerSql {
     return (await this.rows(OPEN_TRANSACTIONS, [], signal))?.map(readTransaction) ?? null
   }
 
-  /** On a connection of its own, as superuser: it gets in where all others are taken. @returns `null`: no answer in time */
+  /** Uses a new superuser connection, which succeeds even if clients have taken all ordinary slots. @returns `null`: no answer in time */
   async sessions(signal: AbortSignal): Promise<SessionList | null> {
     const keywords = { ...this.superuserKeywords, options: `-c statement_timeout=${SESSIONS_LIMIT_MS}` }
     const question = { sql: SESSIONS, limitMs: SESSIONS_LIMIT_MS + 500 }
@@ -384,9 +383,8 @@ export class SqlSessions implements ServerSql {
   }
 
   /**
-   * Goes on with a replay that PostgreSQL 14 or later has paused because its primary runs with more than this standby was
-   * started with: the server then ends, and its next start takes the greater values. What somebody
-   * has paused on purpose stays paused.
+   * Resumes a replay that PostgreSQL 14 or later has paused because the primary has higher limits than this standby. The server then exits,
+   * and its next start uses the higher limits. A replay that the DBA has paused stays paused.
    */
   async resumeReplay(signal: AbortSignal): Promise<void> {
     const { commands, config, log } = this.#context
@@ -403,7 +401,7 @@ export class SqlSessions implements ServerSql {
       'WAL replay has paused because the primary has higher limits. The agent resumes it, so that the server exits and restarts with them',
     )
     const outcome = await this.query('SELECT pg_catalog.pg_wal_replay_resume()', [], signal)
-    // The server ends by it, at times before it has answered.
+    // Resuming makes the server exit, sometimes before it has answered.
     if (outcome.kind === 'error') log.error(`Could not resume the replay of WAL: ${outcome.message}`)
   }
 
@@ -425,8 +423,8 @@ export class SqlSessions implements ServerSql {
   }
 
   /**
-   * Statements that begin a transaction, write in it and leave it open, on a connection of their own, whose end rolls them back.
-   * Stall detection does not take them for a client's.
+   * Runs statements that write in a transaction and leave it open. They get their own connection, whose end rolls them back. Stall
+   * detection does not take them for a client's.
    */
   async rolledBack(
     sql: string,
@@ -441,7 +439,7 @@ export class SqlSessions implements ServerSql {
     return outcome
   }
 
-  /** It logs in once: after a loss, another database may have the same name. */
+  /** The session does not reconnect, because after a lost connection another database may have the same name. */
   warmingSession(options: string, database?: string): SqlConnection {
     const own = this.superuserKeywords
     const keywords = { ...own, ...(database === undefined ? {} : { dbname: database }), options }
@@ -452,8 +450,8 @@ export class SqlSessions implements ServerSql {
   }
 
   /**
-   * Ends the current WAL file, and waits until the archive has it.
-   * @returns why it has not; `null`: all that was written before this was called is there
+   * Switches to a new WAL file, and waits until the previous one is archived.
+   * @returns why that failed; `null`: the archive has all WAL that was written before this call
    */
   async archiveWal(signal: AbortSignal): Promise<string | null> {
     await this.nudgeWal(signal)
@@ -496,7 +494,7 @@ export class SqlSessions implements ServerSql {
     })
   }
 
-  /** Keeps the heartbeat connection open while the server runs, until it stands. */
+  /** Retries in the background until the heartbeat connection is open, for as long as the server runs. */
   #keepHeartbeat(): void {
     this.#reopen().catch((error: unknown) =>
       this.#context.log.error('The heartbeat connection cannot be kept open', error),

@@ -8,8 +8,8 @@ export type SqlFailure =
   /** The server answered with an error. */
   | { readonly kind: 'error'; readonly sqlState: string; readonly message: string }
   /**
-   * No usable answer: not connected, connection lost, deadline over. `sqlState`: what the server refused us with.
-   * `noListener`: the host answers, and nobody listens there.
+   * There is no usable answer, because the connection failed or was lost, or the deadline passed. `sqlState` is the code with which the
+   * server refused. `noListener`: the host has refused the TCP connection.
    */
   | {
       readonly kind: 'unreachable'
@@ -27,7 +27,7 @@ export type SqlOutcome = { readonly kind: 'rows'; readonly rows: readonly SqlRow
 /** One kept connection that is opened when needed. A query that misses its deadline destroys the connection. */
 export interface SqlConnection {
   readonly isOpen: boolean
-  /** Of the server last connected to, as in `version.ts`; 0 before. */
+  /** The version of the server last connected to, as in `version.ts`; 0 before the first connection. */
   readonly serverVersion: number
   /** Connects now if it is not connected. `null`: connected. */
   open(budget: Budget): Promise<SqlOutcome | null>
@@ -43,14 +43,14 @@ export interface SqlConnection {
   confirmWal(from: Lsn, signal: AbortSignal): Promise<string>
   /** Drops the connection; the next query opens a new one. */
   close(): void
-  /** Called when an open connection ends by anything but our own `close`. The server's end looks like this. */
+  /** The listener is called when an open connection ends without `close`, as it does when the server exits. */
   onLost(listener: () => void): void
 }
 
 /** Asked right before each login, also one that a query makes by itself. @returns why it must not be tried; `null`: go on */
 export type LoginGuard = () => string | null
 
-/** Makes connections to any server, own or remote. With a function, host and all are asked for anew each time it connects. */
+/** Makes connections to the local or a remote server. If `keywords` is a function, it is called at each connect. */
 export interface SqlConnector {
   connection(keywords: ConnectionKeywords | (() => ConnectionKeywords), guard?: LoginGuard): SqlConnection
 }

@@ -21,7 +21,7 @@ function timelineOf(outcome: SqlOutcome): Timeline | null {
 
 /**
  * Asks the local server for its timeline over a replication connection. A standby is asked three times between the leader race and its
- * promotion, while nobody can write, and a login costs far more than the question. So it keeps the connection for a moment.
+ * promotion, while the cluster takes no writes, and a login costs far more than the query. So the connection is kept for a moment.
  */
 export class TimelineSession {
   readonly #context: Parts
@@ -60,11 +60,11 @@ export class TimelineSession {
     return outcome
   }
 
-  /** No promotion without an answer. pg_hba.conf often has no local `replication` line, and this kind of connection needs none. */
+  /** A promotion needs the answer. pg_hba.conf often has no local `replication` line, and this kind of connection needs none. */
   async #askAsSuperuser(signal: AbortSignal): Promise<SqlOutcome> {
     const keywords = { ...this.#logins.superuser(), replication: 'database' }
     const outcome = await askOnce(this.#context, keywords, { ...QUESTION, limitMs: SUPERUSER_LIMIT_MS }, signal)
-    // No error: a server that starts or stops refuses too.
+    // This is not logged as an error, because a server that starts or stops refuses too.
     if (outcome.kind !== 'rows' && !isGivenUp(signal))
       this.#context.log.info(`Could not identify the timeline: ${failureText(outcome)}`)
     return outcome

@@ -18,7 +18,7 @@ export function mustRestartToFollow(files: StandbyFiles, wantsUpstream: boolean)
 }
 
 const UNSET: Readonly<Record<string, string>> = { recovery_min_apply_delay: '0', recovery_target_timeline: 'latest' }
-/** The version from which a reload changes the setting. It changes no target, and all others in every version. */
+/** The version from which a reload changes the setting. Recovery targets always need a restart, and the unlisted settings never do. */
 const RELOADED_FROM: Readonly<Record<string, number>> = {
   primary_conninfo: 130000,
   primary_slot_name: 130000,

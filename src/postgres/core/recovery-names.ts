@@ -1,13 +1,13 @@
 const TARGETS = ['', '_lsn', '_name', '_time', '_xid'].map((kind) => `recovery_target${kind}`)
 
-/** How a standby that follows its source for ever has each setting that decides what it replays. */
+/** With these values a standby replays all WAL of its source, without a recovery target. */
 export const STANDBY_DEFAULTS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(TARGETS.map((name) => [name, ''])),
   recovery_target_timeline: 'latest',
   primary_conninfo: '',
 }
 
-/** With the names that only a configuration from before PostgreSQL 12 has. */
+/** The list includes names that only a configuration from before PostgreSQL 12 has. */
 export const RECOVERY_NAMES: readonly string[] = [
   ...Object.keys(STANDBY_DEFAULTS),
   'primary_slot_name',

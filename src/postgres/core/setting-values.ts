@@ -56,7 +56,7 @@ export function humanForm(type: string, unit: string | null, value: string | nul
   const ladder = LADDERS.find((one) => one.some(([name]) => name === base?.[2]))
   if (number === undefined || number === 0 || !base || !ladder) return value
   const size = ladder.find(([name]) => name === base[2])?.[1] ?? 1
-  // "no limit" and "choose yourself" are not quantities
+  // A negative value means "no limit" or "automatic", and is no quantity.
   if (number < 0 && base[1]) return value
   const total = number * Number(base[1] || 1) * size
   const tolerance = type === 'real' ? 1e-8 : 0

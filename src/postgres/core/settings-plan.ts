@@ -48,7 +48,7 @@ export interface Verdict {
   readonly name: string
   /** What the agent's file is to have; `null`: no line. */
   readonly value: string | null
-  /** A wish that is left out can still need one, to take an earlier value away. */
+  /** Even a setting that is left out may need an action, to remove its earlier value. */
   readonly action: 'nothing' | 'reload' | 'restart'
   /** The server's row, if it runs with another value. */
   readonly replaces: LiveSetting | null
@@ -75,7 +75,7 @@ export function strongestAction(verdicts: readonly Verdict[]): Verdict['action']
   return (['restart', 'reload'] as const).find((one) => verdicts.some(({ action }) => action === one)) ?? 'nothing'
 }
 
-/** The wishes that the table lets pass, as they would be written. It has the last word on recovery settings. */
+/** The wanted settings that pass the parameter table, as they would be written. The table alone judges recovery settings. */
 export function settingsToTry(wanted: readonly Setting[], version: number): readonly Setting[] {
   return wanted.flatMap(({ name, value: given }) => {
     const { value } = checkByTable(name, given, version) ?? { value: given }
@@ -131,7 +131,7 @@ function need(
   if (value === null ? live.source !== 'agent' : runsWith(live, value))
     return quietly(value === null ? written === null : written !== null && runsWith(live, written))
   const needsRestart = live.changedBy === 'restart' || live.source === 'command line'
-  // The server has been told, and another reload would change nothing.
+  // The file already has the value, and another reload would change nothing.
   if (value === written && (needsRestart || live.source === 'alter system')) return quietly(true)
   return { action: needsRestart ? 'restart' : 'reload', replaces: live }
 }

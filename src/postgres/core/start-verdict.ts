@@ -37,7 +37,7 @@ export function originOf(facts: OriginFacts): Origin {
   const isRestored = label === 'other' || (label === 'none' && facts.wasPrimarySince)
   switch (writer) {
     case 'pg_basebackup':
-      // It writes every file anew, and its label first.
+      // pg_basebackup writes every file anew, and its label first.
       return isRestored || (label === 'none' && facts.isControlFileOlder) ? 'other' : 'unknown'
     case 'pg_rewind':
     case 'replica method':

@@ -9,7 +9,7 @@ import type { StopMode, StopRequest } from '../../ports/postgres.ts'
 /** A WAL sender of a server that shuts down. */
 export interface Sender {
   readonly pid: number
-  /** For people: "logical replication slot orders", "standby n2". */
+  /** The name for messages, such as "standby n2". */
   readonly name: string
   readonly isLogical: boolean
   /** What it had not confirmed when the shutdown began. */
@@ -58,7 +58,7 @@ const BLOCKING_LAG_BYTES = 64 * 1024
 
 /** A healthy stop is mostly over before the first look. */
 export const STOP_LOOK_MS = 200
-/** For each hook before the signal, where the server seems to hang: the hook may wait for that very server. */
+/** The limit for each hook before the signal if the server seems to hang, because the hook may wait for that very server. */
 export const SUSPECT_HOOK_MS = 1000
 /** Sessions go on writing while a postmaster does not react to SIGQUIT, and SIGKILL does the data no more harm than that signal. */
 const IMMEDIATE_LIMIT_MS = 1000
@@ -100,7 +100,7 @@ function blockingSenders({ senders, phaseMs, stalledMs }: StopFacts, limits: Sto
   const logical = senders.filter(({ isLogical }) => isLogical)
   if (logical.length > 0) return phaseMs >= limits.retryTimeoutMs ? logical : []
   if (stalledMs < limits.retryTimeoutMs) return []
-  // One at a time, the worst first: the successor needs its sender for the shutdown checkpoint.
+  // Senders are ended one at a time, the most lagging first, because the successor needs its sender for the shutdown checkpoint.
   return senders
     .filter(({ lagBytes }) => lagBytes >= BLOCKING_LAG_BYTES)
     .toSorted((a, b) => b.lagBytes - a.lagBytes)

@@ -2,13 +2,13 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { LocalPosition } from '../../ports/postgres-recovery.ts'
 
-/** Where a stopped server stands, by its control file; `null`: that cannot be told. */
+/** The WAL position of a stopped server according to its control file; `null`: the file does not show it. */
 export function stoppedPosition(control: ControlData | null): LocalPosition | null {
   if (!control) return null
   const { clusterState, minRecoveryLsn, minRecoveryTimeline, checkpointLsn, checkpointTimeline } = control
   const inRecovery = clusterState === 'shut down in recovery' || clusterState === 'in archive recovery'
   if (!inRecovery && clusterState !== 'shut down') return null
-  // no minimum recovery point: a primary that was demoted after a crash
+  // A primary that was demoted after a crash has no minimum recovery point.
   if (inRecovery && minRecoveryLsn && minRecoveryTimeline)
     return { timeline: minRecoveryTimeline, lsn: minRecoveryLsn, inRecovery: true }
   return checkpointLsn && checkpointTimeline

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planTurn } from './turn.ts'
 
-test('a turn fires the callback of its means, unless it changes a role that the scripts know', () => {
+test('following fires on_start, on_restart or on_reload, unless it changes a role that the scripts know', () => {
   for (const [isAlive, reload, means] of [
     [false, true, 'start'],
     [false, false, 'start'],

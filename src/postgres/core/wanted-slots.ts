@@ -13,9 +13,9 @@ export type WantedSlot =
   | {
       readonly kind: 'physical'
       readonly name: string
-      /** Whether somebody should stream through it here; `null`: nobody says. Only a slot that is not in use is advanced. */
+      /** Whether a consumer should stream from this slot here; `null`: that is unknown. Only a slot that is not in use is advanced. */
       readonly expectedActive: boolean | null
-      /** How far its user is, by the leader's last word. */
+      /** The position of the slot's consumer, as the leader last published it. */
       readonly lsn: Lsn | null
     }
   | {
@@ -36,7 +36,7 @@ export interface SlotSituation {
   readonly role: Role
   /** As `server_version_num`. */
   readonly version: number
-  /** Of a member of a Citus formation. */
+  /** It is set only on a member of a Citus formation. */
   readonly citusDatabase?: string | null
 }
 
@@ -60,12 +60,12 @@ function actsAsLeader(role: Role): boolean {
   return roleClass(role) === 'primary' || role === 'standby_leader'
 }
 
-/** The members stream from a leader before its promotion. If it was the primary a moment ago, its slots are the originals. */
+/** Members already stream from a leader before its promotion. If it was the primary a moment ago, its slots are the originals. */
 export function awaitsPromotion({ view, name, role, settings }: SlotSituation): boolean {
   return role !== 'primary' && lockOwner(view) === name && !settings.standbyCluster
 }
 
-/** Whether this member should stream from here, not from somebody else. */
+/** Whether the member should stream from this server rather than from another one. */
 function isExpectedHere(member: Member, situation: SlotSituation): boolean {
   const { view, name, role } = situation
   const from = replicatefrom(member.data.tags)
@@ -73,7 +73,7 @@ function isExpectedHere(member: Member, situation: SlotSituation): boolean {
   return from === null || from === name || !view.members.some((one) => one.name === from)
 }
 
-/** Slots can be advanced without a connection, so every node keeps one for everybody: a failover loses no WAL. */
+/** Slots can be advanced without a connection, so every node keeps one for each member, and a failover loses no WAL that they need. */
 function keepsAllSlots({ settings }: SlotSituation): boolean {
   return settings.memberSlotsTtlMs > 0
 }
@@ -103,7 +103,10 @@ function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
   })
 }
 
-/** Old leaders publish no positions of member slots; of a cascading replica the leader has no slot that moves. */
+/**
+ * The member's own position counts too if the leader is too old to publish member slots, or if the member cascades, because its slot on the
+ * leader then does not move.
+ */
 function feedback(slot: string, members: readonly Member[], { view }: SlotSituation): Lsn | null {
   const published = view.status.slots?.[slot] ?? null
   const leader = leaderMember(view)
@@ -127,7 +130,7 @@ type PermanentSlot = { readonly name: string; readonly clusterType: Json | undef
   | { readonly kind: 'logical'; readonly database: string; readonly plugin: string }
 )
 
-/** Permanent slots as configured, each understood by itself. */
+/** Parses the configured permanent slots. An invalid entry does not affect the others. */
 export function permanentSlots(configured: JsonObject, errors: string[]): PermanentSlot[] {
   return Object.entries(configured).flatMap(([name, value]): PermanentSlot[] => {
     if (!/^[a-z0-9_]{1,63}$/.test(name)) {
@@ -179,7 +182,7 @@ function permanentPhysical(name: string, { view, role }: SlotSituation): WantedS
   return { kind: 'physical', name, expectedActive: actsAsLeader(role) && cascading.length === 0, lsn }
 }
 
-/** Whether WAL reaches this node from the primary by streaming alone, over whomever it replicates from. */
+/** Whether WAL reaches this node from the primary by streaming alone, through every member of its `replicatefrom` chain. */
 function chainStreams({ view, name, tags }: SlotSituation): boolean {
   const seen = new Set([name])
   let current: Tags = tags
@@ -194,7 +197,7 @@ function chainStreams({ view, name, tags }: SlotSituation): boolean {
   }
 }
 
-/** The member at the top of the chain through which this node replicates: whose slot on the primary holds our rows. */
+/** The member at the top of this node's `replicatefrom` chain. Its slot on the primary retains the catalog rows that this node needs. */
 export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'name' | 'tags'>): string {
   const seen = new Set([name])
   let top = name
@@ -210,8 +213,8 @@ export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'n
 }
 
 /**
- * Whether this server must tell its upstream which catalogue rows it still needs: it, or somebody who replicates
- * through it, keeps copies of logical slots (spec postgres.md 7.8).
+ * Whether this server must tell its upstream which catalog rows it still needs. It must if it keeps copies of logical slots, or if a member
+ * that cascades from it does (spec postgres.md 7.8).
  */
 export function needsFeedback(situation: SlotSituation): boolean {
   const { view, settings, name, tags } = situation

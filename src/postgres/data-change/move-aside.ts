@@ -52,7 +52,10 @@ async function mountPoints(): Promise<readonly string[]> {
   return ((await readText('/proc/self/mountinfo')) ?? '').split('\n').map((line) => unescaped(line.split(' ')[4] ?? ''))
 }
 
-/** Replaces older data with the same suffix. The data directory goes last: while it is there, its marker has this repeated. */
+/**
+ * Replaces older data with the same suffix. The data directory is renamed last, so that after an interruption its marker makes the next
+ * agent repeat the move.
+ */
 export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix = '.failed'): Promise<void> {
   const obstacle = await whyNotMovable(dataDir)
   if (obstacle !== null) throw new Error(obstacle)

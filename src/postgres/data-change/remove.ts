@@ -14,7 +14,7 @@ export async function removeDataDirectory(dataDir: string, log: Log): Promise<vo
   try {
     if ((await exists(dataDir)) && (await lstat(dataDir)).isDirectory()) {
       await noteWalLink(dataDir, log)
-      // pg_control first: whatever is left of a killed removal is no longer taken for a server
+      // pg_control goes first, so that the remains of an interrupted removal are not taken for a database.
       await removeSynced(join(dataDir, 'global', 'pg_control'))
       for (const { link, target } of await linkedPlaces(dataDir))
         await removeSynced(target).catch((error: unknown) => {

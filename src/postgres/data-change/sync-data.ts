@@ -10,14 +10,14 @@ export async function syncData({ commands, config }: Pick<Context, 'commands' | 
   const { dataDir, parameters } = config().postgresql
   // Such a server does not survive a power loss anyway.
   if (parseBool(parameters['fsync']) === false) return
-  // Not cancelled: an agent that is stopped now would have to give up finished data.
+  // The sync cannot be cancelled, because an agent that is stopped now would have to give up finished data.
   const { signal } = new AbortController()
   const result = await commands.tool('initdb', ['--sync-only', dataDir], { signal })
   // A host that only ever holds replicas may have no initdb.
   const { code, failure, stderr } = result.failure === 'not-started' ? await commands.run(['sync'], { signal }) : result
   const said = stderr.split('\n').reduce(complaintOf, '')
   if (code !== 0) throw new Error(`${dataDir} could not be synced to disk: ${said || (failure ?? `code=${code}`)}`)
-  // initdb leaves out the names of these directories. We have created none in a parent that is closed to us, or read-only.
+  // initdb does not sync the parents of these directories. The agent has created nothing in a parent that is inaccessible or read-only.
   for (const place of await directoriesOf(dataDir))
     await syncDirectory(dirname(place)).catch((error: unknown) => {
       if (!['EACCES', 'EINVAL', 'EROFS'].includes(errorCode(error))) throw error

@@ -25,7 +25,7 @@ async function linkTarget(dataDir: string): Promise<string | null> {
   return target && resolve(dataDir, target)
 }
 
-/** Before the data directory goes. */
+/** Call this before the data directory is removed or renamed. */
 export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
   const target = await linkTarget(dataDir)
   if (target === null || isInside(target, dataDir)) return
@@ -38,7 +38,7 @@ export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
     )
 }
 
-/** After a copy has succeeded, by whichever method. */
+/** Call this after a copy has succeeded, whichever method has made it. */
 export async function settleWalLink(dataDir: string, log: Log): Promise<void> {
   const target = await notedTarget(dataDir)
   if (target === null) return

@@ -24,7 +24,7 @@ const SETTINGS: MemberChanges = {
   },
   bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync', 'data-checksums'] },
 }
-/** One commit each. */
+/** Each entry makes one commit. */
 const LOST = [
   'COMMIT',
   'INSERT INTO public.orders VALUES (1)',

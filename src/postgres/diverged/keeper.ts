@@ -36,7 +36,7 @@ interface Examined {
 export class DivergedWalKeeper {
   readonly saved: SavedWal
   readonly #parts: KeeperParts
-  /** A rewind that is postponed asks again in every cycle. */
+  /** This prevents repeated work, because a postponed rewind asks again in every cycle. */
   #lastDone = ''
 
   constructor(parts: KeeperParts) {
@@ -61,7 +61,7 @@ export class DivergedWalKeeper {
 
   async #examine(job: Job): Promise<Examined | null> {
     const { dataDirectory, note } = this.#parts
-    // Half rewound or half copied: pg_wal has the leader's files. Its own were saved before that work began.
+    // In half-rewound or half-copied data pg_wal has the leader's files. The member's own were saved before that work began.
     if (await note().read()) return null
     const wal = await readLocalWal(dataDirectory, job.control)
     if (!wal) return null
@@ -100,11 +100,11 @@ export class DivergedWalKeeper {
       read_error: error,
       ...(isUndone && { undone_by_pitr: true }),
     }
-    // The oldest first: WAL can be replayed only from the fork point on.
+    // The oldest segments come first, because WAL can be replayed only from the fork point on.
     return { report: abridged(report, TABLES_IN_REPORT), files: { ...wal, segments: namesIn(runs) } }
   }
 
-  /** Nothing can be counted. If any WAL has diverged, the newest has. */
+  /** Without a fork point no commits can be counted. The newest segments come first, because they have diverged if any have. */
   #withoutFork(job: Job, wal: LocalWal, reason: string): Examined | null {
     const report = { ...this.#blank(job, wal.timeline, null), read_error: `the fork point is not known (${reason})` }
     const segments = namesIn(runsFrom(wal, ZERO_LSN)).toReversed()

@@ -14,10 +14,10 @@ import { spansFrom } from './fork.ts'
 /** The WAL directory of a stopped server. */
 export interface LocalWal extends Ancestry, WalSizes {
   readonly path: string
-  /** Without those that PostgreSQL has only set up for later use. */
+  /** Segments that PostgreSQL has only preallocated or recycled are left out. */
   readonly segments: readonly Segment[]
   readonly historyFiles: readonly string[]
-  /** By the control file the WAL goes at least so far. */
+  /** The control file shows that the WAL reaches at least this position. */
   readonly knownEnd: Lsn
 }
 
@@ -65,7 +65,7 @@ export async function endOfWrittenPages(wal: LocalWal, from: Lsn): Promise<Lsn> 
   }
 }
 
-/** A recycled segment has a new name and its old content: `xlp_pageaddr`, at byte 8 of the page header, tells. */
+/** A recycled segment has a new name and old content. `xlp_pageaddr`, at byte 8 of the page header, reveals that. */
 async function isWritten(path: string, page: Lsn, offset = 0): Promise<boolean> {
   try {
     const file = await open(path, 'r')

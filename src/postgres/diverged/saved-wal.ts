@@ -12,9 +12,9 @@ import { errorCode, errorText, syncDirectory } from '../files.ts'
 
 const REPORT = 'report.json'
 const REPORT_BYTES_MAX = 2_000_000
-/** System identifier, timeline, fork point. Nothing with another name is read or deleted. */
+/** A save is named by system identifier, timeline and fork point. The agent reads or deletes nothing with another name. */
 const SAVE_NAME = /^\d+-[0-9A-F]{8}-[0-9A-F]{16}$/
-/** The rejoin waits for the copy. */
+/** The time is limited because the rejoin waits for the copy. */
 const COPY_LIMIT_MS = 120_000
 /** The rewind or the new copy needs room on what is usually the same disk. */
 const RESERVE_BYTES = 256 * 1024 ** 2
@@ -22,7 +22,7 @@ const RESERVE_BYTES = 256 * 1024 ** 2
 export interface WalFiles {
   readonly path: string
   readonly segmentBytes: number
-  /** The most valuable first. */
+  /** The most valuable segments come first. */
   readonly segments: readonly string[]
   readonly historyFiles: readonly string[]
 }
@@ -46,16 +46,16 @@ export class SavedWal {
   #isRefreshing = false
   /** Counts the reads: a slow one must not overwrite the result of a later one. */
   #reads = 0
-  /** The directory of the save under way. Its report says that it was interrupted, in case it will be. */
+  /** The directory of the running save. Until the save ends, its report says that it was interrupted, in case the agent dies. */
   #saving: string | null = null
-  /** Of the last refresh, so that it is logged once. */
+  /** The error of the last refresh is kept so that it is logged only once. */
   #failure: string | null = null
 
   constructor(context: Pick<Context, 'config' | 'clock' | 'log' | 'settings'>) {
     this.#context = context
   }
 
-  /** From memory; the newest first. */
+  /** Reads no disk. The newest report comes first. */
   get reports(): readonly DivergedWal[] {
     const written = this.#onDisk.filter(
       ({ directory }) => directory !== this.#saving && !this.#unwritten.has(directory),
@@ -142,7 +142,7 @@ export class SavedWal {
     await this.#read()
   }
 
-  /** Older saves give up their WAL, the oldest first. Their reports stay. */
+  /** Deletes the WAL of older saves, the oldest first, to stay within `diverged_wal.max_size`. Their reports stay. */
   async #makeRoom(directory: string, bytes: number): Promise<void> {
     const { config, log } = this.#context
     const others = (await this.#read()).filter((one) => one.directory !== directory && one.saved_bytes > 0)
@@ -196,7 +196,7 @@ async function writeReport(report: DivergedWal): Promise<void> {
   await syncDirectory(report.directory)
 }
 
-/** Not a hard link: pg_rewind overwrites segments in place. */
+/** A hard link would not do, because pg_rewind overwrites segments in place. */
 export async function copyDurably(from: string, to: string, signal: AbortSignal): Promise<void> {
   const unfinished = `${to}.tmp`
   try {

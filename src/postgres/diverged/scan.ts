@@ -8,7 +8,7 @@ import { readWal, type WalQuery } from '../wal/waldump.ts'
 import type { LocalWal } from './local-wal.ts'
 import { CommitTally } from './tally.ts'
 
-/** The rejoin waits for the scan. */
+/** The time is limited because the rejoin waits for the scan. */
 const SCAN_LIMIT_MS = 60_000
 
 export interface WalScan {
@@ -32,7 +32,7 @@ export function scanWal(
       return result.code === 0 ? null : (lastLine(result) ?? `pg_waldump failed (${result.failure ?? result.code})`)
     }
     const first = runs[0]?.segments[0]
-    // A run of its own: damage before the fork point must not hide the commits after it.
+    // The WAL before the fork point gets its own pg_waldump run, so that damage there cannot hide the later commits.
     if (first && first.begin < fork) await dump({ segments: [first], from: first.begin, to: fork })
     const errors: string[] = []
     let readTo = fork

@@ -35,7 +35,7 @@ export async function namedTables(
   const tables = new Map<string, number>()
   for (const [file, commits] of relations) {
     const name = names.get(file) ?? `${created.has(file) ? 'new ' : ''}relation ${file}`
-    // Not the sum: a commit that changes a TOAST table changes its main table too.
+    // A sum would count twice, because a commit that changes a TOAST table changes its main table too.
     tables.set(name, Math.max(commits, tables.get(name) ?? 0))
   }
   // One DDL statement changes many catalogs, which would crowd the users' tables out.

@@ -15,9 +15,9 @@ export class CommitTally {
   commits = 0
   firstCommitAt: number | null = null
   lastCommitAt: number | null = null
-  /** How many commits changed each. */
+  /** The number of commits that changed each relation. */
   readonly relations = new Map<RelationFile, number>()
-  /** Made after the fork point: on the leader the same number may be another table. */
+  /** These relations were created after the fork point, so on the leader the same number may be another table. */
   readonly created = new Set<RelationFile>()
   readonly prepared = new Set<number>()
   /** The last record that was read after the fork point. */
@@ -25,7 +25,7 @@ export class CommitTally {
   /** The first stretch whose records were not in the output. */
   gap: { readonly from: Lsn; readonly to: Lsn } | null = null
   readonly #fork: Lsn
-  /** What transactions and subtransactions have changed that have not ended yet. */
+  /** The relations that each open transaction or subtransaction has changed. */
   readonly #open = new Map<number, Set<RelationFile>>()
   #openChanges = 0
 
@@ -98,7 +98,7 @@ function filesIn(paths: string): readonly RelationFile[] {
   )
 }
 
-/** Built from numbers: a substring would keep the whole chunk of output in memory. */
+/** The name is built from numbers, because a substring would keep the whole chunk of output in memory. */
 function relationFile(oids: readonly string[]): RelationFile {
   return oids.map(Number).join('/')
 }

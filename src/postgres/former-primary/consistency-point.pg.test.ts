@@ -87,7 +87,7 @@ test('a crashed primary with a logical slot replays its own WAL too', async () =
   assert.equal(await member.ask('SELECT slot_name::text FROM pg_replication_slots'), 'consumer')
 })
 
-test('nor does it follow a timeline from the archive that lacks what its pages hold: it is rewound', async () => {
+test('a primary that crashed before its first checkpoint is rewound, and follows no archived timeline that lacks what its pages hold', async () => {
   let old = await primaryWithOrders()
   const current = await herd.replicaOf(old, 'node-2', SETTINGS)
   await restartAsStandby(old)

@@ -101,7 +101,7 @@ test('files of a lost transaction do not become part of the tables that get thei
     'CREATE UNLOGGED TABLE public.scratch (i int PRIMARY KEY)',
     'VACUUM FULL pg_class',
   )
-  // As after a wraparound of the counter.
+  // The OID counter goes back, as after a wraparound.
   await restartAtOid(old, 50_000)
   const current = await herd.replicaOf(old, 'node-2', QUIET)
   const lost = await crashAmidCreation(old, current)

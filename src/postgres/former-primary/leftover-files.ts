@@ -15,12 +15,12 @@ import type { ReplayParts } from './replay.ts'
 
 const RELATION_FILE = /^(\d+)(?:_[a-z]+)?(?:\.\d+)?$/
 const FIRST_NORMAL_OID = 16_384
-/** Far more OIDs than a server uses between two flushes of its WAL. */
+/** A server uses far fewer OIDs than this between two flushes of its WAL. */
 const REACH = 2 ** 24
 
 /** A database's directory in one tablespace, or `global`. */
 interface Folder {
-  /** From the data directory. */
+  /** The path is relative to the data directory. */
   readonly path: string
   readonly names: readonly string[]
 }
@@ -64,7 +64,7 @@ function isAhead(number: number, nextOid: number): boolean {
   return number >= FIRST_NORMAL_OID && Number.isInteger(nextOid) && (number - nextOid) >>> 0 < REACH
 }
 
-/** An empty file is what replay would create. An init fork does its harm by being there. */
+/** An empty file is harmless, because replay would create the same. An init fork does harm even if it is empty. */
 async function withoutEmpty(folder: string, names: readonly string[]): Promise<readonly string[]> {
   const sizes = await Promise.all(names.map(async (name) => (await stat(join(folder, name))).size))
   return names.filter((name, i) => sizes[i] !== 0 || name.endsWith('_init'))

@@ -21,7 +21,7 @@ interface Findings {
   readonly suspects: readonly string[]
 }
 
-/** Of a stopped server. It changes nothing. */
+/** The server must be stopped. This function changes nothing. */
 export async function examineFormerPrimary(parts: ReplayParts, signal: AbortSignal): Promise<Findings> {
   const { dataDirectory } = parts
   // A copy may have the note of its source.
@@ -67,7 +67,7 @@ export function isUnprepared(dataDir: string): Promise<boolean> {
 }
 
 export async function forgetFormerPrimary(dataDir: string): Promise<void> {
-  // Not synced: a note that comes back only repeats the check.
+  // The removal is not synced, because a note that comes back after a crash only repeats the check.
   await rm(join(dataDir, NOTE), { force: true })
 }
 
@@ -75,7 +75,7 @@ async function writeNote(dataDir: string, findings: Findings): Promise<void> {
   await replaceFile(join(dataDir, NOTE), `${JSON.stringify(findings)}\n`, (await dataDirectoryModes(dataDir)).file)
 }
 
-/** Of a server that has a point, so one that was missing has been set by PostgreSQL. */
+/** The caller has found a minimum recovery point. So if the note says `missing`, PostgreSQL has set the point since. */
 async function readNote(dataDir: string): Promise<Findings> {
   const note = parseJson((await readText(join(dataDir, NOTE))) ?? '{}')
   const { point, suspects } = isObject(note) ? note : {}

@@ -73,7 +73,7 @@ export async function replayOwnWal(parts: ReplayParts, launch: PlannedLaunch, si
   }
 }
 
-/** Newer versions refuse `hot_standby=off` on a standby with a logical slot. That one listens only in a private directory. */
+/** Newer versions refuse `hot_standby=off` on a standby with a logical slot. Such a server instead listens only on a private socket. */
 async function runWithoutClients(
   parts: ReplayParts,
   launch: PlannedLaunch,
@@ -110,7 +110,7 @@ async function run(
       else if (elapsedMs(since, clock.now()) > limitMs) end.abort(`made no progress for ${limitMs / 1000} s`)
     }
   }
-  // Not as --name=value, which a single-user recovery would take over from postmaster.opts.
+  // The form --name=value is avoided, because a single-user recovery would take such options over from postmaster.opts.
   const args = [...argv, ...settings.flatMap((setting) => ['-c', setting])]
   const options = { env, killsTree: true, onStart: (pid: number) => void watch(pid), signal: end.signal }
   const { code, failure, stderr } = await commands.tool('postgres', args, options)
@@ -119,7 +119,7 @@ async function run(
   if (code !== 0) throw new ReplayFailure(fatalLine(stderr) ?? `its replay failed: ${stderr.trim().slice(-300)}`)
 }
 
-/** The other processes have timers. */
+/** The other processes wake up on timers, which would look like progress. */
 function progressOf(postmaster: number): string {
   const { startup, checkpointer } = startingProcesses(postmaster)
   return processActivity(startup ?? checkpointer ?? postmaster)

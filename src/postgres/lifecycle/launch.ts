@@ -16,7 +16,7 @@ interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
   readonly files: { backupConfiguration(): Promise<void> }
 }
 
-/** Where the agent has not read the reason. */
+/** This text is reported if the agent has not read PostgreSQL's reason. */
 const ENDED_AT_START = `PostgreSQL ends while it starts. Its last FATAL line says why: in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), or in log_directory`
 
 export class Launch {
@@ -25,7 +25,7 @@ export class Launch {
   cancelled = false
   /** The server goes on starting, and the caller waits no longer. */
   isWaitOver = false
-  /** Of an attempt that follows a failed one. Other starts have no process between the server and its log. */
+  /** Only an attempt that follows a failed one captures the log. Other starts have no process between the server and its log. */
   log: StartLog | null = null
   /** Clients do not wait for the copies of the configuration, which are written into the data directory after the start. */
   copying: Promise<void> = Promise.resolve()

@@ -23,7 +23,7 @@ function agent(changes: Parameters<typeof serverOf>[1] = {}, of: TestCluster = c
   return made
 }
 
-/** For what must come true, however slow the machine is. */
+/** This limit is for conditions that must come true, however slow the machine is. */
 const PATIENT_MS = 30_000
 
 async function until(holds: () => boolean | Promise<boolean>, limitMs: number, what: string): Promise<number> {
@@ -106,7 +106,7 @@ test('1.5 a started server runs in a session of its own, accepts connections, an
   assert.equal(callbacks.attempted, true)
 })
 
-test('an agent that its own server does not let in says so once, with the name that it used; and no more once it may', async () => {
+test('an agent that cannot log in to its server reports that once with the user name, until a login succeeds', async () => {
   const access = join(cluster.dataDir, 'pg_hba.conf')
   const allowed = await readFile(access, 'utf8')
   await writeFile(access, 'local all all reject\n')
@@ -157,7 +157,7 @@ test('the end of a killed postmaster is an event, for a server we started and fo
       if (adopted) {
         starter.close()
         watcher = agent()
-        // Another agent's child is ours to watch only by its connection: as if the first agent had ended.
+        // The second agent can watch this server only through its connection, as if the first agent had ended.
         await watcher.lifecycle.adopt(never)
       }
       const { sql, postgres } = watcher
@@ -255,7 +255,7 @@ test('1.5 a start that is cancelled before its launch launches nothing, one that
   assert.equal(await starting, 'failed')
 })
 
-test('1.7 while the archiver still works the safe point and then the shutdown checkpoint are told, once each', async () => {
+test('1.7 while the archiver still works, the safe point and then the shutdown checkpoint are announced once each', async () => {
   const archiving = await newCluster()
   try {
     const untilTold = 'for i in $(seq 200); do test -e told || sleep 0.05; done'
@@ -430,7 +430,7 @@ test('a standby is promoted without waiting for a timeout, and a primary is not 
   assert.equal(streaming.observation.walSenders[0]?.applicationName, 'standby')
   assert.equal(streaming.observation.walSenders[0]?.state, 'streaming')
 
-  // The standby has everything before the primary's end: what a switchover is.
+  // As in a switchover, the standby receives all WAL before the primary exits.
   const waitedMs = expiredLimitsMs(t)
   await primary.lifecycle.stop(
     {
@@ -466,7 +466,7 @@ test('a promotion does not sleep where the old primary ended a moment before it'
   })()
   await copy.configure("wal_retrieve_retry_interval = '20s'\n")
   const standby = agent({}, copy)
-  // It finds nobody at first. From then on PostgreSQL does not try to get WAL more often than the setting says.
+  // The standby's first connection fails. From then on PostgreSQL retries only after `wal_retrieve_retry_interval`.
   await standby.lifecycle.start(START, never)
   await primary.lifecycle.start(START, never)
   signalProcess(pidOf(standby), 'SIGHUP')
@@ -504,9 +504,9 @@ test('9.4 pre_promote says no with any exit code but 0, and a hook that cannot b
     assert.equal(await agent({ prePromote: command }).lifecycle.prePromote(never), allowed, command)
 })
 
-test('a killed postmaster whose parent never takes note of its end does not keep PostgreSQL from starting', async () => {
+test('a killed postmaster that stays a zombie does not keep PostgreSQL from starting', async () => {
   const first = agent()
-  // Its parent is a shell that becomes a program which waits for nobody: the killed postmaster stays a zombie.
+  // The parent shell turns into `sleep`, which reaps no child, so the killed postmaster stays a zombie.
   const argv = `${cluster.binDir}/postgres -D ${cluster.dataDir}`
   const parent = spawn('sh', ['-c', `${argv} >/dev/null 2>&1 & exec sleep 60`], { stdio: 'ignore' })
   await first.lifecycle.adopt(never)
@@ -535,7 +535,7 @@ test('a pid file that names a foreign process does not keep PostgreSQL from star
   foreign.kill('SIGKILL')
 })
 
-test('a promotion that is under way is known to the next agent, who can see nothing of it in the server', async () => {
+test('the next agent knows of a promotion that is under way, although the server does not show it', async () => {
   await writeFile(join(cluster.dataDir, 'standby.signal'), '')
   const first = agent()
   assert.equal(await first.lifecycle.start({ ...START, role: 'replica' }, never), 'running')

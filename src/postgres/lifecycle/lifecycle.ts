@@ -73,7 +73,7 @@ export class Lifecycle implements ServerLifecycle {
     if (launch) await firstOf(this.#parts, COPYING_MS, signal, () => [launch.copying])
   }
 
-  /** A data directory has one postmaster, so one that is already there is adopted. */
+  /** A data directory can have only one postmaster, so one that already runs is adopted. */
   async #bringUp(request: ServerStart, launch: Launch, signal: AbortSignal): Promise<StartOutcome> {
     const { server, sql, log } = this.#parts
     await this.#hooks.beforeStart(signal)
@@ -198,7 +198,7 @@ export class Lifecycle implements ServerLifecycle {
     }
   }
 
-  /** A launch that has not happened will not; one that has is ended at once. */
+  /** Prevents a launch that is still to come, and ends a postmaster that is still starting. */
   async cancelStart(): Promise<void> {
     const launch = this.#launch
     const { server } = this.#parts

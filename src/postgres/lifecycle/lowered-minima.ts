@@ -8,8 +8,8 @@ const LIMIT_MS = 8000
 const LOOK_MS = 250
 
 /**
- * Before a standby is restarted for a lowered setting such as `max_connections`: waits a little until it has replayed that its
- * leader runs with less. Earlier it would have to start with the old value again, and wait for the next restart.
+ * Before a standby restarts for a lowered setting such as `max_connections`, this waits briefly until it has replayed the leader's lower
+ * value. Otherwise it would have to start with the old value again, and would need another restart.
  * @param pending what the restart is for
  */
 export async function awaitLoweredMinima(
@@ -24,7 +24,7 @@ export async function awaitLoweredMinima(
   })
   const deadline = clock.now() + LIMIT_MS
   while (lowered.length > 0 && !signal.aborted) {
-    // PostgreSQL writes the leader's settings there when it replays them.
+    // PostgreSQL writes the leader's settings into the control file when it replays them.
     const items = (await dataDirectory.controlData(signal))?.items ?? {}
     const above = lowered.filter(({ item, wanted }) => (parseInteger(items[item]) ?? 0) > wanted)
     if (above.length === 0) return

@@ -39,7 +39,7 @@ test('a number that is not ahead, or absurdly far, is refused', async (t) => {
   assert.deepEqual(await names(), [])
 })
 
-test('what a promotion that never happened left is removed, what lies below a real timeline stays', async (t) => {
+test('the files of a promotion that never happened are removed, and those below a real timeline stay', async (t) => {
   const { dataDir, wal, names } = await directory(t, '00000002.history')
   await passTimelines(dataDir, timeline(2), timeline(4))
   await writeFile(join(wal, '00000004.history'), '2\t0/4000000\tno recovery target specified\n')

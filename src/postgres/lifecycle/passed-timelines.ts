@@ -5,8 +5,8 @@ import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
 /**
- * Makes the coming promotion of a server that is on `own` begin `begins`.
- * @returns what takes it back, for a promotion that does not happen; or why it cannot be done
+ * Makes the next promotion of a server on timeline `own` begin timeline `begins`, by writing a history file for each number between.
+ * @returns `undo`, for a promotion that does not happen, or the reason for a refusal
  */
 export async function passTimelines(
   dataDir: string,
@@ -39,8 +39,8 @@ export async function passedOverFiles(wal: string): Promise<readonly string[]> {
 }
 
 /**
- * Removes what a promotion that never happened has left: numbers passed over with no timeline begun behind them. A
- * standby would take the highest for its goal and could not start.
+ * Removes the history files that a promotion which never happened has left above the last real timeline. A standby would take the highest
+ * one for its target timeline, and could not start.
  */
 export async function forgetPassedTimelines(dataDir: string): Promise<void> {
   const directory = walFolder(dataDir)

@@ -60,7 +60,7 @@ export async function promoteServer(
       // Where the stream broke off a moment before the request, PostgreSQL may sleep for `wal_retrieve_retry_interval` (5 s)
       // before it looks at the request. A reload wakes it.
       server.reload()
-      // A long replay is not disturbed more often than it matters.
+      // The interval grows with the wait, so that a long replay is not disturbed needlessly.
       wakeAt = later(now, Math.max(WAKE_EVERY_MS, elapsedMs(since, now) / 10))
     }
     await clock.sleep(POLL_MS, signal)
@@ -73,7 +73,7 @@ function isInStandbyMode(dataDir: string): Promise<boolean> {
   return exists(join(dataDir, 'standby.signal'))
 }
 
-/** @returns why it could not be requested; `null`: it was */
+/** @returns why the request failed; `null`: PostgreSQL has the request */
 async function requestPromotion(
   parts: LifecycleParts,
   begins: Timeline | undefined,
@@ -94,7 +94,7 @@ async function requestPromotion(
   }
 }
 
-/** @returns why it could not be done; `null`: it was */
+/** @returns why the request failed; `null`: PostgreSQL has the request */
 async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: AbortSignal): Promise<string | null> {
   const { server } = parts
   const running = server.current()
@@ -104,7 +104,7 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   const file = join(dataDir, 'promote')
   await notePromotion(dataDir, running, mode)
   await writeFile(file, '', { mode })
-  // Up to the signal a lost lock still counts.
+  // A loss of the leader lock can call the promotion off until this signal is sent.
   if (!signal.aborted && signalProcess(running.pid, 'SIGUSR1') === 'sent') return null
   try {
     await unlink(file)

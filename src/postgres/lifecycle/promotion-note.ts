@@ -4,9 +4,8 @@ import { readText } from '../files.ts'
 import { identityText, type ProcessIdentity } from '../processes/process-table.ts'
 
 /**
- * That a server was told to become a primary, for the next agent: PostgreSQL does not show it while the promotion is
- * under way, and it cannot be taken back. Holds for that one postmaster; a note about another one means nothing, so
- * it need not survive a power loss and may be left behind.
+ * Records for the next agent that the server was told to promote. PostgreSQL does not show a promotion that is under way, and it cannot be
+ * taken back. The note applies to this one postmaster only, so it need not survive a power loss and may be left behind.
  */
 export async function notePromotion(dataDir: string, postmaster: ProcessIdentity, mode: number): Promise<void> {
   await writeFile(noteIn(dataDir), `${identityText(postmaster)}\n`, { mode })

@@ -17,7 +17,7 @@ const RELAY = `trap '' PIPE TERM INT HUP
 while IFS= read -r line; do printf '%s\\n' "$line" >&2; printf '%s\\n' "$line" 2>/dev/null || exec cat >&2; done`
 
 const TAIL_BYTES = 64 * 1024
-/** For the last lines of a server that has exited. */
+/** The agent waits this long for the last lines of a server that has exited. */
 const DRAIN_MS = 1000
 
 /** What PostgreSQL logs during one start: on its stderr, and in the files of its logging collector. */

@@ -40,7 +40,7 @@ export interface LifecycleParts extends Context {
 
 /** The files that a server is started with. */
 export interface ServerFiles {
-  /** `null`: it must not, or cannot, be started now; the log says why. */
+  /** @returns `null` if the server must not or cannot start now; the log says why */
   prepareStart(role: Role, signal: AbortSignal): Promise<LaunchPlan | null>
   /** Whether the last launch had other parameters than the last server that ran. */
   hasChangedParameters(): Promise<boolean>
@@ -49,9 +49,9 @@ export interface ServerFiles {
   endFallback(): void
   /** Copies the configuration files to `.backup` (spec 2.1). */
   backupConfiguration(): Promise<void>
-  /** Builds the recovery settings for `upstream` and puts them in place: remembered, signal file (spec 2.8). */
+  /** Builds and remembers the recovery settings for `upstream`, and writes the signal file (spec 2.8). */
   putRecoverySettings(upstream: Upstream | null): Promise<void>
-  /** For a reload. */
+  /** Writes postgresql.conf before a reload. */
   writeServerConfiguration(signal: AbortSignal): Promise<void>
   readonly pendingRestart: PendingRestart
   /** The recovery settings of the next start name a server. */
@@ -64,19 +64,19 @@ export interface LaunchPlan extends Listening {
 }
 
 export interface ServerStart extends LaunchRequest {
-  /** Default: by the recovery files in the data directory. */
+  /** By default the recovery files in the data directory decide. */
   readonly role?: Role
   /** A custom bootstrap: the state is `starting after custom bootstrap`. */
   readonly customBootstrap?: boolean
-  /** Of a restart: `matriarchctl restart` waits for the result, and prints PostgreSQL's reason for a failure. */
+  /** A restart sets this, because `matriarchctl restart` waits for the result and prints PostgreSQL's reason for a failure. */
   readonly needsReason?: boolean
-  /** Of a start that makes the server follow. */
+  /** It is set if the start makes the server follow an upstream. */
   readonly following?: FollowRequest
   /** Called for each process that is launched. */
   readonly launched?: () => void
 }
 
-/** The file is read so often while a server comes up; later less, a long recovery needs no haste. */
+/** postmaster.pid is read at this interval while a server starts. After `HASTE_MS` it is read less often, since the recovery is a long one. */
 const POLL_MS = 20
 const POLL_LATER_MS = 100
 const HASTE_MS = 10_000
@@ -155,7 +155,7 @@ async function prepareData(
     const isGivenUp = (): boolean =>
       launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
     await prepareStandby(parts, { ...serverCommand(parts, plan), isGivenUp, hasUpstream }, signal)
-    // pg_ctl_timeout is for one start.
+    // The preparation does not count against pg_ctl_timeout, which is the limit for one start.
     if (timeoutMs === null) launch.since = clock.now()
   }
   return plan
@@ -171,7 +171,7 @@ function serverCommand(
   return { argv, env: { [MEMBER_VARIABLE]: '1', ...(foreign === null ? {} : { PG_GRANDPARENT_PID: String(foreign) }) } }
 }
 
-/** @returns why there is no process; `false`: it was not to be */
+/** @returns `true`: it is launched; `false`: the start was cancelled or forbidden; else why it failed */
 async function launchServer(
   parts: LifecycleParts,
   attempt: Attempt,
@@ -190,7 +190,7 @@ async function launchServer(
     log.error(`PostgreSQL cannot replay its own WAL: ${error.message}`)
     return error
   }
-  // From here to the launch there is no await: what is looked at now still holds when the process exists.
+  // No await stands between these checks and the launch, so they still hold when the process exists.
   if (!plan || launch.cancelled || signal.aborted) return false
   if (mayLaunch?.() === false) {
     log.warning('PostgreSQL is not started as a primary: its lease has ended')
@@ -270,7 +270,7 @@ export function cannotStart({ log, problems }: LifecycleParts, reason: string): 
 }
 
 /**
- * Runs one of the operator's hooks (spec postgres.md 9.4): its words, nothing added.
+ * Runs one of the operator's hooks without additional arguments (spec postgres.md 9.4).
  * @returns its exit code; `null`: it could not be started, or was cancelled
  */
 export async function runHook(

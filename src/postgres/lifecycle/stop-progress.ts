@@ -13,7 +13,7 @@ const SENDERS_LIMIT_MS = 300
 /** Keepalives move a process's counters too, but not by a page. */
 const PAGE_BYTES = 8192
 
-/** Asked before the signal: a server that shuts down answers no query. None where it does not answer at once. */
+/** Call this before the signal, because a server that shuts down answers no query. The list is empty unless it answers at once. */
 export async function askSenders(
   { clock, sql }: Pick<LifecycleParts, 'clock' | 'sql'>,
   signal: AbortSignal,
@@ -107,7 +107,7 @@ export function sampleStop(
   return sample('senders', sent, written)
 }
 
-/** It connected at the last moment, or the server did not answer. Only physical senders show a position in their title. */
+/** This sender connected at the last moment, or the server did not answer. Only physical senders show a position in their title. */
 function unknownSender({ pid, title }: Child): Sender {
   const isLogical = !/ streaming [0-9A-F]+\//.test(title)
   return { pid, name: `WAL sender ${pid}`, isLogical, lagBytes: Number.MAX_SAFE_INTEGER }

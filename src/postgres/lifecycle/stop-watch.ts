@@ -64,7 +64,7 @@ export async function watchStop(
       log.warning(`The shutdown waits no longer for ${waitsFor(facts)}${archive}`)
       return step.kind
     }
-    // At each look: a sender with a full socket blocks again while it sends its error message.
+    // The signal is repeated at each look, because a sender with a full socket blocks again while it sends its error message.
     for (const { pid } of sample.senders) if (ended.has(pid)) signalProcess(pid, 'SIGTERM')
   }
   return 'wait'

@@ -15,9 +15,9 @@ import { type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
 const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', fast: 'SIGINT', immediate: 'SIGQUIT' }
 /** PostgreSQL offers no event for the steps of its shutdown. */
 const POLL_MS = 10
-/** Nobody can write while the end of the shutdown checkpoint is looked for. */
+/** This poll is fast, because the cluster takes no writes while the agent waits for the shutdown checkpoint. */
 const CHECKPOINT_POLL_MS = 3
-/** Between two questions to a shutdown hook that answered "not yet". Mostly a standby lacks only one fsync. */
+/** The pause before the agent repeats a shutdown hook that answered "not yet". It starts short, because a standby mostly lacks only one fsync. */
 const FIRST_HOOK_PAUSE_MS = 5
 const LONGEST_HOOK_PAUSE_MS = 100
 
@@ -141,19 +141,19 @@ async function checkpointHangs(
   return outcome === null || outcome === 'stalled'
 }
 
-/** Watches the shutdown to its end. @returns false: we were told to wait no longer, or it cannot be ended */
+/** Watches the shutdown to its end. @returns false: the wait was aborted, or the server cannot be ended */
 async function follow(step: Step, before: Pick<WatchedStop, 'senders' | 'isSuspect'>): Promise<boolean> {
   const { parts, postmaster, request, signal } = step
   const { sql, server, log } = parts
   if (request.mode === 'immediate') return endsOrIsKilled(step, before.isSuspect)
-  // A smart shutdown waits for every client: also for us.
+  // A smart shutdown waits for every client, including the agent's own sessions.
   if (request.mode === 'smart') sql.close()
   let hasBegun = false
   const processes = stoppingProcesses(postmaster)
   const toTheEnd = async (limited: Step): Promise<'ended' | 'wait'> => {
     hasBegun = await shutdownBegins(limited)
     if (hasBegun) {
-      // PostgreSQL, started with the supervisor's socket by somebody else, may have told it that it stops.
+      // A PostgreSQL that another program started with systemd's notify socket may have told systemd that the service stops.
       parts.notify('READY=1')
       await clientsLeave(limited, processes)
       await shutdownCheckpoint(limited)
@@ -180,7 +180,7 @@ interface Step {
   readonly signal: AbortSignal
 }
 
-/** Until the postmaster has taken note of the signal: from then on it admits nobody. */
+/** Waits until the postmaster has reacted to the signal. From then on it refuses new connections. */
 async function shutdownBegins({ parts, postmaster, signal }: Step): Promise<boolean> {
   const { clock, server } = parts
   while (!signal.aborted) {
@@ -191,7 +191,7 @@ async function shutdownBegins({ parts, postmaster, signal }: Step): Promise<bool
   return false
 }
 
-/** From the moment no user session is left nothing can be written any more: the safe point. */
+/** Waits for the safe point, from which no client can write because no user session is left. */
 async function clientsLeave(
   { parts, postmaster, request, signal }: Step,
   processes: WatchedStop['processes'],
@@ -206,8 +206,8 @@ async function clientsLeave(
 }
 
 /**
- * While the postmaster still sends WAL and archives, its shutdown checkpoint is already written: the moment at which a
- * successor can take over.
+ * Calls the hook as soon as the shutdown checkpoint is written. A successor can take over from then on, although the postmaster still sends
+ * and archives WAL.
  */
 async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step): Promise<void> {
   const { clock, log, commands, config } = parts
@@ -237,7 +237,7 @@ async function shutdownCheckpoint({ parts, postmaster, request, signal }: Step):
   }
 }
 
-/** After SIGQUIT. Reads only /proc: the data disk may hang. */
+/** Call this after SIGQUIT. It reads only /proc, because the data disk may hang. */
 async function endsOrIsKilled(
   { parts: { clock, server }, postmaster, request, signal }: Step,
   isSuspect: boolean,
@@ -251,7 +251,7 @@ function isRunning(parts: LifecycleParts, postmaster: Postmaster): boolean {
   return parts.server.current()?.pid === postmaster.pid
 }
 
-/** The safe point comes once, whoever reaches it first; a hook that fails does not keep the server from stopping. */
+/** The hook of the safe point runs only once, whichever path reaches it first. Its failure does not keep the server from stopping. */
 function once({ log }: LifecycleParts, hook: (() => Promise<void>) | undefined): () => Promise<void> {
   let called: Promise<void> | undefined
   return async () => {

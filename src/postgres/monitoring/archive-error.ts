@@ -10,7 +10,7 @@ const TAIL_BYTES = 256 * 1024
 /** What is left of the 300 characters of a problem, after the words that introduce the error. */
 const ERROR_MAX = 210
 const PAUSE_MS = { found: 60_000, missing: 5000, trial: 60_000 }
-/** PostgreSQL inherits it. It can be read back only if it is a regular file, so not from journald or a container runtime. */
+/** PostgreSQL inherits the agent's stderr. That can be read back only if it is a regular file, not journald or a container runtime. */
 const OWN_STDERR = '/proc/self/fd/2'
 
 const FAILURE = /\bLOG: {2}(?:\w{5}: )?archive command failed/

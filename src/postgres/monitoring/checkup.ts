@@ -7,7 +7,7 @@ import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
 
 const LIMIT_MS = 15_000
 const OPTIONS = '-c statement_timeout=10000 -c pg_stat_statements.track=none'
-/** Of a login to a database whose locale is not installed. */
+/** A login to a database whose locale is not installed fails with this SQLSTATE. */
 const INVALID_PARAMETER = '22023'
 const INSUFFICIENT_PRIVILEGE = '42501'
 

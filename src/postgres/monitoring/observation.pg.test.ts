@@ -174,7 +174,7 @@ test('a standby follows over the timelines that were passed over, and starts aga
   ]
   await writeFile(join(primary.dataDir, 'postgresql.auto.conf'), `${settings.join('\n')}\n`)
   for (const round of ['first', 'second']) {
-    // A promotion that never happened has left this: PostgreSQL would take 5 for its goal and end.
+    // These files imitate a promotion that never happened. PostgreSQL would take timeline 5 for its target and exit.
     if (round === 'second') await passTimelines(primary.dataDir, timeline(4), timeline(6))
     assert.equal(await old.lifecycle.start(START, never), 'running', round)
     await until(async () => (await look(promoted)).walSenders.some(({ state }) => state === 'streaming'), 'streaming')
@@ -185,7 +185,7 @@ test('a standby follows over the timelines that were passed over, and starts aga
   assert.deepEqual(new Set(names), new Set(['00000002.history', '00000003.history', '00000004.history']))
 })
 
-test('a standby whose replay is paused shows it; what somebody paused stays paused', async () => {
+test('a standby shows that its replay is paused, and a replay that the DBA paused stays paused', async () => {
   const one = servers[0] as TestServer
   await servers[1]?.lifecycle.stop(STOP, never)
   await writeFile(join(primary.dataDir, 'standby.signal'), '')

@@ -11,7 +11,7 @@ import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
 
-/** Moments as clients of the REST server know them: ISO 8601 with a blank, microseconds and the offset. */
+/** The REST API's timestamp format: ISO 8601 with a blank, microseconds and the offset. */
 const MOMENT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
 
 /** Before PostgreSQL 14, processes report their wait events only with `track_activities`. */
@@ -84,7 +84,7 @@ FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_sta
     FROM pg_catalog.pg_stat_get_activity(NULL)) others`
 }
 
-/** What clients have begun and not ended. Processes of the server itself have no client port. */
+/** The oldest open transactions of clients. The server's own processes have no client port. */
 export const OPEN_TRANSACTIONS = `SELECT pid, usename::text AS user_name, application_name, state,
     (1000 * extract(epoch FROM pg_catalog.clock_timestamp() - xact_start))::bigint::text AS age_ms
   FROM pg_catalog.pg_stat_activity
@@ -185,7 +185,10 @@ function archiver(value: unknown): ArchiverFacts | null {
   }
 }
 
-/** Who waits for a standby has its own disk behind it: where both are seen the disk is the cause, and the last by name. */
+/**
+ * A commit that waits for a standby has already passed its local disk. So if both waits are seen, the disk is the cause. The query's max()
+ * picks the disk's event, which sorts last.
+ */
 function waitOf(event: string | null): 'disk' | 'standby' | null {
   return event === null ? null : event === 'syncrep' ? 'standby' : 'disk'
 }

@@ -15,7 +15,7 @@ const LIMIT_MS = 2500
 /** `pg_monitor` may not read `pg_file_settings`. These sessions hide no value that is asked for. */
 const FILE_SETTINGS = `(SELECT * FROM pg_catalog.pg_settings WHERE source = 'configuration file')`
 
-/** Every role may set those of a superuser's session before version 17, and they leave `synchronous_commit` visible. */
+/** Every role may set the options of a superuser's session before version 17, and they leave `synchronous_commit` visible. */
 function optionsFor(timeoutMs: number): string {
   const target = { major: 11, isSuperuser: true, inherits: ['default_transaction_read_only', 'DateStyle'] }
   return sessionOptions(target, { statement_timeout: String(timeoutMs) })

@@ -115,7 +115,7 @@ test('clients that are silent in the middle of a login or of a result do not hol
       await standby.sql.unblockReplay(never, 'always')
       return (await standby.ask('SELECT pg_is_in_recovery()')) === false
     }
-    // Less than `authentication_timeout`.
+    // The limit is below `authentication_timeout`, which would end the silent login by itself.
     await until(isPromoted, 'the promotion ends', 30_000)
     await idle.query('SELECT 1')
   } finally {

@@ -45,7 +45,7 @@ export async function wakeStartup(
   }
 }
 
-/** Who has given queries more time than PostgreSQL's default has chosen to let replay wait for them. */
+/** A DBA who has raised `max_standby_streaming_delay` above its default has chosen to let replay wait for queries. */
 export const DELAY_IS_NOT_RAISED = `(SELECT setting::int BETWEEN 0 AND boot_val::int
   FROM pg_catalog.pg_settings WHERE name = 'max_standby_streaming_delay')`
 

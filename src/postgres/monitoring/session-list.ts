@@ -22,7 +22,7 @@ FROM (SELECT 1 AS one) AS always LEFT JOIN (SELECT pid, datid IS NULL AS is_back
   ORDER BY is_background DESC, xact_start NULLS LAST, state_change DESC LIMIT ${2 * LISTED_MAX}) AS seen ON true`
 
 export function readSessions(rows: readonly SqlRow[]): SessionList {
-  // There is always one, and the question itself is a session too.
+  // The query always returns a row. Its counts include its own session, which is subtracted.
   const [first = {}] = rows
   const listed = (isBackground: boolean): readonly SqlRow[] =>
     rows.filter((row) => row['is_background'] === isBackground).slice(0, LISTED_MAX)
@@ -60,7 +60,7 @@ function readSession(row: SqlRow): Session {
   }
 }
 
-/** Arrays come as the connection reads them: as a list, or as PostgreSQL prints them. */
+/** The connection delivers an array either as a list or as PostgreSQL's text. */
 function textForm(value: unknown): string {
   return Array.isArray(value) ? value.join(' ') : typeof value === 'string' ? value : ''
 }

@@ -1,6 +1,6 @@
 /*
- * A running server ignores a configuration file that it cannot load, and fails at its next start. These views parse the files as they
- * are on disk, whoever wrote them.
+ * A running server ignores a configuration file that it cannot load, and fails at its next start. These views parse the files as they are
+ * on disk, no matter which program wrote them.
  */
 import { type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { ServerVersion } from '../version.ts'
@@ -24,7 +24,7 @@ export async function accessFileFaults(ask: Ask, version: ServerVersion): Promis
     return [rules.message]
   if (rules.kind !== 'rows') return null
   if (version < 150000) return faultsIn(rules)
-  // PostgreSQL does without pg_ident.conf, while the view raises an error.
+  // PostgreSQL starts without pg_ident.conf, but the view raises an error if the file is missing.
   const isThere = `(pg_stat_file(current_setting('ident_file'), true)).size > 0`
   const maps = refusedRules('pg_ident_file_mappings', 'ident_file', 'map_name', version)
   return [...faultsIn(rules), ...faultsIn(await ask(`SELECT fault FROM ${maps} maps WHERE ${isThere}`))]

@@ -25,7 +25,7 @@ export function writeLimitQuery(version: ServerVersion): string {
 const FREEZE =
   'Look for an old transaction, prepared transaction or replication slot that holds back VACUUM, then run VACUUM in the databases with the greatest age(datfrozenxid) or mxid_age(datminmxid)'
 
-/** Without figures, which would change the member key in each cycle. */
+/** The texts contain no current figures, which would change the member key in each cycle. */
 const TEXTS: Readonly<Record<WriteLimit, string>> = {
   wraparound: `PostgreSQL refuses writes to prevent transaction ID wraparound. ${FREEZE}`,
   'read-only':

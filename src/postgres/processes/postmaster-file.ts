@@ -9,7 +9,7 @@ export interface PostmasterFile {
   /** Seconds since 1970. */
   readonly startedAt: number
   readonly port: string
-  /** Empty until it listens there, or where it does not. */
+  /** It is empty until the server listens on a Unix socket, and stays empty if it has none. */
   readonly socketDirectory: string
   readonly listenAddress: string
   /** `starting`, `stopping`, `standby` (recovers and takes no connections), `ready`; empty until it listens. */

@@ -51,7 +51,7 @@ test('the lines of postmaster.pid are read in their order', () => {
   assert.deepEqual(parsePostmasterFile(text), FILE)
 })
 
-test('a file of a single-user backend has a negative number, an empty or zero one names nobody', () => {
+test('a single-user backend writes a negative PID, and an empty or zero PID names no process', () => {
   assert.equal(parsePostmasterFile('-42\n/pgdata\n')?.pid, -42)
   for (const text of ['', '0\n', 'x\n', '\n42\n']) assert.equal(parsePostmasterFile(text), null)
 })

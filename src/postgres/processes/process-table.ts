@@ -23,8 +23,8 @@ export interface ProcessStat extends ProcessIdentity {
 /** USER_HZ: what /proc counts in, 100 on every Linux that Node runs on, whatever the kernel's own tick is. */
 const TICKS_PER_SECOND = 100
 
-// What the kernel tells in /proc. Every question may be answered `null`: gone meanwhile, or not permitted. Synchronous on purpose:
-// a few microseconds each, and the answer must not age between two questions.
+// These functions read /proc. They answer `null` if the process has ended or access is denied. They are synchronous on purpose: each takes
+// a few microseconds, and one answer must not grow stale before the next is read.
 
 const read = (path: string): string | null => attempt(() => readFileSync(`/proc/${path}`, 'utf8'))
 const link = (path: string): string | null =>
@@ -73,7 +73,7 @@ function attempt<T>(read: () => T): T | null {
   try {
     return read()
   } catch {
-    return null // The process ended while we looked, or belongs to somebody else.
+    return null // The process has just ended, or belongs to another user.
   }
 }
 
@@ -89,7 +89,7 @@ export function parseStat(text: string): ProcessStat | null {
   return { pid, parent, startTicks, state: fields[0] ?? '?', cpuMs }
 }
 
-/** Whether exactly this process still runs. A zombie does not: it only waits to be counted by its parent. */
+/** Whether exactly this process still runs. A zombie does not, because it only waits to be reaped by its parent. */
 export function isSameProcessAlive(one: ProcessIdentity): boolean {
   const stat = processStat(one.pid)
   return stat !== null && stat.startTicks === one.startTicks && !isDead(stat)

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { processStat } from './process-table.ts'
 import { WatchedProcess } from './watched-process.ts'
 
-/** How many records of processes this one keeps open. */
+/** Counts the `/proc/PID/stat` files that this process has open. */
 function kept(): number {
   return readdirSync('/proc/self/fd').filter((fd) => {
     try {
@@ -17,7 +17,7 @@ function kept(): number {
   }).length
 }
 
-test('a watched process is alive until it is killed, also while nobody has taken note of its end', async () => {
+test('a watched process is dead once it is killed, even while it is a zombie', async () => {
   const child = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'], { stdio: ['ignore', 'pipe', 'ignore'] })
   const [line] = (await once(child.stdout, 'data')) as [Buffer]
   const below = processStat(Number(line.toString()))
@@ -47,7 +47,7 @@ test('another process with its number, and one that is gone, are not alive and k
   assert.equal(kept(), 0)
 })
 
-test('a record that cannot be opened leaves the question to the table', () => {
+test('the process table is asked if the stat file cannot be opened', () => {
   const own = processStat(process.pid)
   assert.ok(own)
   assert.ok(new WatchedProcess(own, '/nowhere').isAlive())

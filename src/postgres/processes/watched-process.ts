@@ -5,9 +5,9 @@ import { isDead, isSameProcessAlive, type ProcessIdentity, parseStat } from './p
 const LINE_BYTES = 1200
 
 /**
- * One process that is asked after again and again. Keeps the kernel's record of it open, so that a question is one read instead of
- * a file opened, read, closed and taken apart. The open file is of this very process: a later one with its number is never found in
- * it (ESRCH, proc(5)). Where it cannot be opened or read, the table is asked.
+ * Watches a process that is checked very often. Its stat file stays open, so that a check is a single read. The open file belongs to this
+ * very process, and never shows a later one with the same PID (ESRCH, proc(5)). If the file cannot be opened or read, the process table is
+ * asked.
  */
 export class WatchedProcess {
   readonly #one: ProcessIdentity
@@ -30,7 +30,6 @@ export class WatchedProcess {
     return !isDead({ state: now[now.lastIndexOf(')') + 2] ?? '?' })
   }
 
-  /** Nothing is kept open any more. */
   close(): void {
     if (this.#file !== null) closeSync(this.#file)
     this.#file = null

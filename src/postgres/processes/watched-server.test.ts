@@ -25,10 +25,10 @@ const USERS = [
 ]
 
 for (const title of AUXILIARY)
-  test(`1.7 '${title}' is none of the users`, () => {
+  test(`1.7 '${title}' is no user backend`, () => {
     assert.equal(isUserBackend(title), false)
   })
 for (const title of USERS)
-  test(`1.7 '${title}' is a user`, () => {
+  test(`1.7 '${title}' is a user backend`, () => {
     assert.equal(isUserBackend(title), true)
   })

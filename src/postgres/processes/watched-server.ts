@@ -33,18 +33,18 @@ export interface Postmaster extends ProcessIdentity {
   readonly isLaunchedHere?: true
 }
 
-/** Where no event tells the end, it is found after this. */
+/** If no event would announce the end of the postmaster, the agent polls at this interval. */
 const LOOK_MS = 1000
-/** Every look costs the agent a wake-up. */
+/** The poll is rare if an event will announce the end, because every look costs the agent a wake-up. */
 const BACKSTOP_MS = 10_000
 /** A killed process ends at once unless it waits for its disk. */
 const ORPHAN_LIMIT_MS = 5000
-/** The same where a failover waits. */
+/** The wait for killed processes is this short if a failover waits for it. */
 const KILL_LIMIT_MS = 200
 /** Backends and sockets may end some milliseconds before the postmaster that dies with them. */
 const SUSPICION_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 
-/** Postmasters that this process launched, however many adapters it has made since: children of ours that are no strangers. */
+/** The postmasters that this process has launched, through any adapter. `judgePostmaster` takes every other child of the agent for a tool. */
 const launchedHere = new Set<string>()
 
 interface Known {
@@ -57,7 +57,7 @@ function hasExited(child: ChildProcess | null): boolean {
   return child !== null && (child.exitCode !== null || child.signalCode !== null)
 }
 
-/** The server of this member: its postmaster, looked after from start to end, and what is remembered of it. */
+/** Watches the postmaster of this member from its start to its end, and keeps the state of the server. */
 export class WatchedServer extends ServerStatus implements LocalServer {
   readonly #context: Pick<Context, 'config' | 'commands' | 'clock' | 'log'>
   readonly #life = new AbortController()
@@ -70,7 +70,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   #readyFile: { readonly of: Known; readonly file: PostmasterFile } | null = null
   #warnedOf: number | null = null
   #isSuspicious = false
-  /** Called once for each postmaster that was seen alive and is not any more, whoever ended it. */
+  /** Called once for each postmaster that was seen alive and has ended, for whatever reason. */
   readonly #onGone: () => void
 
   constructor(
@@ -86,7 +86,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     this.killed = new KilledProcesses(context)
   }
 
-  /** Aborts when nobody looks after the server any more. */
+  /** Aborts when the agent stops watching the server. */
   get life(): AbortSignal {
     return this.#life.signal
   }
@@ -103,7 +103,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return this.killed.remain
   }
 
-  /** Looks now. Costs some microseconds. */
+  /** Checks the process now, which takes some microseconds. */
   current(): Postmaster | null {
     const known = this.#known
     if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
@@ -124,7 +124,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return () => this.#endListeners.delete(listener)
   }
 
-  /** A postmaster just started by us: known before it has written its file, its end is told by the kernel. */
+  /** Registers a postmaster that the agent has just launched. It is thus known before it writes postmaster.pid, and its exit is an event. */
   adopt(child: ChildProcess): Postmaster | null {
     const stat = child.pid === undefined ? null : processStat(child.pid)
     if (!stat) return null
@@ -138,14 +138,14 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return postmaster
   }
 
-  /** Has it read its configuration files again, as pg_ctl does. @returns false: there is none */
+  /** Sends SIGHUP, as `pg_ctl reload` does. @returns false: no server got the signal */
   reload(): boolean {
     const running = this.current()
     this.reloadedAt = this.#context.clock.now()
     return running !== null && !running.singleUser && signalProcess(running.pid, 'SIGHUP') === 'sent'
   }
 
-  /** Something hints that it may have ended: looks now, and again within the next moment. */
+  /** Call this on any hint that the postmaster has ended. It checks now, and several more times within a second. */
   suspect(): void {
     if (this.#isSuspicious || this.#known === null) return
     this.#isSuspicious = true
@@ -156,7 +156,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   async waitForEnd(postmaster: Postmaster, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#context
     const child = this.#known?.postmaster === postmaster ? this.#known.child : null
-    // The kernel tells the end of a child; a postmaster found running has to be looked at.
+    // The exit of a child is an event, but a postmaster that was found running has to be polled.
     const told = child ? new Promise((resolve) => child.once('exit', resolve)) : null
     const startedAt = clock.now()
     while (!hasExited(child) && isSameProcessAlive(postmaster)) {
@@ -169,8 +169,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /**
-   * The process that `postmaster.pid` names where it is not our living postmaster: one that got its number, or what is left of
-   * it until its parent has taken note of its end. PostgreSQL would take either for a running server.
+   * The PID in `postmaster.pid` if it exists but is not this member's living postmaster. It then belongs to a zombie, or to a process that
+   * has reused the number. PostgreSQL would take either for a running server.
    */
   foreignPid(): number | null {
     const file = this.#readFile()
@@ -181,7 +181,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   /** What the running postmaster has written about itself. */
   file(): PostmasterFile | null {
     const known = this.#known
-    // The read is synchronous: on a hung disk it would stop the whole agent.
+    // The cached file is used, because the read is synchronous and on a hung disk would stop the whole agent.
     if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
     const file = this.#readFile()
     if (!file || !known || Math.abs(file.pid) !== known.postmaster.pid) return null
@@ -231,8 +231,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /**
-   * Looks again and again until `close`.
-   * @param connected whether a connection stands whose end would tell: then this is only the backstop
+   * Polls the postmaster until `close`.
+   * @param connected whether a connection is open whose loss would announce the end; the poll is then only a backstop
    */
   async watch(connected: () => boolean): Promise<void> {
     while (!this.life.aborted) {
@@ -242,14 +242,14 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     }
   }
 
-  /** Looks after it no longer; the server runs on. */
+  /** Stops watching. The server keeps running. */
   close(): void {
     this.#life.abort()
   }
 
   #know(postmaster: Postmaster, child: ChildProcess | null): void {
     this.#known?.watched.close()
-    // Now, while the disk answers: a stop needs it when the disk may hang.
+    // The path is resolved now, while the disk answers, because a stop needs it when the disk may hang.
     this.#resolved = { dataDir: this.#context.config().postgresql.dataDir, real: this.#realDataDir() }
     this.#known = { postmaster, child, watched: new WatchedProcess(postmaster) }
   }
@@ -264,9 +264,9 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     if (this.life.aborted) return
     this.#onGone()
     if (this.state !== 'running' && !isStarting(this.state)) return
-    // First of all: to find what is left of the server, each process of the host is looked at.
+    // The listeners come first, because the search for orphans looks at every process of the host.
     for (const listener of this.#endListeners) listener()
-    // Its busy sessions do not notice before they are done: until then they write, and nobody may start it again.
+    // Busy backends do not notice the end of their postmaster. Until they finish, they write, and no new server can start.
     void this.endOrphans()
   }
 
@@ -323,9 +323,9 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 }
 
 /**
- * Backends of this data directory whose postmaster is gone. They still could write and answer their clients, and no new
- * server starts while they are attached to the old one's memory. The logger is spared: it ends when all others did.
- * A process below a living server, known to us or not, is nobody's orphan.
+ * Finds the backends of this data directory whose postmaster is gone. They could still write and answer their clients, and no new server
+ * starts while they are attached to the old shared memory. The logger is spared, because it exits after all the others. A child of any
+ * living server, known to the agent or not, is no orphan.
  */
 function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[] {
   const isServerProcess = (pid: number): boolean => {

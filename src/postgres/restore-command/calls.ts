@@ -16,13 +16,13 @@ export interface RestoreCall {
   readonly file: string | null
 }
 
-/** It is older than any session, whose title could look the same. */
+/** The oldest match is taken, because the startup process is older than any session, whose title could look the same. */
 export function startupProcess(postmaster: ProcessIdentity): ProcessIdentity | null {
   const oldestFirst = childrenOfOne(postmaster.pid).toSorted((a, b) => a.startTicks - b.startTicks)
   return oldestFirst.find(({ pid }) => /^postgres:(?: .+:)? startup(?: |$)/.test(titleOf(pid))) ?? null
 }
 
-/** The segment that it replays or waits for. */
+/** The segment that the startup process replays or waits for. */
 export function segmentOf(startup: ProcessIdentity): string | null {
   return /\b[0-9A-F]{8}([0-9A-F]{16})\b/.exec(titleOf(startup.pid))?.[1] ?? null
 }
@@ -38,18 +38,20 @@ export function restoreCall(startup: ProcessIdentity): RestoreCall | null {
   return null
 }
 
-/** By the kernel's name of the process: the command line may hold secrets. */
+/** Uses the kernel's name of the process, because the command line may hold secrets. */
 export function programOf({ pid }: RestoreCall): string {
   const names = [pid, ...descendants(pid).map((one) => one.pid)].map(nameOf)
   return names.find((name) => name !== null && !/^(ba|da|a)?sh$/.test(name)) ?? 'sh'
 }
 
-/** Its last attempt had an exit code above 125. */
+/** Whether the wrapper is pausing after an attempt with an exit code above 125. */
 export function isRetrying({ pid, file }: RestoreCall): boolean {
   return file !== null && childrenOfOne(pid).some((child) => titleOf(child.pid).trim() === RETRY_PAUSE)
 }
 
-/** With the skip file in place, a wrapped call then ends with "no such file". The wrapper itself must live: its death is fatal. */
+/**
+ * Kills the command, so that with the skip file in place the wrapper answers "no such file". The wrapper must survive, or PostgreSQL shuts down.
+ */
 export function endCall({ pid, file }: RestoreCall): void {
   if (file !== null) for (const child of childrenOfOne(pid)) killTree(child)
 }

@@ -14,7 +14,7 @@ const NOT_FOUND_CODE_MAX = 125
 
 export type FetchParts = Pick<Context, 'config' | 'commands' | 'clock'>
 
-/** `absent`: most commands answer so during an outage too. */
+/** `absent` is no proof, because most commands give the same answer during an outage. */
 export type Fetched<T> =
   | { readonly kind: 'delivered'; readonly value: T }
   | { readonly kind: 'absent' }

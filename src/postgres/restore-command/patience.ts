@@ -7,7 +7,7 @@
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
 
 export interface Patience {
-  /** Spent in calls since the archive last delivered WAL, or the calls paused. */
+  /** The time spent in calls since the archive last delivered WAL, or since the calls last paused. */
   readonly waitedMs: number
   /** For how long no call has run. */
   readonly quietMs: number
@@ -20,7 +20,7 @@ export interface Patience {
 export const FULL_PATIENCE: Patience = { waitedMs: 0, quietMs: 0, vainSkips: 0, skip: null }
 
 export interface RestoreSample {
-  /** Since the sample before. */
+  /** The time since the previous sample. */
   readonly elapsedMs: number
   readonly need: ArchiveNeed
   /** `restore_command_timeout`; 0: no limit. */
@@ -56,7 +56,7 @@ export function patienceAfter(before: Patience, sample: RestoreSample): Patience
     if (isCalling && waitedMs >= limit) return { ...FULL_PATIENCE, vainSkips, skip: { forMs: 0, limitMs: limit } }
     return { waitedMs, quietMs, vainSkips: quietMs >= SKIP_MS ? 0 : vainSkips, skip }
   }
-  // The archive matters more than when it was given up.
+  // The skip ends early, because the archive is needed more now than when the skip began.
   if (limit > skip.limitMs) return { ...FULL_PATIENCE, vainSkips }
   // PostgreSQL asks the archive before each segment that it replays from its own disk.
   const forMs = hasReplayed && !isStreaming ? 0 : skip.forMs + elapsedMs

@@ -22,7 +22,7 @@ const SMALL: MemberChanges = {
 }
 let archive: string
 let first: TestMember
-/** All are stopped on timeline 1. The archive has timeline 3, which they can reach, with the table `later`. */
+/** These members are stopped on timeline 1. The archive has timeline 3 with the table `later`, and they could reach it. */
 const behind: TestMember[] = []
 
 before(async () => {

@@ -62,7 +62,7 @@ export class TimelineLimit {
           .then(() => this.#write())
           .catch((error: unknown) => this.#complain(error))
       }
-      // Such a primary has no limit to keep, and `beforeStart` writes one when it is demoted.
+      // A primary without restore_command has no limit to keep, and `beforeStart` writes one when it is demoted.
       const isIdle = server.role === 'primary' && !this.#command
       await clock.sleep(isIdle ? Math.max(TICK_MS, settings().loopWaitMs) : TICK_MS, signal)
     }

@@ -28,7 +28,7 @@ export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'l
   readonly files: Pick<ConfigurationFiles, 'inForce'>
 }
 
-/** Between two requests to the archive. */
+/** The number of cycles between two requests to the archive. */
 const PRIMARY_CYCLES = 3
 const STANDBY_CYCLES = 10
 const FILES_IN_ONE_LOOK = 8
@@ -38,7 +38,7 @@ const textOf = (path: string): Promise<string> => readFile(path, 'utf8')
 export class ArchivedTimelines {
   readonly #parts: TimelineParts
   #newest: Timeline | null = null
-  /** The archive has this server's own history of it. */
+  /** The archive is known to have this server's own history file for this timeline. */
   #confirmed: Timeline | null = null
 
   constructor(parts: TimelineParts) {
@@ -111,9 +111,10 @@ export class ArchivedTimelines {
   }
 
   /**
-   * A recovery to the `latest` timeline ends its search at the first number without a file. The marks go into the archive only after
-   * this timeline's history, or a recovery would take one for the latest; and only where the archive has no file of that name.
-   * @returns whether it has one for each
+   * Archives the placeholder history files of timeline numbers that were passed over, because a recovery to `latest` ends its search at the
+   * first number without a file. They go in only after this timeline's history, or a recovery would take one for the latest, and only if
+   * the archive has no file of that name.
+   * @returns whether the archive has a file for each number
    */
   async #archivePassedOver(command: string, wal: string, signal: AbortSignal): Promise<boolean> {
     let isComplete = true

@@ -25,7 +25,7 @@ const BUSY_MS = 100
 /** A primary calls no restore_command, so it is only polled for a change of role. */
 const PRIMARY_MS = 2000
 const ASK_MS = 1000
-/** Also a call that may take longer is named after this time. */
+/** A call is reported after this time, even if it is allowed to take longer. */
 const REPORT_AFTER_MS = 10_000
 /** The report outlasts the failover, so that the DBA still finds it in `status`. */
 const REPORT_FOR_MS = 60_000
@@ -44,9 +44,9 @@ interface Recovery {
 }
 
 interface Fetched {
-  /** Of the file that the command writes. */
+  /** The size of the file that the command writes. */
   readonly bytes: number
-  /** Of the segment in `pg_wal`, which PostgreSQL replaces with the fetched one. */
+  /** The inode of the segment in `pg_wal`, which changes when PostgreSQL replaces it with the fetched one. */
   readonly inode: number
 }
 
@@ -114,7 +114,7 @@ export class RestoreWatch {
     const postmaster = server.role === 'primary' ? null : server.current()
     const startup = postmaster && startupProcess(postmaster)
     if (!startup) return null
-    // Of an agent that was killed, or copied from another member.
+    // Old skip files come from an agent that was killed, or were copied from another member.
     for (const name of await readdir(dataDirectory.path))
       if (name.startsWith(SKIP_FILE)) await rm(join(dataDirectory.path, name), { force: true })
     const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
@@ -183,7 +183,7 @@ export class RestoreWatch {
     return seen.kind === 'observed' && seen.observation.walReceiver?.status === 'streaming'
   }
 
-  /** Several calls that each fail after a moment are what a healthy archive far away looks like: only one long call is a problem. */
+  /** Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. */
   #report(recovery: Recovery, call: RestoreCall, sample: RestoreSample, after: Patience): void {
     const { last, at, patience, failingPid } = recovery
     const callMs = elapsedMs(last?.since ?? at, at)

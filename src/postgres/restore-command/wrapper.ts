@@ -47,7 +47,7 @@ const IS_WANTED = `[ ! -e ${SKIP_FILE}$PPID ]`
 const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${IS_WANTED}; do (eval '`
 /** `exit` keeps the subshell alive beside the command: it can be killed even where the command hangs in the kernel. */
 const TAIL = `'; exit); set -- $?; ${IS_WANTED} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
-/** A command that is too long for one gets the next. The last is that of release 5.1. */
+/** If the command does not fit with one head, the next shorter one is used. The last is that of release 5.1. */
 const HEADS = [`: %f${LIMIT}${NO_SKIP_IN_PITR}${HEAD}`, `: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]
 const KNOWN_HEADS = [...HEADS, `: %f${LIMIT_OF_5_2}${HEAD}`]
 const QUOTE = `'"'"'`

@@ -50,7 +50,7 @@ export async function archiveSegment(
 export interface Snapshots {
   /** Directories for a temporary copy of one segment. The first with room is used. */
   readonly places: readonly string[]
-  /** Asked if none has room. */
+  /** Asked if no directory has room for the copy. */
   readonly mayReadInPlace: () => boolean
 }
 
@@ -108,7 +108,7 @@ export async function readySegments(wal: string): Promise<readonly string[]> {
  * Does the work of PostgreSQL's archiver for a server that has none: the new primary may recycle its own copies without having
  * archived them. Invariant: no segment is offered while an older one waits, because PITR cannot pass a gap.
  * @param goesOn asked before each segment
- * @param snapshots unless the server stays stopped meanwhile
+ * @param snapshots required unless the server stays stopped meanwhile
  * @returns `false`: a segment still waits
  */
 export async function archiveReadySegments(

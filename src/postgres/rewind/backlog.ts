@@ -24,24 +24,24 @@ export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
 }
 
-/** The server stays down meanwhile, and the cluster may need it. */
+/** Archiving before a start gets little time, because the server stays down meanwhile and the cluster may need it. */
 const BEFORE_START_MS = 5000
-/** Then a standby starts, and the copying goes on beside it. */
+/** After this time the standby starts, and the copying goes on beside it. */
 const COPY_BEFORE_START_MS = 10_000
-/** For one attempt. The next goes on where this one ended. */
+/** The limit for one attempt to copy. The next attempt continues where this one ended. */
 const COPY_MS = 600_000
-/** For one file, while the server is down. */
+/** The limit for archiving one file while the server is down. */
 export const ARCHIVE_FILE_MS = 60_000
 const POLL_MS = 1000
 /** A backup that the agents do not take goes unnoticed, so the report of a gap expires. */
 const GAP_REPORT_MS = 24 * 3_600_000
-/** They succeed for a file that the archive has with the same content. */
+/** These tools succeed for a file that the archive already has with the same content. */
 const TAKES_REPEATS = /pgbackrest|wal-g/
 
 export class ArchiveBacklog {
   readonly copies: WalCopies
   readonly #parts: BacklogParts
-  /** The texts of the one problem: about segments that could not be copied, and about the copies. */
+  /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
   #unsaved: { readonly text: string } | null = null
   #ofCopies: string | null = null
   #inherited: string | null = null
@@ -153,7 +153,7 @@ export class ArchiveBacklog {
 
   /** @returns the segments that are left */
   async #archiveFor(limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
-    // Two must not work on the same marks, and a rewind must not change a segment that is being copied.
+    // Two tasks must not work on the same marks, and a rewind must not change a segment that is being copied.
     this.#copying?.abort.abort()
     await this.#copying?.ended
     const ready = await this.#inWal()
@@ -171,7 +171,7 @@ export class ArchiveBacklog {
     return ready.filter((_, i) => isThere[i])
   }
 
-  /** @param oldest the report ends when that is archived, or a primary's archiver has it to do. Once it is gone, the gap is final */
+  /** @param oldest the report ends when this segment is archived, or a primary's archiver has it queued. If it is gone, the gap is final */
   async #reportUnsaved(text: string, oldest?: string): Promise<void> {
     const { clock, server } = this.#parts
     const report = { text }

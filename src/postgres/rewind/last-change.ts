@@ -12,7 +12,7 @@ const BOOKKEEPING: Readonly<Record<string, RegExp>> = {
   Standby: /^running_xacts/i,
 }
 
-/** More do not come one after the other when a server ends. */
+/** A server that shuts down writes fewer bookkeeping records in a row than this. */
 const RECORDS_MAX = 20
 
 /** Goes back from the shutdown checkpoint. @returns `null`: a record on the way cannot be read */

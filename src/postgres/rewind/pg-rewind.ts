@@ -50,7 +50,7 @@ export async function runPgRewind(
   const options = serverOptions(config, version, restoreCommand)
   const own = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of own.problems) log.error(problem)
-  // its report of progress names the moment when it begins to write
+  // The progress report of pg_rewind shows when it begins to write.
   const progress = own.args.includes('--progress') ? [] : ['--progress']
   const args = (conninfo: string): readonly string[] => [
     ...options,
@@ -82,7 +82,7 @@ export async function runPgRewind(
   })
 }
 
-/** As long as a standby waits for WAL that it needs. `null`: no limit */
+/** A fetch gets as much time as a standby gives the archive for WAL that it lacks; `null`: there is no limit. */
 function fetchLimitMs({ settings }: RewindContext): number | null {
   return settings().restoreCommandTimeoutMs * MISSING_WAL_FACTOR || null
 }

@@ -6,7 +6,7 @@ import { walFolder } from '../../pg-tools/history-files.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorText, exists, readText } from '../files.ts'
 
-/** Each takes a file descriptor. */
+/** The number is limited because each held segment takes a file descriptor. */
 const HELD_MAX = 2000
 const UNFINISHED = 'pgsql_tmp.matriarch_redo'
 
@@ -51,7 +51,7 @@ async function putBack(dataDir: string, held: ReadonlyMap<string, FileHandle>, l
       await rename(join(wal, UNFINISHED), join(wal, name))
       count += 1
     }
-    // That frees its space.
+    // Closing a deleted segment frees its space.
     await file.close()
   }
   if (count > 0) log.info(`Put back ${count} WAL segments that pg_rewind deleted, and that recovery needs`)

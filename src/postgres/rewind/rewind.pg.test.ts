@@ -279,7 +279,7 @@ test('a source that cannot be asked, or is in recovery, is no source', async () 
   assert.equal(outcome.kind, 'postponed')
 })
 
-test('a source that does not let the rewind user in says so, with the name of the user', async () => {
+test('a source that refuses the login of the rewind user is reported with the name of that user', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   for (const password of ['old secret', null]) {
@@ -291,7 +291,7 @@ test('a source that does not let the rewind user in says so, with the name of th
   }
 })
 
-test('11 a server is asked for its role: one that is silent or refuses to say is not one that has ended', async () => {
+test('11 a server that is silent or refuses the question for its role does not count as stopped', async () => {
   const first = await herd.primary('node-1')
   const second = await herd.replicaOf(first, 'node-2')
   const ask = (limitMs: number) => second.recovery.roleOf(first.upstream, AbortSignal.timeout(limitMs))
@@ -321,7 +321,7 @@ test('a standby is known as one after a pause, also to a rewind user without gra
   assert.equal(await first.recovery.roleAfterPause(second.upstream, never), 'standby')
 })
 
-test('6.5 a source at rest writes on past the end that the rewound server has to reach', async () => {
+test('6.5 an idle source is made to write WAL past the point that the rewound server has to reach', async () => {
   const { old, current } = await diverged()
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' }, old.log.lines.join('\n'))
   const end = (await old.dataDirectory.controlData(never))?.items['Minimum recovery ending location']

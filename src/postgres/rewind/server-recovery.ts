@@ -61,7 +61,7 @@ export interface RecoveryParts extends Context {
   readonly backlog: ArchiveBacklog
 }
 
-/** Takes this server back into the history of another one, which it asks itself. Whether to, is decided in ha/. */
+/** Brings this server back into the history of another one, which it queries directly. ha/ decides whether to do so. */
 export class ServerRecovery extends UpstreamQuestions implements Recovery {
   readonly divergedWal: DivergedWalKeeper
   readonly #parts: RecoveryParts
@@ -258,7 +258,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const reason = said === null ? how : `${how}: ${said}`
     const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
-    // pg_rewind may have made the shutdown clean itself: that is no damage
+    // pg_rewind may have run the crash recovery itself, which changes files but is no damage.
     if (!isHalfDone) await note.remove()
     const { outage } = result
     const now = outage ? ({ kind: 'outage', reason: outage } as const) : await this.rewindSource(upstream, signal)

@@ -12,7 +12,7 @@ test('of the last start, the options with a name and a value apply, and those of
   assert.deepEqual(singleUserArguments({ ...SERVER, lastStart }), ['--single', '-D', '/d', ...inherited, ...own])
 })
 
-test('a missing or damaged file has none', () => {
+test('a missing or damaged postmaster.opts adds no options', () => {
   for (const lastStart of ['"', '/bin/postgres'])
     assert.deepEqual(singleUserArguments({ ...SERVER, lastStart }), singleUserArguments(SERVER))
 })

@@ -34,7 +34,7 @@ ELSE 'standby' END AS role`
 
 type SourceContext = Pick<Context, 'config' | 'connector' | 'clock'>
 
-/** Asks other servers over the network, whether or not an agent is with them. Nothing they answer is trusted to stay true. */
+/** Queries other servers over the network, whether or not they have an agent. No answer is assumed to stay true. */
 export class UpstreamQuestions {
   readonly #context: SourceContext
 
@@ -42,7 +42,7 @@ export class UpstreamQuestions {
     this.#context = context
   }
 
-  /** In recovery? Its timeline and how it came to it. */
+  /** Asks whether the source is in recovery, and if not, for its timeline and history. */
   async rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource> {
     const replication = this.#keywords(upstream, this.#context.config().postgresql.replication)
     if (!replication) return unreachable(new NoAnswer(NO_ADDRESS))
@@ -56,7 +56,7 @@ export class UpstreamQuestions {
         const system = await query('IDENTIFY_SYSTEM')
         const { timeline, lsn } = identified(system)
         const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
-        // several questions, several connections: a switchover in between would make a diverged history of a good one
+        // The questions use several connections. A switchover between them would make a good history look diverged.
         if (identified(await query('IDENTIFY_SYSTEM')).timeline !== timeline)
           throw new NoAnswer('its timeline has just changed')
         return { kind: 'primary', systemIdentifier: String(system[0]?.['systemid']), timeline, lsn, history }
@@ -66,7 +66,7 @@ export class UpstreamQuestions {
     return found instanceof NoAnswer ? unreachable(found) : found
   }
 
-  /** Of a primary or a standby, asked as the replication user alone. @returns as text why it does not answer */
+  /** Works on a primary or a standby, and needs only the replication user. @returns a text if the server does not answer */
   async historyOf(upstream: Upstream, signal: AbortSignal): Promise<Ancestry | string> {
     const keywords = this.#keywords(upstream, this.#context.config().postgresql.replication)
     if (!keywords) return NO_ADDRESS
@@ -81,7 +81,7 @@ export class UpstreamQuestions {
     return found instanceof NoAnswer ? found.message : found
   }
 
-  /** In recovery or not, in one short session. */
+  /** Asks in one short session whether the server is in recovery. */
   async roleOf(upstream: Upstream, signal: AbortSignal): Promise<ServerRole> {
     const inRecovery = await this.#askRecovery(upstream, signal)
     if (inRecovery instanceof NoAnswer) return inRecovery.noListener ? 'not-running' : 'unknown'
@@ -125,9 +125,9 @@ export class UpstreamQuestions {
   }
 
   /**
-   * Has the server write one more WAL record. pg_rewind asks how far it is, and that is how far the rewound one must get to be
-   * consistent. Where the WAL ends with a full page, PostgreSQL's answer counts the header of a page that it has not begun: a
-   * source at rest would be waited for until somebody writes. A source that does not answer has nobody streaming from it.
+   * Makes the source write one more WAL record. The rewound server is consistent only at the position that the source has reported to
+   * pg_rewind. If the WAL ends with a full page, that position includes the header of a page that is not begun yet, so an idle source would
+   * keep the server waiting until the next write. A failure is ignored, because a source that does not answer streams no WAL anyway.
    */
   protected async writeOn(upstream: Upstream, signal: AbortSignal): Promise<void> {
     const keywords = this.#keywords(upstream, this.#rewindUser())
@@ -155,7 +155,7 @@ export class UpstreamQuestions {
 
   #keywords(upstream: Upstream, user: PgUser): ConnectionKeywords | null {
     const keywords = upstreamKeywords(upstream, user, this.#context.config())
-    // one of several hosts: the one that can be a source
+    // Of several hosts, only the primary can be a source.
     return keywords && keywords['host']?.includes(',') ? { ...keywords, target_session_attrs: 'read-write' } : keywords
   }
 
@@ -172,13 +172,13 @@ export class UpstreamQuestions {
   }
 }
 
-/** Leaves the questions at once when one of them has no answer. */
+/** Thrown to end a series of questions as soon as one of them gets no answer. */
 class NoAnswer extends Error {
-  /** The host answers, and nobody listens there. */
+  /** The host has refused the TCP connection. */
   readonly noListener: boolean
-  /** The server answers, and says no. */
+  /** The server has refused the login. */
   readonly refused: boolean
-  /** Of a statement that failed; else empty. */
+  /** It is empty unless a statement has failed. */
   readonly sqlState: string
 
   constructor(reason: string, { noListener = false, refused = false, sqlState = '' } = {}) {

@@ -15,7 +15,7 @@ import { type Marker, orphanedTools, rewindState } from '../unfinished-work.ts'
 
 const ORPHAN_LIMIT_MS = 10_000
 const ORPHAN_POLL_MS = 50
-/** A longer problem is cut off, and half a path must not follow `rm`. */
+/** A longer problem text is cut off, and an `rm` command must never be shown with half a path. */
 const SHOWN_MAX = 300
 const IN_USE: StartVerdict = { step: 'leave', because: 'a program is still writing to it' }
 

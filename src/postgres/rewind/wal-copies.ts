@@ -28,13 +28,13 @@ export interface CopiesParts extends Pick<Context, 'config' | 'commands' | 'cloc
   readonly files: Pick<ConfigurationFiles, 'inForce'>
 }
 
-/** For one segment. Nothing waits for it. */
+/** The limit for one segment can be generous, because nothing waits for it. */
 const ARCHIVE_MS = 300_000
 /** One segment that the archive refuses must not hold up the others. */
 const FAILURES_IN_ONE_PASS = 3
 const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 60_000
-/** An archive that works has a few segments sooner. */
+/** A working archive takes a few segments in less time, so only then is the backlog reported. */
 const REPORT_AFTER_MS = 10_000
 
 /** What the archive still lacks: segments with a copy in the folder, and those that this member does not have. */
@@ -110,7 +110,7 @@ export class WalCopies {
     await syncDirectory(join(folder, 'archive_status'))
   }
 
-  /** Until nothing is left, also of an earlier agent. Never throws. */
+  /** Archives copies until none is left, including those of an earlier agent. Never throws. */
   async archive(): Promise<void> {
     const { clock, server, log } = this.#parts
     this.#hasNews = true
@@ -160,7 +160,7 @@ export class WalCopies {
     this.#report({ folder, copies: names.filter((_, i) => isCopy[i]), missing: names.filter((_, i) => !isCopy[i]) })
   }
 
-  /** @param command `null`: it is only looked for in the archive */
+  /** @param command `null`: the segment is not archived, only looked for in the archive */
   async #deliver(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#parts
     const failure =

@@ -12,7 +12,7 @@ const WAL_IS_GONE = '58P01'
 /** A target behind the slot would be an error. */
 const ADVANCE = `SELECT pg_catalog.pg_replication_slot_advance(slot_name, GREATEST(confirmed_flush_lsn, $2::pg_catalog.pg_lsn))
 FROM pg_catalog.pg_replication_slots WHERE slot_name = $1`
-/** `object_in_use`: somebody else holds the slot at this moment; the next cycle looks again. */
+/** `object_in_use`: another session holds the slot at this moment. The next cycle tries again. */
 export const SLOT_IN_USE = '55006'
 
 /**
@@ -34,14 +34,14 @@ export class LogicalAdvance {
     this.#begin()
   }
 
-  /** Forgets what is not done: before a promotion, and before slots are copied. The running statement is ended. */
+  /** Drops the queue and ends the running statement. It is called before a promotion, and before slots are copied. */
   clear(): void {
     this.#queue.clear()
     this.#life.abort()
     this.#life = new AbortController()
   }
 
-  /** Slots that cannot go on from where they are, since last asked: they must be copied again. */
+  /** The slots found since the last call whose WAL is gone. They must be copied again. */
   takeBroken(): readonly string[] {
     const names = [...this.#broken]
     this.#broken = new Set()

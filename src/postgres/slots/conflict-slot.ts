@@ -21,7 +21,7 @@ export async function hasConflictSlot(dataDir: string): Promise<boolean> {
   return (await exists(folderOf(dataDir))) && dataDirectoryVersion(dataDir) >= RESERVED_FROM
 }
 
-/** Of a stopped server. PostgreSQL begins the drop of a slot with the same rename, and deletes such a folder when it starts. */
+/** The server must be stopped. PostgreSQL begins the drop of a slot with the same rename, and deletes such a folder when it starts. */
 export async function dropConflictSlot(dataDir: string): Promise<void> {
   if (await hasConflictSlot(dataDir)) await rename(folderOf(dataDir), `${folderOf(dataDir)}.tmp`)
 }

@@ -64,7 +64,7 @@ export class CopyPauses {
     this.#last.set(name, { at, pauseMs })
   }
 
-  /** A copy that is ready when its pause is over has lasted. */
+  /** A copy that is still ready at the end of its pause has worked, so the backoff is reset. */
   ready(name: string, now: Instant): void {
     if (!this.isPaused(name, now)) this.#last.delete(name)
   }

@@ -5,9 +5,10 @@ import type { SlotSituation } from '../core/wanted-slots.ts'
 import { isAcknowledged } from './gaps.ts'
 
 /*
- * From 17 on PostgreSQL copies failover slots to the standbys. Two of its habits lose slots. It refuses to work beside a former
- * primary's own slot, and a new copy only becomes usable once the consumer moves: so that slot is kept, and advanced by the agent.
- * And it drops every copy that the primary lacks: so it is switched off until the new primary is known to have them.
+ * From version 17 on, PostgreSQL copies failover slots to the standbys. It can lose a slot in two ways. It does not synchronize beside a
+ * former primary's own slot, and a new copy becomes usable only once the consumer moves, so the agent keeps that slot and advances it.
+ * PostgreSQL also drops every copy that the primary lacks, so the agent turns synchronization off until the new primary is known to have
+ * the slots.
  */
 
 export interface FailoverSlotFacts {
@@ -17,10 +18,10 @@ export interface FailoverSlotFacts {
   readonly recorded?: ReadonlySet<string>
 }
 
-/** `only-copy`: kept, and the leader has never heard of it. */
+/** `only-copy`: the slot is kept, and the leader has no record of it. */
 export type OwnSlotFate = 'keep' | 'only-copy' | 'drop'
 
-/** Created on this server, when it was the primary. */
+/** Whether the slot was created on this server when it was the primary. */
 export function isOwnFailoverSlot({ type, failover, synced }: SlotFact): boolean {
   return type === 'logical' && failover && !synced
 }
@@ -31,7 +32,7 @@ function primaryOf(view: ClusterView) {
   return data?.role === 'primary' && data.replayLsn === null ? data : null
 }
 
-/** The record of a slot that the present primary has, usable. */
+/** The record of a slot, provided that the present primary has that slot in a usable state. */
 export function onPrimary(view: ClusterView, name: string): SlotRecord | null {
   const record = ofSlot(view.status.logicalSlots, name)
   return record && !isInterrupted(record) && record.timeline === primaryOf(view)?.timeline ? record : null
@@ -55,7 +56,7 @@ export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFa
   return isAnother || isInTheWay(facts) ? 'drop' : 'keep'
 }
 
-/** Another slot needs PostgreSQL's synchronization, and the primary has every one that must go for it. */
+/** Whether another slot needs PostgreSQL's synchronization, and the primary has each own failover slot that must be dropped for it. */
 function isInTheWay({ situation: { view }, observation }: FailoverSlotFacts): boolean {
   const own = observation.slots.filter(isOwnFailoverSlot).map(({ name }) => name)
   const others = Object.keys(view.status.logicalSlots ?? {}).filter((name) => !own.includes(name))

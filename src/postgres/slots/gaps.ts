@@ -14,9 +14,9 @@ import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 
 export interface GapFacts {
-  /** Of this member. */
+  /** The name of this member. */
   readonly name: string
-  /** As the DCS has them. */
+  /** The records in the DCS. */
   readonly known: SlotRecords
   readonly settings: Pick<
     ClusterSettings,
@@ -25,7 +25,7 @@ export interface GapFacts {
   readonly seen: Pick<Observation, 'inRecovery' | 'timeline' | 'primaryLsn' | 'replayedLsn' | 'slots'>
   /** What this server had when it last was a standby; `null`: not known. */
   readonly beforePromotion: SlotStates | null
-  /** Configured slots that somebody has dropped and created again between two cycles. */
+  /** Configured slots that were dropped and created again between two cycles. */
   readonly recreated?: readonly string[]
 }
 
@@ -76,7 +76,7 @@ export function isAcknowledged(
   return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
 }
 
-/** Not so where the entry has changed: then the agent itself replaces the slot. */
+/** A slot whose entry has changed is no longer wanted, because the agent itself replaces it. */
 function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: GapFacts['settings']): boolean {
   const entry = ofSlot(permanentSlots, name)
   if (!isObject(entry) || entry['type'] === 'physical' || record.presumed) return false
@@ -109,7 +109,7 @@ function nextRecord(
     ...(origin === undefined ? {} : { origin }),
   }
   if (slot.walStatus === 'lost') return open(before?.gap ? before : now, 'lost')
-  // Still being created.
+  // A slot without a position is still being created.
   if (!before) return slot.confirmedFlushLsn === null ? null : now
   if (!isPromoted) return before.gap ? before : now
   if (!continuesStream(slot, before, fork, facts.beforePromotion)) return open(before, 'missing')
@@ -117,7 +117,7 @@ function nextRecord(
   return before.lsn > fork && !before.presumed ? open(before, 'ahead') : now
 }
 
-/** Some consumers create a missing slot themselves, at once: that one begins after the gap. */
+/** Some consumers recreate a missing slot at once. Such a slot begins after the gap, and does not continue the stream. */
 function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, had: SlotStates | null): boolean {
   if (had !== null && ofSlot(had, slot.name) !== undefined) return true
   const position = slot.confirmedFlushLsn

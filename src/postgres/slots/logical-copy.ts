@@ -91,7 +91,7 @@ WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name
   })
 }
 
-/** Puts copies in place while the server is down; each slot is whole or not there. */
+/** Writes the copies while the server is down. After a crash each slot is either complete or absent. */
 export async function writeSlots(dataDir: string, slots: readonly Pick<SlotCopy, 'name' | 'state'>[]): Promise<void> {
   const modes = await dataDirectoryModes(dataDir)
   const all = join(dataDir, 'pg_replslot')

@@ -5,7 +5,7 @@ import { failureText, type SqlConnection, type SqlRow, textColumn } from '../con
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
 import { oldestWal, type WalRange, walFilesIn } from './copy-limits.ts'
 
-/** In these forms the rewind user may call them. */
+/** The rewind user may call the functions only with these signatures. */
 const LIST = "SELECT pg_catalog.pg_ls_dir('pg_wal', false, false) AS name"
 const READ = "SELECT pg_catalog.pg_read_binary_file('pg_wal/' || $1, $2, $3, false) AS bytes"
 /** No WAL segment is smaller. */
@@ -33,7 +33,7 @@ export class OlderWal {
     return oldestWal(await readdir(this.#wal).catch(() => []), this.#segmentBytes)
   }
 
-  /** @throws {Error} with the words of the primary, or of the disk */
+  /** @throws {Error} with the error text of the primary or of the disk */
   async fetch(primary: SqlConnection, range: WalRange, clock: Clock, signal: AbortSignal): Promise<void> {
     const ask = async (sql: string, parameters: readonly unknown[]): Promise<readonly SqlRow[]> => {
       const outcome = await primary.query(sql, parameters, budgetOf(clock, ANSWER_LIMIT_MS, signal))
@@ -60,9 +60,9 @@ export class OlderWal {
     this.#fetched = range
   }
 
-  /** While the server is down. Newest first, so that a crash leaves no hole. */
+  /** Call this while the server is down. The newest segment is moved first, so that a crash leaves no gap. */
   async putInPlace(): Promise<void> {
-    // After a restartpoint that has removed more it would not join up with the rest.
+    // If a restartpoint has removed more WAL meanwhile, the fetched segments would not join up with the rest.
     if (this.#fetched === null || this.#fetched.to !== (await this.oldest())) return
     const { file: mode } = await dataDirectoryModes(this.#dataDir)
     const position = (name: string): string => name.slice(8)

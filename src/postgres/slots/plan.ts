@@ -23,7 +23,7 @@ export type SlotStep =
     }
   /** Not wanted as it is, but the configuration names it and no other member may have it. */
   | { readonly kind: 'leave-last'; readonly name: string }
-  /** Not wanted, but somebody uses it. */
+  /** The slot is not wanted, but a client is connected to it. */
   | { readonly kind: 'leave-active'; readonly name: string }
   /** A logical slot that a consumer created for itself, and may come back to. */
   | { readonly kind: 'leave-unmanaged'; readonly name: string }
@@ -31,12 +31,12 @@ export type SlotStep =
   | { readonly kind: 'create-logical'; readonly slot: Extract<WantedSlot, { kind: 'logical' }> }
   | { readonly kind: 'advance-physical'; readonly name: string; readonly lsn: Lsn }
   | { readonly kind: 'advance-logical'; readonly name: string; readonly database: string; readonly lsn: Lsn }
-  /** Only a copy of the primary's own can be used after a failover. */
+  /** Only a copy of the primary's slot can be used after a failover. */
   | { readonly kind: 'copy-logical'; readonly name: string }
 
 export interface PlanInput extends FailoverSlotFacts {
   readonly wanted: ReadonlyMap<string, WantedSlot>
-  /** On a primary as it is about to publish them. */
+  /** On a primary these are the records that it is about to publish. */
   readonly records: SlotRecords
   /** Copies whose WAL is gone. */
   readonly broken?: readonly string[]
@@ -45,7 +45,7 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
 
-/** What must be done so that the wanted slots exist and move on (spec postgres.md 7.4). Nothing, most of the time. */
+/** Plans the steps that make the wanted slots exist and advance (spec postgres.md 7.4). Most of the time there are none. */
 export function planSlots(input: PlanInput): SlotStep[] {
   const { wanted, observation } = input
   const existing = observation.slots.filter((slot) => !(observation.inRecovery && isSyncedByServer(slot)))
@@ -65,7 +65,7 @@ export function planSlots(input: PlanInput): SlotStep[] {
   ]
 }
 
-/** From 17 on the server copies failover slots by itself, and refuses to let anybody touch them. */
+/** From 17 on the server synchronizes failover slots itself, and refuses any change to them. */
 function isSyncedByServer(slot: SlotFact): boolean {
   return slot.failover && slot.synced
 }
@@ -127,7 +127,7 @@ function changed(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[]
   return isObject(entry) && entry['type'] === 'physical' ? [step] : [{ kind: 'leave-last', name: slot.name }]
 }
 
-/** Of a logical slot that the configuration names. Only taking it out of there gives it up. */
+/** Whether this may be the last copy of a configured logical slot. Only removing its entry gives such a slot up. */
 function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
   const { settings } = situation
   if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfigured(settings, slot.name)) return false
@@ -167,7 +167,7 @@ function describeWanted(want: WantedSlot): string {
   return want.kind === 'physical' ? 'physical' : `logical database=${want.database} plugin=${want.plugin}`
 }
 
-/** Slots that somebody else looks after (spec postgres.md 7.4). */
+/** Whether `ignore_slots` leaves the slot to another tool (spec postgres.md 7.4). */
 export function isIgnored(
   slot: Pick<SlotFact, 'name' | 'type' | 'database' | 'plugin'>,
   rules: readonly JsonObject[],
@@ -196,7 +196,7 @@ function physical(
   if (want.expectedActive === true || slot.xmin !== null) return []
   if (slot.restartLsn === null)
     return madeAnew(name, 'because it reserves no WAL (no restart_lsn), and so cannot be advanced')
-  // PostgreSQL goes no further than its own WAL, and takes a target behind the slot for an error
+  // PostgreSQL advances no further than its own WAL, and raises an error for a target behind the slot.
   const target = nearest(want.lsn, ownEnd(observation))
   return target !== null && target > slot.restartLsn ? [{ kind: 'advance-physical', name, lsn: target }] : []
 }
@@ -235,7 +235,7 @@ function logicalOnStandby(want: Logical, slot: SlotFact | undefined, input: Plan
 
 function advanced(slot: SlotFact, published: Lsn | undefined, { observation, situation }: PlanInput): SlotStep[] {
   const { name, database, confirmedFlushLsn } = slot
-  // being promoted, it is no standby any more: its slots move by themselves from here on
+  // A server that is being promoted no longer counts as a standby. From now on the consumers advance its slots.
   if (!observation.inRecovery || roleClass(situation.role) === 'primary') return []
   const target = nearest(published ?? null, observation.replayedLsn)
   return target !== null && database !== null && confirmedFlushLsn !== null && confirmedFlushLsn < target

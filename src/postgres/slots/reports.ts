@@ -66,7 +66,7 @@ export class SlotReports {
     if (problems.report('slot_gap', gap) && gap) log.error(gap)
   }
 
-  /** Mistakes last for many cycles; they are told when they appear. */
+  /** A mistake lasts for many cycles, and is logged only when it appears. */
   #complain(errors: readonly string[]): void {
     for (const text of errors) if (!this.#said.has(text)) this.#parts.log.error(text)
     this.#said.clear()

@@ -10,8 +10,8 @@ import { isOwnFailoverSlot } from './failover-slots.ts'
 import { isUnrecorded } from './unrecorded.ts'
 
 /**
- * In the directory of a slot that the DCS has had: if it lacks the slot later, that was dropped on purpose. PostgreSQL ignores
- * the file, deletes it with the slot, and leaves it out of base backups.
+ * The agent puts this file into the directory of a slot that the DCS has recorded. If the DCS lacks such a slot later, it was dropped on
+ * purpose. PostgreSQL ignores the file, deletes it with the slot, and leaves it out of base backups.
  */
 const RECORDED_MARK = 'matriarch.recorded'
 
@@ -57,9 +57,9 @@ export class SlotWitness {
     }
   }
 
-  /** Forgets and marks what the DCS knows by now. */
+  /** Marks the slots that the DCS has recorded by now, and takes them off the list of unrecorded ones. */
   async settle(situation: SlotSituation, { slots, inRecovery }: Observation): Promise<void> {
-    // What a primary has, it records itself.
+    // A primary records its own slots.
     for (const [name, position] of this.#unrecorded)
       if (!inRecovery || situation.settings.standbyCluster || !isUnrecorded(situation, name, position))
         this.#unrecorded.delete(name)

@@ -69,7 +69,7 @@ after(async () => {
   for (const one of [second, first]) await one?.remove()
 })
 
-test('7.4 the leader keeps a slot for each member and drops what nobody wants, and then asks nothing more', async () => {
+test('7.4 the leader keeps a slot for each member, drops unwanted ones, and then sends no more queries', async () => {
   await first.ask(`SELECT pg_create_physical_replication_slot('stray', true)`)
   const of = view([seen(first, 'primary'), seen(second, 'replica'), absent('node-3')])
   assert.equal(await names(first), 'node_2,stray')
@@ -119,7 +119,7 @@ test('7.4 a replica keeps the slots of its peers and advances them by what the l
   await first.ask('CREATE TABLE public.t (i int)')
   const members = [seen(first, 'primary'), seen(second, 'replica'), absent('node-3')]
   await sync(second, view(members))
-  // not its own, and none for the leader's absence: it would be needed after a switchover
+  // The replica has no slot for itself. It has one for the leader, which would need it after a switchover.
   assert.equal(await names(second), 'node_1,node_3')
   await first.ask('INSERT INTO public.t SELECT generate_series(1, 1000)')
   const position = parseLsn(await first.ask('SELECT pg_current_wal_flush_lsn()::text')) ?? 0
@@ -137,7 +137,7 @@ test('7.4 a replica keeps the slots of its peers and advances them by what the l
   assert.ok(!second.log.lines.some((line) => line.startsWith('ERROR')), second.log.lines.join('\n'))
 })
 
-test('7.4 however many slots move, they cost one statement; one that cannot move keeps no other one from it', async () => {
+test('7.4 any number of slots advance in one statement, and one that cannot advance does not hold up the others', async () => {
   const many = ['m1', 'm2', 'm3', 'm4']
   const members = [seen(first, 'primary'), seen(second, 'replica'), ...many.map((name) => absent(name))]
   await sync(second, view(members))
@@ -163,7 +163,7 @@ test('7.4 however many slots move, they cost one statement; one that cannot move
   const later = await end()
   second.sql.forgetObservation()
   await second.sql.observe(never)
-  // Meanwhile somebody else moved one of them further: for PostgreSQL its target is an error.
+  // Meanwhile another session advances one slot further, so that PostgreSQL refuses the agent's target for it.
   await first.ask('INSERT INTO public.t SELECT generate_series(1, 1000)')
   await end()
   await second.ask(`SELECT pg_replication_slot_advance('m2', pg_last_wal_replay_lsn())`)

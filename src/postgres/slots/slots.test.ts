@@ -65,7 +65,7 @@ const names = (given: Given = {}) => Object.keys(wanted(given))
 const OFF = { member_slots_ttl: 0 }
 const tagged = (tags: JsonObject) => ({ tags })
 
-test('7.3 every node keeps a slot for every other member, with who should use it', () => {
+test('7.3 every node keeps a slot for every other member, and knows whether it should be active', () => {
   const flags = (given: Given) =>
     Object.values(wanted(given)).map((slot) => [slot.name, slot.kind === 'physical' && slot.expectedActive])
   assert.deepEqual(flags({}), [
@@ -116,7 +116,7 @@ test('7.3 a nofailover node keeps only the slots of those who replicate from it'
   assert.deepEqual(names(given), ['node_3'])
 })
 
-test('7.3 how far a member is comes from the leader; for cascading ones and old leaders from the member as well', () => {
+test('7.3 the position of a member comes from the leader, and also from the member if it cascades or the leader is old', () => {
   const lsn = (given: Given) => wanted({ me: 'node-2', published: { node_3: 100 }, ...given })['node_3']?.lsn
   const third = { xlog_location: 200 }
   assert.equal(lsn({ members: { 'node-1': {}, 'node-2': {}, 'node-3': third } }), 100)
@@ -128,7 +128,7 @@ test('7.3 how far a member is comes from the leader; for cascading ones and old 
   assert.equal(lsn({ published: {} }), null)
 })
 
-test('7.3 slots of members that are away are kept without a position, never ones own', () => {
+test('7.3 a node keeps the slots of absent members without a position, and never its own', () => {
   const slots = wanted({ retained: ['node_1', 'node_2', 'node_9'] })
   assert.deepEqual(Object.keys(slots), ['node_2', 'node_3', 'node_9'])
   assert.deepEqual(slots['node_9'], { kind: 'physical', name: 'node_9', expectedActive: null, lsn: null })
@@ -322,7 +322,7 @@ test('a slot whose WAL is gone is replaced on any view, but the lost logical slo
   assert.deepEqual(ofCopy(logical('l'), []), [])
 })
 
-test('7.4 in pause, when ignored, and by the server itself: slots that are not ours to drop', () => {
+test('7.4 the agent drops no slot in a pause, no ignored slot, and none that the server manages', () => {
   const members = { 'node-1': {} }
   assert.deepEqual(plan([fact('a')], { members, dynamic: { pause: true } }), [])
   assert.deepEqual(plan([fact('a')], { members, dynamic: { ignore_slots: [{ name: 'a', type: 'logical' }] } }), [
@@ -424,7 +424,7 @@ test('7.4 a slot of another kind is replaced, in pause too', () => {
   assert.deepEqual(plan([fact('l', { active: true })], { members, dynamic }), ['leave-active l'])
 })
 
-test('7.4 slots nobody uses here move with what the leader publishes, no further than the own WAL, never back', () => {
+test('7.4 unused slots advance to what the leader publishes, never beyond the local WAL and never back', () => {
   const at = (published: number, slot: SlotFact) =>
     plan([slot], { me: 'node-2', members: TWO, published: { node_1: published } })
   assert.deepEqual(at(80, fact('node_1')), ['advance-physical node_1 80'])
@@ -435,7 +435,7 @@ test('7.4 slots nobody uses here move with what the leader publishes, no further
   assert.deepEqual(plan([fact('node_2')], { members: TWO, published: { node_2: 80 } }), [], 'its user moves it')
 })
 
-test('7.4 a slot that nobody uses must hold no rows, and must hold WAL', () => {
+test('7.4 an unused slot is recreated if it holds back VACUUM or reserves no WAL', () => {
   const given = { me: 'node-2', members: TWO }
   assert.deepEqual(plan([fact('node_1', { xmin: '700' })], given), ['drop node_1', 'create-physical node_1'])
   assert.deepEqual(plan([fact('node_1', { xmin: '700' })], { ...given, leader: null }), [], 'who knows who leads')

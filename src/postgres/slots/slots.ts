@@ -72,7 +72,7 @@ export class ServerSlots implements ReplicationSlots {
   #states: SlotStates | null = null
   #beforePromotion: SlotStates | null = null
   readonly #recorded = new Set<string>()
-  /** Of presumed slots that were tried: whether the last primary could have created it. */
+  /** For each presumed slot that was tried: whether the last primary could have created it. */
   readonly #couldExist = new Map<string, boolean>()
 
   constructor(parts: SlotParts) {

@@ -31,7 +31,7 @@ export class StandbyCopies {
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
   readonly #pauses = new CopyPauses()
-  /** Those that were there in the last cycle. Any other may be unsafe: of an earlier agent, or from before a crash. */
+  /** The readiness of the copies of the last cycle. Any other copy may be unsafe, since it may be from an earlier agent or from before a crash. */
   #readiness = new Map<string, Readiness>()
   #complaint: string | null = null
   #waiting = new Set<string>()
@@ -97,8 +97,8 @@ export class StandbyCopies {
       if (now === 'ready')
         this.#parts.log.info(`Logical slot ${name} is ready on this standby, and would survive a failover to it`)
     }
-    // catalog_xmin follows one advance late, and an idle consumer causes no further one. A leader that waits for this copy in a
-    // switchover publishes no positions, so its own word counts. PostgreSQL stops the advance at what is replayed.
+    // catalog_xmin follows one advance late, and an idle consumer causes no further one. A leader that waits for this copy in a switchover
+    // publishes no positions, so the position read from its server is used. PostgreSQL stops the advance at what is replayed.
     for (const { name, database, confirmedFlushLsn } of copies.filter(isOpen))
       if (database !== null && confirmedFlushLsn !== null)
         this.advance.schedule(name, database, maxLsn(confirmedFlushLsn, originals.get(name)?.confirmedFlushLsn))

@@ -21,14 +21,17 @@ const CREATE_LOGICAL = 'SELECT pg_catalog.pg_create_logical_replication_slot($1,
 /** A slot that has appeared since the plan was made is no failure. The next plan compares it with its definition. */
 const EXISTS_ALREADY = '42710'
 
-/** Dropped by the same statement, or with its session. */
+/** The trial slot is temporary, so it goes with its session if the same statement does not drop it. */
 const TRY_LOGICAL = `SELECT pg_catalog.pg_drop_replication_slot(slot_name)
 FROM pg_catalog.pg_create_logical_replication_slot($1, $2, true)`
 const TRIAL_SLOT = 'matriarch_trial'
 /** No such database, no such plugin, a plugin that is not allowed, `wal_level` too low. */
 const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
 
-/** Of the two sides of an upgrade, the one whose subscriptions rest is followed: its slots have been in use. */
+/**
+ * Of the two clusters of an upgrade, the one with disabled subscriptions is the publisher. Its slots have been in use, so they are not
+ * created anew.
+ */
 const CREATE_UNLESS_FOLLOWED = `${CREATE_LOGICAL}
 WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
 
@@ -70,7 +73,7 @@ export class SlotSteps {
     this.#parts.log.error(`${what}: ${failureText(failure)}`)
   }
 
-  /** @returns whether the server's slots are other ones now */
+  /** @returns whether the server's set of slots may have changed */
   async #perform(step: SlotStep, signal: AbortSignal): Promise<boolean> {
     switch (step.kind) {
       case 'drop':
@@ -151,8 +154,8 @@ export class SlotSteps {
   }
 
   /**
-   * Moves slots of absent members on, all of them with one statement. One that cannot be moved ends it for those that come
-   * after it: then each has one of its own.
+   * Advances the slots of absent members with one statement. An error for one slot ends the statement for all later ones, so then each slot
+   * gets a statement of its own.
    */
   async #advancePhysical(moves: readonly PhysicalMove[], signal: AbortSignal): Promise<void> {
     if (moves.length === 0) return
@@ -164,6 +167,6 @@ export class SlotSteps {
       for (const one of moves) if (!signal.aborted) await this.#advancePhysical([one], signal)
     } else if (outcome.sqlState !== SLOT_IN_USE)
       this.#failed(`Failed to advance physical replication slot '${move?.name}'`, outcome)
-    // else its member has come back since we looked: then it advances the slot itself
+    // A slot that is in use is no error: its member has come back since the observation, and advances it itself.
   }
 }

@@ -6,7 +6,7 @@ import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
 import { isAcknowledged, isConfigured } from './gaps.ts'
 
-/** As long as the slot of an absent member may hold back WAL. */
+/** An unmanaged slot may stay unused for as long as the slot of an absent member may retain WAL. */
 export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {
   return Math.max(memberSlotsTtlMs, ttlMs)
 }
@@ -27,12 +27,12 @@ export class UnmanagedSlots {
   #expired: readonly string[] = []
   #isPrimary = true
 
-  /** Slots that this agent has seen in `slots`: whoever removes the entry asks for the drop. */
+  /** Slots that this agent has seen in `slots`. A DBA who removes the entry asks for the drop. */
   get configured(): ReadonlySet<string> {
     return this.#configured
   }
 
-  /** Unused for too long. */
+  /** Slots that have been unused for too long. */
   get expired(): readonly string[] {
     return this.#expired
   }
@@ -72,7 +72,7 @@ export function withExpired(
   for (const { name, active, database, plugin, restartLsn, confirmedFlushLsn } of seen.slots) {
     const gap = changed.get(name)?.gap
     const lsn = confirmedFlushLsn ?? ZERO_LSN
-    // A namesake that was created after the drop begins at the gap or later.
+    // A slot of the same name that was created after the drop begins at the gap or later.
     if (gap?.cause === 'unmanaged' && active && restartLsn !== null && restartLsn < gap.at) changed.delete(name)
     if (gap || active || !expired.includes(name) || isAcknowledged(settings, name, lsn)) continue
     const definition = { database: database ?? '', plugin: plugin ?? '', failover: false }

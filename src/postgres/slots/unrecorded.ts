@@ -17,7 +17,7 @@ import { type GapFacts, isAcknowledged } from './gaps.ts'
  * configuration, from a copy on another standby, or from the former primary when that returns.
  */
 
-/** Earlier than that of any promoted server, so the record is judged like one that the last primary left. */
+/** This timeline is below that of any promoted server, so the record is judged like one that the last primary left. */
 const BEFORE_PROMOTION = timeline(1)
 
 /**
@@ -47,7 +47,7 @@ export function withPresumed(known: SlotRecords, situation: SlotSituation, dropp
   return { ...Object.fromEntries(presumed), ...known }
 }
 
-/** Whether the record leaves out a failover slot that was created on this member: there is none, or it is of a namesake. */
+/** Whether the record omits a failover slot that was created on this member: there is no record, or it is of another slot of that name. */
 function leavesOut(record: SlotRecord | undefined, member: string): boolean {
   return !record || (!record.gap && record.origin !== undefined && record.origin !== member)
 }
@@ -80,7 +80,7 @@ export function withReported(
     .flatMap((member) => Object.entries(member.data.unrecordedSlots).map((entry) => [member.name, ...entry] as const))
     .filter(([member, name, at]) => leavesOut(ofSlot(records, name), member) && !isAcknowledged(settings, name, at))
     .map(([, name, position]) => {
-      // A namesake stands beyond the start of this timeline, which a diverged slot may too.
+      // A new slot of that name stands beyond the start of this timeline. A diverged slot may too, so the gap is put no later than that start.
       const gap = { cause: 'missing', at: lsn(Math.min(position, seen.replayedLsn || position)) } as const
       const record = { lsn: position, timeline: seen.timeline, database: '', plugin: '', failover: true, gap }
       return [name, record] as const

@@ -96,7 +96,7 @@ test('1.13 a command that does not obey SIGTERM is killed with its children afte
   assert.ok(state === undefined || state === 'Z', `the child is ${state}`)
 })
 
-test('a daemon that keeps the output open does not keep us waiting', async (t) => {
+test('a daemon that keeps the output open does not keep the agent waiting', async (t) => {
   const sleeps = t.mock.method(systemClock, 'sleep')
   const result = await run('sleep 300 & echo $!')
   const daemon = Number(result.stdout)

@@ -7,7 +7,7 @@ import { killTree, processStat, signalProcess } from '../processes/process-table
 
 export type { RunOptions, RunResult }
 
-/** More output than this is cut: only an operator reads it. */
+/** Output beyond this size is cut off, because only an operator would read it. */
 const OUTPUT_LIMIT = 8 * 1024 * 1024
 
 /** Runs PostgreSQL's programs and the operator's commands as children of the agent (spec postgres.md 1.13). */
@@ -45,7 +45,7 @@ export class Commands {
 }
 
 interface TreeOptions {
-  /** An abort kills all that it started, at once: a shell that gets SIGTERM leaves its command running. */
+  /** An abort kills the whole process tree at once, because a shell that gets SIGTERM leaves its command running. */
   readonly killsTree?: boolean
   readonly onStart?: (pid: number) => void
 }

@@ -49,7 +49,7 @@ test('whatever pg_controldata prints, its facts are of their type or missing', (
   )
 })
 
-test('1.13 output that is garbage, or more than anybody reads, is cut and harms nobody', async () => {
+test('1.13 binary or excessive output is cut off and does no harm', async () => {
   const run = (script: string) => runner.run(['sh', '-c', script], { signal: never })
   const much = await run('head -c 20000000 /dev/zero; head -c 20000000 /dev/zero >&2')
   assert.equal(much.code, 0)

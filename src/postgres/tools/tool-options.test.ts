@@ -31,7 +31,7 @@ test('5.3 a value that is one quoted word loses its quotes, any other stays', ()
   ])
 })
 
-test('5.3 forbidden names and wrong shapes are told and left out', () => {
+test('5.3 forbidden names and wrong shapes are reported and left out', () => {
   assert.deepEqual(initdb([{ pgdata: '/x' }, 'version', { a: '1', b: '2' }, { c: false }, 7, '-k', '--pgdata=/x']), {
     args: [],
     problems: [

@@ -31,7 +31,7 @@ export function toolArguments(tool: keyof typeof FORBIDDEN, options: ToolOptions
   }
   if (Array.isArray(options)) {
     for (const item of options as readonly Json[]) {
-      // An item that is only a comment.
+      // A YAML item that has only a comment is null.
       if (item === null) continue
       const pairs = isObject(item) ? Object.entries(item) : []
       const [pair] = pairs
@@ -72,7 +72,7 @@ const FORBIDDEN = {
 } as const
 
 function isAllowed(tool: keyof typeof FORBIDDEN, name: string, value: string | null, major: number): boolean {
-  // On the server (15+) it leaves a plain directory here; any other form does not.
+  // Server-side compression (15 and later) still leaves a plain data directory here. No other form does.
   if (tool === 'basebackup' && name === 'compress') return major >= 150000 && (value?.startsWith('server') ?? false)
   return !FORBIDDEN[tool].split(' ').includes(name)
 }

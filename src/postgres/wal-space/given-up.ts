@@ -4,7 +4,7 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isAcknowledged } from '../slots/gaps.ts'
 
-/** What the keeper of the WAL disk tells the keeper of the slots. */
+/** What `WalKeeper` tells `ServerSlots`. */
 export interface GivenUpSlots {
   /** Expendable slots of a primary. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
   readonly condemned: readonly string[]

@@ -32,7 +32,7 @@ import { givenUpText, holderName, retentionText } from './words.ts'
 
 /** What the keeper needs of the agent. */
 export interface WalWatch {
-  /** As last read. */
+  /** The cluster as the agent last read it. */
   readonly cluster: () => Cluster
   /** A rewind, a copy or a restore may be changing the files. */
   readonly isRepairing: () => boolean
@@ -87,7 +87,7 @@ export class WalKeeper implements GivenUpSlots {
   readonly #parts: Parts
   readonly #connection: SqlConnection
   readonly #standstills = new Standstills()
-  /** Physical slots that were given up, and how far, until their users are beyond that. */
+  /** Physical slots that were given up, with the position to which they were advanced. An entry stays until its consumer has passed that. */
   readonly #advanced = new Map<string, Lsn>()
   /** Repairs that run, or that changed nothing and back off. */
   readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
@@ -133,7 +133,7 @@ export class WalKeeper implements GivenUpSlots {
     const reserved = await reserveBytes(this.#directory)
     const { bytes, refusal } = threshold(watch.cluster().settings.minFreeWalBytes, disk)
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
-    // Where all of the WAL is small beside the free space, no part of it can matter.
+    // If all WAL is small compared with the free space, no holder of WAL can matter.
     const mayMatter = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
     if (!mayMatter) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
@@ -230,7 +230,7 @@ export class WalKeeper implements GivenUpSlots {
     void this.#repair(`Writing the reserve ${RESERVE_FILE}`, () => makeReserve(this.#directory, bytes).then(() => null))
   }
 
-  /** The reserve is spent only when that can end the shortage. Clients would else use it up, and leave nothing for a recovery. */
+  /** The reserve is spent only if that can end the shortage. Otherwise clients would use it up, and leave nothing for a recovery. */
   async #onFullDisk(disk: WalDisk, verdict: WalVerdict | null, watch: WalWatch, isHandedOver: boolean): Promise<void> {
     const cluster = watch.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
@@ -255,7 +255,7 @@ export class WalKeeper implements GivenUpSlots {
     return state === 'running' && role === 'primary'
   }
 
-  /** A primary that cannot start for lack of space comes up as a standby, and that has none. */
+  /** A primary that cannot start for lack of space comes up as a standby, which has no archiver unless `archive_mode` is `always`. */
   get #hasArchiver(): boolean {
     return this.#takesWrites || (this.#parts.server.state === 'running' && this.#last?.users.archivesAsStandby === true)
   }

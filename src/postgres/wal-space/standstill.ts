@@ -20,7 +20,7 @@ export class Standstills {
   note({ slots, end }: WalUsers, now: Instant): ReadonlyMap<string, Standstill> {
     const marks = slots.map(({ name, position, isActive }): [string, Mark] => {
       const before = this.#marks.get(name)
-      // An unused slot stopped where it stands.
+      // For an inactive slot, all WAL beyond its position counts as written during the standstill.
       if (!before) return [name, { position, at: now, end: isActive ? end : position }]
       // A standby that asks for removed WAL pulls its slot backwards: that is no progress.
       return [name, position > before.position ? { position, at: now, end } : { ...before, position }]
@@ -29,7 +29,7 @@ export class Standstills {
     return new Map(marks.map(([name, mark]) => [name, { ms: elapsedMs(mark.at, now), bytes: end - mark.end }]))
   }
 
-  /** The agent has moved the slot, not its user. */
+  /** Notes that the agent has advanced the slot, which is no progress of its consumer. */
   advanced(name: string, position: number): void {
     const mark = this.#marks.get(name)
     if (mark) this.#marks.set(name, { ...mark, position })

@@ -48,16 +48,16 @@ export type SlotHolder = Extract<Holder, { kind: 'slot' }>
 export interface WalVerdict {
   /** Free space, and recycled segments. */
   readonly roomBytes: number
-  /** What retains the most WAL, apart from what every server keeps. When room is short, that too. */
+  /** What retains the most WAL. The last checkpoint and `wal_keep_size` are candidates only when room is short. */
   readonly holder: Holder | null
   readonly heldBytes: number
-  /** It has used a third of the room that there was. */
+  /** The holder has used up a third of the room that there was. */
   readonly isFilling: boolean
   readonly giveUp: readonly SlotHolder[]
   readonly needsCheckpoint: boolean
 }
 
-/** A look, a checkpoint and what is written meanwhile must fit in. */
+/** The threshold must leave room for the WAL that is written during one check and one checkpoint. */
 const LEAST_SEGMENTS = 8
 const DEFAULT_SHARE = 0.1
 const BLOCKING_SEGMENTS = 4

@@ -11,7 +11,7 @@ export interface WalDisk {
   readonly segments: readonly number[]
 }
 
-/** Of the file system of a path; `null`: it does not say. */
+/** The space of the file system that holds the path; `null`: the file system does not report it. */
 export async function readSpace(path: string): Promise<Pick<WalDisk, 'freeBytes' | 'totalBytes'> | null> {
   const found = await statfs(path).catch(() => null)
   return found?.blocks ? { freeBytes: found.bavail * found.bsize, totalBytes: found.blocks * found.bsize } : null

@@ -17,14 +17,14 @@ export interface RetainingSlot {
 /** What needs the WAL of a running server. */
 export interface WalUsers {
   readonly inRecovery: boolean
-  /** Flushed, or received. */
+  /** The flushed position of a primary, or the received position of a standby. */
   readonly end: Lsn
-  /** On a primary the end. */
+  /** On a primary it equals `end`. */
   readonly replayed: Lsn
-  /** Of the last checkpoint or restartpoint. */
+  /** The redo point of the last checkpoint or restartpoint. */
   readonly redo: Lsn
   readonly keepBytes: number
-  /** Also of a standby that does not archive: a restartpoint would remove what it left unarchived as a primary. */
+  /** It is also true for a standby that does not archive, because a restartpoint would remove what it left unarchived as a primary. */
   readonly archives: boolean
   /** `archive_mode` is `always`. */
   readonly archivesAsStandby: boolean

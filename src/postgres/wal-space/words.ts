@@ -27,7 +27,7 @@ const ADVICE = {
   wal_keep_size: 'Lower wal_keep_size, or enlarge the disk',
 }
 
-/** Without figures: it stands in the member key. */
+/** The text contains no figures, because each change of it would rewrite the member key. */
 export function retentionText(holder: Holder): string {
   const advice = holder.kind === 'slot' ? SLOT_ADVICE[holder.standing] : ADVICE[holder.kind]
   return `WAL retained by ${holderName(holder)} is filling the disk. ${advice}`

@@ -8,7 +8,7 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 type Position = Pick<ControlData, 'checkpointTimeline' | 'checkpointLsn' | 'minRecoveryTimeline' | 'minRecoveryLsn'>
 
 /**
- * A standby takes the newest history file in pg_wal for its goal. Those beyond the cluster's timeline are renamed, with their segments.
+ * A standby takes the newest history file in pg_wal for its target. So those beyond the cluster's timeline are renamed, with their segments.
  * The DCS may be behind, so a timeline stays if the stopped server is on it, or has WAL of it that it can reach: that may hold commits.
  * @returns the names of the renamed history files
  */

@@ -13,7 +13,7 @@ import { readTimelineHistory } from '../data-directory.ts'
 /** Where the timelines of a primary began. */
 export class Forks {
   readonly #context: Pick<Context, 'config'>
-  /** Remembered, so that a look at the server does not depend on its disk. */
+  /** The positions are cached, so that an observation of the server does not depend on its disk. */
   #known: { readonly run: string; readonly positions: readonly Lsn[] } | null = null
 
   constructor(context: Pick<Context, 'config'>) {

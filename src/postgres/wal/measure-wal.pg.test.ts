@@ -103,7 +103,7 @@ test('single-user recovery adds WAL, which is why it is measured before', async 
   assert.ok(crashed && recovered && recovered.lsn > crashed.lsn && recovered.damage === null)
 })
 
-test('a crash amid many subtransactions is told: as a standby that server would accept no connection', async () => {
+test('a crash amid many subtransactions is detected, because that server would accept no connection as a standby', async () => {
   const other = await herd.primary('node-4', SETTINGS)
   assert.equal((await other.recovery.measureWal(null, never))?.opensAsStandby, true)
   for (const sql of ['CREATE TABLE public.batch (id int)', 'BEGIN']) await other.ask(sql)

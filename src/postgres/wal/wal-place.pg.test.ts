@@ -99,7 +99,7 @@ test('a replica on two disks loses either of them, and is rewound; nothing of th
   await rm(first, { recursive: true })
   const disks = [
     async () => {},
-    // That of another member, which has the same system identifier and the same segments.
+    // This is the WAL disk of another member, which has the same system identifier and the same segments.
     () => cp(ofPrimary, foreign, { recursive: true }),
     () => mkdir(join(first, 'archive_status'), { recursive: true }),
   ]

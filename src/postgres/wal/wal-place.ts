@@ -34,7 +34,7 @@ import { dataDirectoryModes, entriesOf, errorText, exists, isInside, syncDirecto
 import { RESERVE_FILE } from '../wal-space/reserve.ts'
 import { readSpace } from '../wal-space/wal-disk.ts'
 
-/** For the first segments that the server writes. */
+/** The headroom is for the first segments that the server writes. */
 const HEADROOM_BYTES = 64 * 2 ** 20
 const STATUS = 'archive_status'
 const PLACE = /^pg_wal-[0-9a-f]{8}$/
@@ -131,7 +131,7 @@ async function copyToDisk(from: string, to: string, mode: number, signal: AbortS
     if (found.isDirectory()) await copyToDisk(source, copy, mode, signal)
     else {
       await copyFile(source, copy)
-      // That of a history file is the time of the promotion.
+      // The modification time of a history file is the time of the promotion, so the copy must keep it.
       await utimes(copy, found.atime, found.mtime)
       await syncDirectory(copy)
     }
@@ -149,7 +149,7 @@ export async function settleWalMove(dataDir: string): Promise<void> {
     if (found === null) await rename(original, wal)
     else if (!found.isSymbolicLink())
       throw new Error(`both ${wal} and ${original} are directories: find out which one has the WAL`)
-    // Without the copy, what is left of the original is all there is.
+    // If the copy is missing, the remains of the original are the only WAL, and must stay.
     else if (await exists(join(wal, STATUS))) await rm(original, { recursive: true })
     await syncDirectory(dataDir)
   }

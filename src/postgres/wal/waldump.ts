@@ -51,7 +51,7 @@ export function readWal(
 function sourceArguments(source: WalSource, from: Lsn): readonly string[] {
   if ('dataDir' in source) return ['-t', String(source.timeline)]
   const { segments, to } = source.run
-  // Without file names it takes the segment size from any file in the directory, and fails on a preallocated one.
+  // Without file names pg_waldump takes the segment size from any file in the directory, and fails on a preallocated one.
   const names = [segments.findLast(({ begin }) => begin <= from)?.name ?? '', segments.at(-1)?.name ?? '']
   return ['-p', source.path, '-e', printLsn(to), ...names]
 }

@@ -7,12 +7,12 @@ import { isCount, isObject, type Json, parseJson } from '../../cluster/text/json
 
 export const ENTRY_BYTES = 8
 export const STRETCH_BLOCKS = 32
-/** 100 GB of shared_buffers if the blocks are adjacent, and 3 GB if each is alone in its stretch. */
+/** This covers 100 GB of shared_buffers if the blocks are adjacent, and 3 GB if each is alone in its stretch. */
 const ENTRIES_MAX = 400_000
-/** The path of a file takes as much room in the document as so many entries. */
+/** The path of a file takes as much room in the document as this number of entries. */
 const ENTRIES_PER_PATH = 10
 export const DOCUMENT_MAX_BYTES = 8 * 2 ** 20
-/** One read costs more than so many cold blocks between two hot ones. */
+/** Reading up to this many cold blocks between two hot ones is cheaper than a second read. */
 const GAP_BLOCKS = 3
 const RELATION_FILE = /^(global|base\/\d+|pg_tblspc\/\d+\/PG_\d+_\d+\/\d+)\/\d+(_fsm|_vm)?(\.\d+)?$/
 
@@ -52,7 +52,7 @@ export interface HotFile {
 
 export interface HotBlocks {
   readonly blockBytes: number
-  /** Including those of the least used files, which a long list leaves out. */
+  /** The count includes the blocks of the least used files, which a long list leaves out. */
   readonly blocks: number
   readonly files: readonly HotFile[]
 }
@@ -61,7 +61,7 @@ export interface HotBlocks {
 export interface Run {
   readonly first: number
   readonly length: number
-  /** The others are gaps. */
+  /** The number of hot blocks. The other blocks of the run are bridged gaps. */
   readonly hot: number
 }
 
@@ -83,7 +83,7 @@ function parseFile(file: Json): HotFile | null {
   return entries.length % ENTRY_BYTES === 0 ? { path, entries } : null
 }
 
-/** In the order of the file. No run leaves its stretch. */
+/** Yields the runs in the order of the file. No run crosses the end of its stretch. */
 export function* runsOf(entries: Buffer, gapBlocks = GAP_BLOCKS): Generator<Run> {
   for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
     const [base, bits] = [entries.readUInt32BE(at) * STRETCH_BLOCKS, entries.readUInt32BE(at + 4)]

@@ -72,7 +72,7 @@ export class PageCache {
     return { ratio: blocks === 0 ? 1 : Math.min(1, this.#warmBlocks / blocks), obstacle }
   }
 
-  /** What it has read in two rounds. The kernel counts that as memory in use, although no reader needs it. */
+  /** The bytes that were read in both of the last two rounds. The kernel counts them as memory in use, although no reader needs them. */
   get activeBytes(): number {
     return this.#activeBytes
   }

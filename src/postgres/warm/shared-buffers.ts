@@ -15,7 +15,7 @@ const CALL_RANGES = 128
 /** The call takes no lock that replay holds or waits for. */
 export const PREWARM_OPTIONS = `-c statement_timeout=${CALL_LIMIT_MS} -c lock_timeout=10 -c pg_stat_statements.track=none`
 const ANSWER_LIMIT_MS = 3_000
-/** Each leaves an ERROR in the server's log. */
+/** The number of failures is limited, because each leaves an ERROR in the server's log. */
 const FAILURES_MAX = 3
 const TIMED_OUT = '57014'
 const RELATION_FILE = /^(?:base|pg_tblspc\/(\d+)\/[^/]+)\/(\d+)\/(\d+)(?:_(fsm|vm))?(?:\.(\d+))?$/
