@@ -3,7 +3,7 @@ import { mergePatch } from '../../config/merge.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 import { CtlError } from '../errors.ts'
 
-/** Parameters of PostgreSQL have dots of their own: below this path the rest of a name is one key. */
+/** The names of PostgreSQL parameters may contain dots, so below this path the rest of a name is one key. */
 const PARAMETERS = ['postgresql', 'parameters']
 
 /**
@@ -21,7 +21,7 @@ export function parseMapping(text: string, origin: string): JsonObject {
   return parsed.value
 }
 
-/** What the options of edit-config ask for, in the order in which they work (spec ctl.md 8.8). */
+/** What the options of edit-config ask for, in the order in which they are applied (spec ctl.md 8.8). */
 export interface ConfigChanges {
   readonly replace: JsonObject | null
   readonly apply: JsonObject | null
@@ -51,7 +51,7 @@ function keyPath(key: string): string[] {
   return isParameter ? [...PARAMETERS, parts.slice(below).join('.')] : parts
 }
 
-/** @returns `undefined` for a mapping that ends up empty: such ones are removed on the way */
+/** @returns `undefined` if the mapping ends up empty, so that the caller removes it too */
 function withValue(
   target: Json | undefined,
   [key = '', ...rest]: readonly string[],

@@ -15,7 +15,7 @@ export interface ServerParameter {
 }
 
 /**
- * What a change brings with it: what was odd before is none of its business.
+ * Finds only the faults that the change introduces, so that an older fault does not block it.
  * @param ofServer returns those of the names that the cluster's PostgreSQL has
  */
 export async function newFindings(
@@ -34,12 +34,12 @@ export async function newFindings(
   ]
 }
 
-/** Each member tells its own limits; here those count that some member may have. */
+/** The minimum timings differ between members. This uses the lowest ones that any member may have. */
 function findings(document: JsonObject): readonly Finding[] {
   return readDynamic(document, MINIMUM_GUARDED_TIMING).findings
 }
 
-/** The table has them for no version of PostgreSQL. Those of extensions have a dot. */
+/** The parameters that the table has for no version of PostgreSQL. Names with a dot belong to extensions, and are left out. */
 function unlistedParameters(document: JsonObject): readonly string[] {
   const section = document['postgresql']
   const parameters = isObject(section) ? section['parameters'] : undefined
@@ -67,7 +67,7 @@ export function refuseUnusable(found: readonly Finding[]): void {
   throw new CtlError(`Nothing was changed, members could not use this:\n  ${told}\n(--force stores it all the same)`)
 }
 
-/** A typing error would change nothing and nobody would know why. */
+/** Without a warning, a misspelled key would have no effect and the operator would not know why. */
 export function tellFindings(log: Log, found: readonly Finding[]): void {
   for (const one of found) log.warning(print(one))
 }

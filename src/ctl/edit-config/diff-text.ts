@@ -7,7 +7,7 @@ export async function unifiedDiff(before: string, after: string): Promise<readon
     '+++ ',
     ...hunks.flatMap((hunk) => [
       `@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`,
-      // A missing end of line at the end of an edited file is nothing to show.
+      // A missing newline at the end of the edited file is not worth showing.
       ...hunk.lines.filter((line) => !line.startsWith('\\')),
     ]),
   ]

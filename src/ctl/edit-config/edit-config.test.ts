@@ -39,7 +39,7 @@ test('10 edit-config shows the change, asks, and writes what was there in its or
   assert.equal(world.written.length, 1)
 })
 
-test('10 edit-config from standard input', async () => {
+test('10 edit-config reads a document from standard input, and applies it only with --force', async () => {
   const world = testWorld({ orders: ORDERS })
   const argv = ['edit-config', 'orders', '--apply', '-']
   const document = 'postgresql: {parameters: {work_mem: null}}'
@@ -53,7 +53,7 @@ test('10 edit-config from standard input', async () => {
   })
 })
 
-test('8.8 nothing to change, nothing there, somebody faster, a store that is silent', async () => {
+test('8.8 edit-config reports an empty change, a missing config key, a concurrent change and a silent DCS', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   assert.equal((await world.run('edit-config', '-s', 'ttl=30')).out, 'Not changed\n')
   assert.equal((await world.run('edit-config', '-q', '-s', 'ttl=30')).out, '')
@@ -96,7 +96,7 @@ test('what was wrong before does not stand in the way of another change', async 
   assert.match(out, /Configuration changed\n$/)
 })
 
-test('keys that have no effect where they stand are told with the place where they would', async () => {
+test('a key in the wrong place is reported with the place where it would have an effect', async () => {
   const world = testWorld({ orders: ORDERS })
   const told = async (key: string): Promise<string> =>
     /WARNING - (.*)/.exec((await world.run('edit-config', '-q', '--force', '-s', `${key}=x`)).err)?.[1] ?? ''
@@ -112,14 +112,14 @@ test('keys that have no effect where they stand are told with the place where th
     assert.equal(await told(key), `${key}: ${message}`)
 })
 
-test('12.11 a new key that nobody knows is told, not refused', async () => {
+test('12.11 a new unknown key gets a warning, and is not refused', async () => {
   const world = testWorld({ orders: { ...ORDERS, config: { ...CONFIG, my_note: 1 } } })
   const { out, err } = await world.run('edit-config', '-s', 'tll=20', '-s', 'pause=true', '-q', '--force')
   assert.match(err, /^[^\n]* - WARNING - tll: unknown key, it has no effect; is ttl meant\?\n$/)
   assert.equal(out, 'Configuration changed\n')
 })
 
-test('8.8 wrong pairs and documents', async () => {
+test('8.8 malformed pairs and documents are refused with the reason', async () => {
   const world = testWorld({ orders: ORDERS })
   world.files['/list.yml'] = '- 1'
   world.files['/broken.yml'] = 'a: [1'
@@ -134,7 +134,7 @@ test('8.8 wrong pairs and documents', async () => {
   assert.deepEqual(world.written, [])
 })
 
-test('8.8 without options an editor; its comments show in the diff, its mistakes can be mended', async () => {
+test('8.8 without options an editor opens; comments show in the diff, and mistakes can be corrected', async () => {
   const world = testWorld({ orders: ORDERS })
   const texts = ['ttl: [1', '# comment\nttl: 20']
   world.edit = (text) => {
@@ -208,7 +208,7 @@ test('the parameters that minor releases have added are known', async () => {
   assert.doesNotMatch(err, /no such parameter/)
 })
 
-test('8.8 a parameter of PostgreSQL that is misspelled is refused, one that nobody knows is told', async () => {
+test('8.8 a misspelled PostgreSQL parameter is refused, and an unknown one gets a warning', async () => {
   const world = testWorld({ orders: ORDERS })
   const refused = await world.run('edit-config', 'orders', '--pg', 'wrk_mem=8MB', '--pg', 'my.own=1')
   assert.equal(refused.code, 1)

@@ -6,7 +6,7 @@ import type { Session } from '../session.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
 import type { ServerParameter } from './config-findings.ts'
 
-/** The change may be the remedy for a leader that hangs. */
+/** The wait is short, because the change may be the remedy for a leader that hangs. */
 const ANSWER_MS = 5000
 
 /**
@@ -19,7 +19,7 @@ export async function parametersOfLeader(
   group: Group,
   names: readonly string[],
 ): Promise<readonly ServerParameter[]> {
-  // No parameter has another kind of name, and these need no escaping.
+  // Every parameter name matches this pattern, and such names need no escaping in SQL.
   const possible = names.filter((name) => /^\w+$/.test(name))
   if (possible.length === 0) return []
   try {
