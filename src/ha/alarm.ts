@@ -1,6 +1,6 @@
 import type { Instant } from '../cluster/time.ts'
 
-/** Something comes due: the next cycle begins at this moment, or earlier. Each cycle says anew what that is. */
+/** The latest moment at which the next cycle must begin. Each cycle clears the alarm, and sets it again for whatever is still due. */
 export class Alarm {
   #at: Instant | null = null
 

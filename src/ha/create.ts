@@ -8,8 +8,8 @@ import { newMemory } from './new-memory.ts'
 import { did, type Ha, type World } from './world.ts'
 
 /**
- * Puts one agent's decision maker together.
- * @param dynamicConfig what is in force until the store says something else: the cached copy, or `bootstrap.dcs`
+ * Creates the HA core of one agent.
+ * @param dynamicConfig the configuration in force until the DCS has another one: the cached copy, or `bootstrap.dcs`
  * @param wake runs the next cycle at once
  */
 export function createHa(world: World, dynamicConfig: JsonObject, timing: Timing, wake: () => void): Ha {

@@ -11,7 +11,7 @@ import { Scene } from './testing/scene.ts'
 
 const PRIMARY = { name: 'b', conn_url: 'postgres://b:5432/postgres', api_url: 'http://b:8008/patroni' }
 
-test('whoever promised a primary without a store not to race follows it for one ttl', async () => {
+test('a replica that has promised a primary without the DCS not to race follows it for one ttl', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader('b')
   await s.cycle()
   assert.deepEqual(receiveFailsafe(s.ha, PRIMARY), { status: 200, body: 'Accepted', lsn: 1000 })
@@ -59,7 +59,7 @@ test('a primary names an outage as over when the DCS has renewed its lock, and g
   assert.notEqual(asked[2], first)
 })
 
-test('the promise is refused by a primary, without the mode, and to nobody in particular', async () => {
+test('a failsafe request is refused by a primary, without failsafe mode, and if it lacks the addresses of its sender', async () => {
   const off = new Scene().leader('b')
   await off.cycle()
   assert.deepEqual(receiveFailsafe(off.ha, PRIMARY), { status: 502, body: 'Failsafe mode is disabled', lsn: null })
@@ -71,7 +71,7 @@ test('the promise is refused by a primary, without the mode, and to nobody in pa
   assert.equal(receiveFailsafe(replica.ha, { name: 'b' }).status, 400)
 })
 
-test('a lease ends when the store says that the lock is somebody else’s', async () => {
+test('a lease ends when the DCS shows another member as the owner of the lock', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.leader('b')
@@ -79,7 +79,7 @@ test('a lease ends when the store says that the lock is somebody else’s', asyn
   assert.ok(s.ha.memory.lease.until <= s.nowMs)
 })
 
-test('a member without a key writes one; the lock holder puts back what the cluster lost', async () => {
+test('a member without a key writes one, and the lock holder restores the cluster keys that were lost', async () => {
   const s = new Scene().primary()
   for (const key of ['members/a', 'initialize', 'config']) s.keys.delete(key)
   await s.cycle()
@@ -88,14 +88,14 @@ test('a member without a key writes one; the lock holder puts back what the clus
   assert.ok(s.did('config'))
 })
 
-test('who takes the first lock of a server that was adopted writes the configuration in the same cycle', async () => {
+test('the member that takes the first lock for an adopted server writes the configuration in the same cycle', async () => {
   const s = new Scene().primary().leader(null)
   for (const key of ['initialize', 'config']) s.keys.delete(key)
   assert.equal((await s.cycle()).rule, 'acquired-lock')
   assert.ok(s.did('config'))
 })
 
-test('in pause the fence is off; after it histories are compared anew', async () => {
+test('a pause disables the fence, and after it the histories are compared again', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.config({ pause: true })
@@ -108,7 +108,7 @@ test('in pause the fence is off; after it histories are compared anew', async ()
   assert.equal(s.ha.memory.store.isResumed, false)
 })
 
-/** A long action under way, and how the cycle goes on beside it. */
+/** Runs a cycle while a long action is under way. */
 async function during(
   action: 'restart' | 'start-primary' | 'reinitialize',
   scene: (s: Scene) => void,
@@ -125,19 +125,19 @@ async function during(
 
 test('a primary that is started in place is guarded as soon as there is a process, not in the next cycle', async () => {
   const s = new Scene().primary().stopped('in production')
-  // Before that there is nothing to watch over.
+  // // Before the process exists, the fence has nothing to guard.
   Object.assign(s.ha.fence, { activate: async () => s.calls.push(s.server.alive ? 'guarded' : 'nothing to guard') > 0 })
   await s.cycle()
   assert.ok(s.did('start as primary') && s.did('guarded'), s.calls.join())
 })
 
-test('while something long runs the lock is kept', async () => {
+test('a leader keeps its lock during a long action', async () => {
   const { s, text } = await during('restart', () => {})
   assert.equal(text, 'updated leader lock during restart')
   assert.ok(s.did('renew') && !s.did('status'))
 })
 
-test('a primary that loses the lock while something long runs ends, and what would launch it is cancelled', async () => {
+test('a primary that loses the lock during a long action is stopped, and the action that would start it is cancelled', async () => {
   const { s, text } = await during('start-primary', (scene) => {
     scene.answers.renew = 'refused'
   })
@@ -146,7 +146,7 @@ test('a primary that loses the lock while something long runs ends, and what wou
   assert.ok(s.did('cancel start') && s.did('stop immediate'))
 })
 
-test('a replica goes on with what it does', async () => {
+test('a replica goes on with its long action', async () => {
   const { s, text } = await during('reinitialize', (scene) => {
     scene.leader('b')
     Object.assign(scene.server, { role: 'replica', inRecovery: true })
@@ -168,7 +168,7 @@ test('a promotion whose lock is lost before its script ended does not happen', a
   assert.ok(!s.did('promote'))
 })
 
-test('in pause a server that somebody started or stopped by hand is what it is', async () => {
+test('in a pause the agent accepts the state of a server that was started or stopped by hand', async () => {
   const s = new Scene().config({ pause: true }).leader('b')
   s.server.state = 'stopped'
   await s.cycle()
@@ -188,20 +188,20 @@ test('a crash recovery that did not help is not made a second time before the se
   assert.ok(rules.includes('start-secondary'))
 })
 
-test('the first good cycle tells the start of a server that was found running', async () => {
+test('the first good cycle fires on_start for a server that was found running', async () => {
   const s = new Scene().leader('b')
   s.server.callbackAttempted = false
   await s.cycle()
   assert.ok(s.did('on_start replica'))
 })
 
-test('slots that are missing are copied from the leader, unless the store is out of reach', async () => {
+test('missing slots are copied from the leader, unless the DCS is unreachable', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.ha.slots, { sync: async () => ['x', 'y'] })
   assert.equal((await s.cycle()).text, "Copying logical slots ['x', 'y'] from the primary")
 })
 
-test('a restart that is due waits while the store is away', async () => {
+test('a restart that is due waits during a DCS outage', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary().peer('b').peer('c')
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni', b: 'http://b:8008/patroni' }))
   s.ha.memory.scheduledRestart = {
@@ -220,7 +220,7 @@ test('a restart that is due waits while the store is away', async () => {
   assert.equal((await s.cycle()).text, 'restart initiated')
 })
 
-test('what nobody expected ends the cycle, is told once as a bug, and the next cycle goes on', async () => {
+test('an unexpected exception ends the cycle and is reported once as a bug, and the next cycle goes on', async () => {
   const s = new Scene().leader('b')
   const { slots } = s.ha
   const sync = slots.sync.bind(slots)
@@ -236,14 +236,14 @@ test('what nobody expected ends the cycle, is told once as a bug, and the next c
   assert.equal((await s.cycle()).rule, 'following-leader')
 })
 
-test('after a good cycle the member key shows what is now', async () => {
+test('after a good cycle the member key shows the current state', async () => {
   const s = new Scene().leader('b')
   s.server.lsn = 4711
   await s.cycle()
   assert.match(s.keys.get('members/a') ?? '', /"xlog_location":4711/)
 })
 
-test('the timeline on which a member was a replica is forgotten when it is primary, also while the store is away', async () => {
+test('a primary forgets the timeline that it had as a replica, even during a DCS outage', async () => {
   const s = new Scene().primary()
   s.remembers('position', { timeline: timeline(2) })
   s.server.timeline = 3
@@ -300,7 +300,7 @@ test('the lock holder of a standby cluster follows the remote primary, a former 
   assert.ok(primary.said('Demoting self (demote-cluster)'))
 })
 
-test('the history is written with time and name of the switch that this primary made, and cut as configured', async () => {
+test("the history key gets the time and the name of this primary's switch, and is cut to max_timelines_history", async () => {
   const s = new Scene().primary().config({ max_timelines_history: 2 })
   s.server.timeline = 4
   s.keys.set('history', printJson([[1, 100, 'first', '2026-01-01T00:00:00+00:00', 'c']]))
@@ -346,7 +346,7 @@ test('a history with a number that was passed over is written once, and names th
   )
 })
 
-test('on the first timeline a history of another life is cleared', async () => {
+test('a primary on the first timeline clears a history key that is left over from an earlier cluster', async () => {
   const s = new Scene().primary()
   s.keys.set('history', printJson([[1, 100, 'first', '2026-01-01T00:00:00+00:00', 'c']]))
   await s.cycle()
@@ -354,7 +354,7 @@ test('on the first timeline a history of another life is cleared', async () => {
   assert.ok(s.did('history 0'))
 })
 
-test('whether anybody could take over: reachable, willing, not far behind', async () => {
+test('a crashed primary fails over only to a member that answers, may be promoted and is not far behind', async () => {
   const crash = async (scene: (s: Scene) => void): Promise<Scene> => {
     const s = new Scene().primary().config({ primary_start_timeout: 0 }).stopped('in production')
     s.keys.set('status', printJson({ optime: 5_000_000 }))
@@ -384,7 +384,7 @@ test('whether anybody could take over: reachable, willing, not far behind', asyn
   assert.ok(alone.said('WARNING failover: candidates list is empty'))
 })
 
-test('a replica without the store learns its timeline all the same: others that have the store ask for it', async () => {
+test('a replica without the DCS still learns its timeline, because members that reach the DCS ask for it', async () => {
   const s = new Scene().leader('b')
   s.answers.load = 'unknown'
   s.server.timeline = 6
@@ -392,7 +392,7 @@ test('a replica without the store learns its timeline all the same: others that 
   assert.equal(s.ha.memory.position.timeline, timeline(6))
 })
 
-test('a primary without the store also asks whom only the record names that it wrote itself', async () => {
+test('a primary without the DCS also asks the members that are named only in the failsafe record that it wrote itself', async () => {
   const s = new Scene().config({ failsafe_mode: true }).primary()
   s.keys.set('failsafe', printJson({ a: 'http://a:8008/patroni' }))
   s.keys.delete('members/c')

@@ -11,21 +11,21 @@ interface Case {
   readonly title: string
   readonly scene: (scene: Scene) => void
   readonly rule: RuleId
-  /** What was done, among other things. */
+  /** Calls that the cycle must make, among others. */
   readonly did?: readonly string[]
   readonly didNot?: readonly string[]
   readonly said?: string
   readonly check?: (scene: Scene) => void
 }
 
-/** It was told to become a primary, and is not yet one. */
+/** The server was told to promote, and is still in recovery. */
 function promoting(scene: Scene): Scene {
   Object.assign(scene.server, { role: 'promoted', inRecovery: true })
   return scene
 }
 
 const CASES: readonly Case[] = [
-  // -- the store
+  // // -- the DCS
   {
     title: 'a replica waits when the store does not answer',
     scene: (s) => {

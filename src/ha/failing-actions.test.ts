@@ -6,7 +6,7 @@ import { timeline } from '../cluster/wal/timeline.ts'
 import type { PostgresPorts } from '../ports/postgres.ts'
 import { Scene } from './testing/scene.ts'
 
-/** Members of the ports that answer differently. */
+/** The methods of the ports that a test replaces with failing ones. */
 type Failing = { readonly [Port in keyof PostgresPorts]?: Partial<PostgresPorts[Port]> }
 
 interface Case {
@@ -108,7 +108,7 @@ for (const { action, scene, fails } of REPEATED) {
   })
 }
 
-test('what a failover waits for is told at once: a primary that does not start, a script that forbids a promotion', async () => {
+test('a failure that a failover waits for gets no backoff: a primary that does not start, or a script that forbids a promotion', async () => {
   const start = await after((s) => Object.assign(s.primary().stopped('in production').server, { state: 'crashed' }), {
     lifecycle: { startAsPrimary: async () => 'failed' },
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Scene } from './testing/scene.ts'
 
-test('a server that does not answer is what it was: a slow primary is not ended, a mute replica is not promoted', async () => {
+test('a server that does not answer keeps its last role, so a slow primary is not demoted and a silent replica is not promoted', async () => {
   const primary = new Scene().primary()
   primary.server.reachable = false
   assert.equal((await primary.cycle()).rule, 'leader-with-lock')
@@ -18,7 +18,7 @@ test('a server that does not answer is what it was: a slow primary is not ended,
   assert.ok(!replica.did('acquire'))
 })
 
-test('a primary that is gone is none, whatever it was', async () => {
+test('a server that is not running does not count as a primary, whatever its last role was', async () => {
   const s = new Scene().primary().stopped('in production')
   s.answers.load = 'unknown'
   assert.equal((await s.cycle()).rule, 'store-inaccessible')

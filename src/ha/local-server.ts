@@ -19,12 +19,12 @@ function change(memory: Known, changes: Partial<OwnPosition>): void {
   memory.position = { ...memory.position, ...changes }
 }
 
-/** A race looks whether WAL still comes in: each cycle knows where the one before began. */
+/** Remembers the position of the previous cycle, from which an election sees whether WAL still arrives. */
 export function beginCycle(memory: Known): void {
   change(memory, { previousLsn: memory.position.lsn })
 }
 
-/** Looks into the running server, once per cycle, and remembers how far it is. `null`: it cannot be asked now. */
+/** Queries the running server once per cycle, and remembers its WAL position. `null`: it cannot be queried now. */
 export async function observation(c: ServerScope): Promise<Observation | null> {
   if (!c.postgres.isAlive()) return null
   const outcome = await c.sql.observe(c.signal)
@@ -38,23 +38,23 @@ function remembered(memory: Known, seen: Observation): Observation {
 }
 
 /**
- * Whether the local server is a primary now. A server that does not answer counts as what it was last: asking is not
- * allowed to end a primary.
+ * Whether the local server is a primary now. A server that does not answer keeps its last known role, because a failed query must not
+ * demote a primary.
  */
 export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   const { postgres, sql, log } = c
   if (!postgres.isAlive() || isStarting(postgres.state)) return false
   const outcome = await sql.observe(c.signal)
   if (outcome.kind === 'observed') return !remembered(c.memory, outcome.observation).inRecovery
-  // Nobody waits for the answer any more: the agent ends, or the action is cancelled.
+  // // An aborted query needs no warning: the agent is exiting, or the action was cancelled.
   if (!c.signal.aborted)
     log.warning('PostgreSQL did not answer whether it is in recovery, so the agent assumes its last known role')
   return postgres.isAlive() && postgres.role === 'primary'
 }
 
 /**
- * A promotion that was asked for cannot be taken back, however long it takes: a member that must not become a primary any
- * more has to stop this server, as if it were one already.
+ * A requested promotion cannot be taken back, however long it takes. So a member that must no longer become a primary has to stop this
+ * server as if it were one already.
  */
 export async function isPrimaryOrPromoting(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   return (c.postgres.isAlive() && c.postgres.role === 'promoted') || isPrimary(c)
@@ -65,7 +65,7 @@ export function walPosition(seen: Observation): Lsn {
   return seen.inRecovery ? maxLsn(seen.receivedLsn, seen.replayedLsn) : seen.primaryLsn
 }
 
-/** WAL has come in since the cycle before. */
+/** Whether WAL has arrived since the previous cycle. */
 export function isReceiving({ position }: Pick<Memory, 'position'>, seen: Observation | null): boolean {
   return seen?.walReceiver?.status === 'streaming' && walPosition(seen) > (position.previousLsn ?? walPosition(seen))
 }
@@ -76,16 +76,16 @@ export function forgetTimeline(memory: Known): void {
 }
 
 /**
- * The timeline that others are told while this is a replica is remembered, and a promotion, its own or its leader's,
- * changes it: each look corrects it, also while the store is away. A member that tells an older one than it is on gives its
- * vote to another that lacks its commits.
+ * A replica reports a remembered timeline to the other members, and its own promotion or its leader's changes the real one. So each
+ * observation corrects it, even during a DCS outage. A member that reported too old a timeline would give its vote to one that lacks its
+ * commits.
  */
 export function correctTimeline(memory: Known, seen: Observation): void {
   change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
   if (streamedTimeline(seen) !== null) noteWalEnd(memory, seen, observedWalEnd(seen))
 }
 
-/** One proof lasts for a run of the server: from then on its received and replayed positions tell the rest. */
+/** One proof holds for a whole run of the server, because from then on the received and replayed positions show the end of the WAL. */
 export function noteWalEnd(memory: Known, seen: Observation, end: WalEnd | null): void {
   const run = runOf(seen)
   // A measurement that ends after this must not replace the proof of a later run.
@@ -102,8 +102,8 @@ export function streamedTimeline({ walReceiver }: Observation): Timeline | null 
 }
 
 /**
- * The timeline of this standby: free where WAL streams in, else its server is asked. The remembered one comes last, because it may
- * predate a failed promotion. The result is remembered, unless the next commit may be on another timeline.
+ * Finds the timeline of this standby. A streaming WAL receiver shows it, and otherwise the server is asked. The remembered one comes last,
+ * because it may predate a failed promotion. The result is remembered, unless the next commit may be on another timeline.
  */
 export async function learnTimeline(
   c: Pick<Ha, 'memory' | 'sql' | 'postgres'>,
@@ -123,7 +123,7 @@ export async function learnTimeline(
   return timeline
 }
 
-/** Slot positions as published and as asked for in failsafe mode: every slot, and this member's own as its own position. */
+/** The position of every slot, for the `status` key and for failsafe requests. This member's own slot gets the server's WAL position. */
 export function slotPositions(ha: Pick<Ha, 'name'>, seen: Observation): Record<string, Lsn> {
   const positions: Record<string, Lsn> = {}
   for (const slot of seen.slots) {

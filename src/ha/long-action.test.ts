@@ -99,7 +99,7 @@ test('a pause after a failure ends with the next action: the loop is woken once 
   assert.equal(wakes, 1)
 })
 
-test('a cancelled action is waited for and its error is nobody else’s business', async () => {
+test('a cancelled action is waited for, and its error is not reported', async () => {
   const { actions: slot, events } = actions()
   slot.begin(longAction('restart'), async (signal) => {
     await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))

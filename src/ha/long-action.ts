@@ -19,8 +19,8 @@ interface Running {
 }
 
 /**
- * After an action that failed the next cycle comes this much later: it would begin the same action again at once. Each
- * further failure of the same action doubles it.
+ * The next cycle comes this much later after a failed action, because it would begin the same action again at once. Each further failure of
+ * the same action doubles the pause.
  */
 const PAUSE_AFTER_FAILURE_MS = 1000
 const PAUSE_MAX_MS = 8000
@@ -31,9 +31,9 @@ const PAUSE_MAX_MS = 8000
  */
 export class LongActions {
   #running: Running | null = null
-  /** The last action that ended, while it only ever failed. */
+  /** The kind of the last action and its backoff, for as long as that action keeps failing. */
   #failed: { readonly kind: LongActionKind | null; readonly pauseMs: number } = { kind: null, pauseMs: 0 }
-  /** After a failure. The next action, whichever it is, ends it: that one will wake the loop. */
+  /** The pause after a failure. The next action of any kind cancels it, because the end of that action will wake the loop. */
   #pause: AbortController | null = null
   readonly #clock: Clock
   readonly #onEnd: () => void
@@ -52,7 +52,6 @@ export class LongActions {
     this.#onStep = onStep
   }
 
-  /** The action that runs now. */
   get running(): LongAction | null {
     return this.#running?.action ?? null
   }
@@ -62,8 +61,8 @@ export class LongActions {
   }
 
   /**
-   * Starts `work` without waiting for it. The signal it gets aborts when the action is cancelled. Work that
-   * would be begun again at once answers `false`.
+   * Starts `work` without waiting for it. Its signal aborts when the action is cancelled. Work that has failed, and that the next cycle
+   * would begin again at once, returns `false` to get a backoff.
    */
   begin<T>(action: LongAction, work: (signal: AbortSignal) => Promise<T>): Begun<T | undefined> {
     if (this.#running) return { kind: 'busy', running: this.#running.action }

@@ -61,7 +61,7 @@ test('a cycle that took longer than loop_wait is followed by the next one at onc
   assert.ok(s.said('WARNING Loop time exceeded, rescheduling immediately.'))
 })
 
-test('a follower that begins half a second later on purpose is not late for that', async () => {
+test("the intended delay of half a second does not make a follower's cycle count as late", async () => {
   const s = new Scene().config({ loop_wait: 1, retry_timeout: 3, ttl: 20 }).leader('b')
   const { dcs } = s.ha
   const load = dcs.load.bind(dcs)
@@ -78,7 +78,7 @@ test('a follower that begins half a second later on purpose is not late for that
   assert.ok(!s.said('WARNING Loop time exceeded, rescheduling immediately.'))
 })
 
-test('a changed leader, configuration or request ends the wait at once, positions that move do not', async () => {
+test('a changed leader, configuration or request ends the wait at once, but an advancing position does not', async () => {
   for (const event of ['leader', 'config', 'failover'] as const) {
     const s = new Scene().primary()
     const from = s.nowMs
@@ -91,7 +91,7 @@ test('a changed leader, configuration or request ends the wait at once, position
   assert.equal(s.nowMs, from + 10_000)
 })
 
-test('many events of members at once, while the store is slow, are read one after the other, and few times', async () => {
+test('a burst of member events causes only a few reads of a slow DCS, one after the other', async () => {
   const s = new Scene().primary()
   const { dcs } = s.ha
   const load = dcs.load.bind(dcs)
@@ -114,7 +114,7 @@ test('many events of members at once, while the store is slow, are read one afte
   assert.equal(reads, 3, 'one for the first event, one for all the others, and the cycle that they woke')
 })
 
-test('what happened during a cycle is not missed: the next one begins at once', async () => {
+test('an event during a cycle begins the next cycle at once', async () => {
   const s = new Scene().primary()
   const loops: Loop[] = []
   Object.assign(s.ha.slots, {
@@ -137,21 +137,21 @@ test('a problem that is found after a cycle is published at once; one that keeps
   assert.equal(await waitsWith((cycle) => `number ${cycle}`), 2)
 })
 
-test('the wait before a race that is put off ends when the time is over', async () => {
+test('the loop wakes when the race backoff is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 4 }).leader('b')
   await s.cycle()
   s.leader(null)
   assert.equal((await cycles(s, 2)).waits[0], 4000)
 })
 
-test('a cycle that says so ends the agent with its exit code', async () => {
+test('a cycle with a fatal result ends the agent with its exit code', async () => {
   const s = new Scene().leader('b')
   s.server.systemIdentifier = '7999999999999999999'
   assert.equal((await cycles(s, 5)).exit, 1)
   assert.ok(s.said('CRITICAL system ID mismatch, node a belongs to a different cluster'))
 })
 
-test('whatever fails before or after a cycle, the next cycle runs and the cause is told', async () => {
+test('an error before or after a cycle is logged, and the next cycle runs', async () => {
   const s = new Scene().primary()
   Object.assign(s.ha.clock, { sleep: async (ms: number) => void (s.nowMs += ms) })
   const end = new AbortController()
@@ -171,7 +171,7 @@ test('whatever fails before or after a cycle, the next cycle runs and the cause 
   assert.ok(s.said('ERROR Unexpected exception'))
 })
 
-test('a leader renews in time where the store grants less than ttl', async () => {
+test('a leader renews in time if the DCS grants less than ttl', async () => {
   const s = new Scene().primary()
   s.answers.grantedMs = 10_000
   assert.deepEqual((await cycles(s, 3)).waits, [5000, 5000])

@@ -12,23 +12,23 @@ import { watchDiskBetweenCycles } from './progress/quick-stall.ts'
 import { archiveFacts } from './retention/archive-need.ts'
 import type { Ha } from './world.ts'
 
-/** While PostgreSQL is coming up nothing tells us when it is there: look again after so long. */
+/** No event announces that PostgreSQL has finished starting, so the loop polls at this interval. */
 const STARTING_LOOK_MS = 250
-/** Followers run a moment after the leader: then what they read is what it has just written. */
+/** Followers run their cycle a moment after the leader, so that they read what it has just written. */
 const FOLLOWER_DELAY_MS = 500
 
 type Sleeper = Pick<Ha, 'name' | 'memory' | 'clock' | 'log' | 'sql' | 'probes' | 'wake'>
 
 export interface LoopHooks {
-  /** Before a cycle: a reload that was asked for. */
+  /** Carries out a requested reload. */
   readonly beforeCycle: () => Promise<void>
-  /** After a cycle: apply changed configuration, write the cache. */
+  /** Applies a changed configuration, and writes the cache. */
   readonly afterCycle: (result: CycleResult) => Promise<void>
 }
 
 /**
- * Runs cycles: every `loop_wait` at the latest, at once when something happened.
- * Created before the decision maker, because that one has to be able to wake it.
+ * Runs a cycle at least every `loop_wait`, and at once after an event.
+ * The loop is created before the HA core, which has to be able to wake it.
  */
 export class Loop {
   nextRunAt: Instant = 0 as Instant
@@ -71,7 +71,10 @@ export class Loop {
     }
   }
 
-  /** Only a cycle writes the member key. Never twice in a row: a problem's text may change with every cycle. */
+  /**
+   * Runs a cycle for new problems, because only a cycle writes the member key. It never does so twice in a row, because a problem's text
+   * may change with every cycle.
+   */
   #publishSoon(hasNewProblems: boolean): void {
     this.#ranForProblems = hasNewProblems && !this.#ranForProblems
     if (this.#ranForProblems) this.wake()
@@ -122,8 +125,8 @@ export class Loop {
   }
 
   /**
-   * Which changes in the store are worth a cycle: a new or lost leader, changed configuration, a request, and members
-   * that came, went or changed what they are. Positions that merely move are not.
+   * These changes in the DCS wake the loop: a new or lost leader, a changed configuration, a request, and a member that has joined, left or
+   * changed its role or state. A WAL position that merely advances does not.
    */
   async #onStoreEvent(ha: Pick<Ha, 'clock' | 'dcs'>, event: StoreEvent, signal: AbortSignal): Promise<void> {
     switch (event) {
@@ -144,7 +147,7 @@ export class Loop {
   #lastMembers = ''
   #look: 'none' | 'running' | 'again' = 'none'
 
-  /** However many events there are: one read at a time, and one more for those that came meanwhile. */
+  /** Only one read runs at a time, however many events arrive. One more read follows for the events that arrived meanwhile. */
   async #lookAtMembers(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<void> {
     if (this.#look !== 'none') {
       this.#look = 'again'
@@ -173,15 +176,15 @@ export class Loop {
 }
 
 /**
- * A store may grant less than `ttl` (ZooKeeper's `maxSessionTimeout`). A leader that renewed every `loop_wait` all the same would be ended by
- * its guard again and again.
+ * A DCS may grant a lease shorter than `ttl` (ZooKeeper's `maxSessionTimeout`). If the leader still renewed only every `loop_wait`, its
+ * lease guard would stop it again and again.
  */
 function cycleMs(ha: Pick<Ha, 'memory' | 'clock'>): number {
   const { settings, lease } = ha.memory
   return isLeader(ha) ? Math.min(settings.loopWaitMs, lease.termMs / 2) : settings.loopWaitMs
 }
 
-/** What goes wrong around a cycle ends no agent: without the next cycle a primary would lose its lease, and its server. */
+/** An error before or after a cycle must not end the agent. Without the next cycle a primary would lose its lease, and then its server. */
 async function attempt(ha: Pick<Ha, 'log'>, step: () => Promise<void>): Promise<void> {
   try {
     await step()
@@ -195,7 +198,7 @@ function followsQuietly({ memory, name }: Pick<Ha, 'name' | 'memory'>, result: C
   return view !== null && isLocked(view) && lockOwner(view) !== name && isHeartbeat(result.rule)
 }
 
-/** What about a member matters to the others at once. */
+/** The fields of a member key whose change the other members must notice at once. */
 function essence({ name, data }: Member): unknown {
   const { state, role, connUrl, apiUrl, tags, checkpointAfterPromote } = data
   return [name, state, role && roleClass(role), connUrl, apiUrl, tags, checkpointAfterPromote]

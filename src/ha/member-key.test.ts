@@ -8,7 +8,7 @@ import { Scene } from './testing/scene.ts'
 
 const never = new AbortController().signal
 
-test('the key of a replica: names, order and values', async () => {
+test('the key of a replica has the expected fields, in their order', async () => {
   const s = new Scene().leader('b')
   s.tags = { nosync: true, region: 'north' }
   await s.cycle()
@@ -30,7 +30,7 @@ test('the key of a primary has its position and timeline, and a mark until its f
   assert.equal('checkpoint_after_promote' in (await memberData(s.ha, never)), false, 'only a leader says so')
 })
 
-test('what waits for a restart, a planned restart and a pause are told', async () => {
+test('the member key shows a pending restart, a scheduled restart and a pause', async () => {
   const s = new Scene().leader('b').config({ pause: true })
   await s.cycle()
   const reason = { max_connections: { old_value: '100', new_value: '101' } }
@@ -75,7 +75,7 @@ test('a server that is not asked, or does not answer, has no position', async ()
   assert.ok(await positions(promoting))
 })
 
-test('what a server is being promoted from is told, and not remembered: it may have begun the next timeline (seed 22057871)', async () => {
+test('the timeline of a server that is being promoted is published but not remembered, because the next one may have begun (seed 22057871)', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   assert.equal(s.ha.memory.position.timeline, 1)
@@ -96,7 +96,7 @@ test('a replica that does not stream asks its server for its timeline, whatever 
   assert.equal(s.ha.memory.position.timeline, 2)
 })
 
-test('what a person has to mend is published, and gone when it is mended', async () => {
+test('a problem is published until it is fixed', async () => {
   const s = new Scene().leader('b')
   s.problems.report('cannot_copy', 'no space left')
   const data = await memberData(s.ha, never)

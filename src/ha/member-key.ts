@@ -52,7 +52,7 @@ export function usableSlots({ memory, slots }: Pick<Ha, 'memory' | 'slots'>): Sl
   return states && (isUnrepaired(memory.divergence) ? {} : states)
 }
 
-/** What a member says about itself is made of this. */
+/** What the agent needs to build its member key. */
 export type OwnMember = Pick<Ha, 'name' | 'identity' | 'actions' | 'problems' | 'routers' | 'configuration'> &
   Pick<Ha, 'memory' | 'clock' | 'postgres' | 'sql' | 'log' | 'journal' | 'fastFailover' | 'slots' | 'probes'>
 
@@ -107,7 +107,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   return data
 }
 
-/** So that `why` knows since when, and what came of it. */
+/** Journals each change of the problems, so that `why` can tell when a problem began and ended. */
 export function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
   const { list } = ha.problems
   const { problems } = ha.memory.report
@@ -161,7 +161,7 @@ export async function publishMember(
   return outcome.kind
 }
 
-/** One lost answer, as during an election in the DCS, is nothing for an operator. */
+/** A few lost answers, as during an election in the DCS, need no operator. */
 const LOST_WRITES_TOLERATED = 2
 
 /** The problem changes the member key, so each cycle tries a real write until one succeeds. */

@@ -18,10 +18,7 @@ import type { ServerStart } from './state/server-start.ts'
 import type { SlotsSeen } from './state/slots-seen.ts'
 import type { SyncReadiness } from './state/sync-readiness.ts'
 
-/**
- * What one agent carries from cycle to cycle. No part changes inside: one file puts a new one in
- * its place, and no other file does (memory.test.ts).
- */
+/** What one agent carries from cycle to cycle. Each part is immutable, and exactly one file may replace it (memory.test.ts checks that). */
 export interface Memory {
   store: LastRead
   settings: ClusterSettings

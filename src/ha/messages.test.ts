@@ -5,7 +5,7 @@ import { lsn } from '../cluster/wal/lsn.ts'
 import { isHeartbeat, result } from './messages.ts'
 import { Scene } from './testing/scene.ts'
 
-test('results of cycles are, to the letter, what tools outside look for', () => {
+test('the result lines of cycles are exactly those that outside tools look for', () => {
   const texts: readonly (readonly [actual: ReturnType<typeof result>, text: string])[] = [
     [result('busy', 'a', 'b'), 'Failed to run a, b is already in progress'],
     [result('kept-lock-during-action', 'promote'), 'updated leader lock during promote'],
@@ -62,7 +62,7 @@ test('the quiet lines are those that begin with "no action"', () => {
   assert.equal(isHeartbeat('promote-by-acquiring'), false)
 })
 
-test('who stands back in a race says why in the words that tools outside match', async () => {
+test('a member that stands back in a race says why, in the words that outside tools match', async () => {
   const ranked = new Scene().leader(null).peer('b', { tags: { failover_priority: 2 } })
   await ranked.cycle()
   assert.ok(
@@ -74,7 +74,7 @@ test('who stands back in a race says why in the words that tools outside match',
   assert.ok(behind.said('INFO Wal position of b is ahead of my wal position'))
 })
 
-test('lines that operators look for come with their level', async () => {
+test('the lines that operators look for are logged at their expected level', async () => {
   const follower = new Scene().leader('b')
   await follower.cycle()
   assert.ok(follower.said('INFO Lock owner: b; I am a'))

@@ -1,9 +1,8 @@
 import { printNames } from '../cluster/text/values.ts'
 
 /**
- * The result line of a cycle, by the rule that gave it. Rules are stable names: the journal and `why` refer to them.
- * Texts are interface: tools outside match them literally (docs/spec/ha.md), so nothing else builds them and nothing
- * reads them back.
+ * The result line of a cycle, by the rule that gave it. The rule names are stable, because the journal and `why` refer to them. The texts
+ * are an interface that outside tools match literally (docs/spec/ha.md), so no other code builds or parses them.
  */
 const TEXTS = {
   busy: (wanted: string, running: string) => `Failed to run ${wanted}, ${running} is already in progress`,
@@ -131,7 +130,7 @@ export const RULES = Object.keys(TEXTS) as readonly RuleId[]
 export interface CycleResult {
   readonly rule: RuleId
   readonly text: string
-  /** The agent has to end: with this exit code, after the shutdown procedure. */
+  /** The agent has to run its shutdown procedure, and exit with this code. */
   readonly exit?: number
 }
 
@@ -145,7 +144,7 @@ export function fatal<R extends RuleId>(rule: R, ...facts: Parameters<(typeof TE
   return { ...result(rule, ...facts), exit: 1 }
 }
 
-/** The quiet lines: nothing happened. Log thinning knows them. */
+/** Whether the line only says that nothing has happened. The log may thin out such lines. */
 export function isHeartbeat(rule: RuleId): boolean {
   return [
     'leader-with-lock',

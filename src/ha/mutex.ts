@@ -1,4 +1,4 @@
-/** Lets one at a time through, in order of arrival. A whole cycle runs under it, and whatever touches the lock outside a cycle. */
+/** Runs one piece of work at a time, in order of arrival. Each cycle holds it, and so does all work that touches the lock outside a cycle. */
 export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
 
@@ -9,7 +9,7 @@ export class Mutex {
   }
 
   /**
-   * For an action beside the loop: a cycle may wait, under this mutex, for the end of the very action that it cancels.
+   * An action beside the loop uses this, because a cycle that cancels the action waits for its end while holding this mutex.
    * @returns whether its turn came before `signal` aborted; if not, `work` never begins
    */
   runUnlessAborted(work: () => Promise<void>, signal: AbortSignal): Promise<boolean> {

@@ -14,7 +14,7 @@ interface Case {
 
 const STANDBY_CLUSTER = { standby_cluster: { host: 'far' } }
 
-/** Ways in which a cycle seldom ends, by the name of the rule. */
+/** The rare results of a cycle, by the name of their rule. */
 const CASES: Partial<Record<RuleId, Case>> = {
   'crash-recovery-too-slow': {
     scene(s) {

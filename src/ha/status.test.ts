@@ -20,7 +20,7 @@ function written(s: Scene): Status[] {
   return statuses
 }
 
-test('the last word of a primary that has not read the store for a while keeps what was published before', async () => {
+test('the final status of a primary that has not read the DCS for a while keeps what was published before', async () => {
   const s = new Scene().primary()
   s.keys.set('status', printJson({ optime: 900, slots: { b: 800 }, retain_slots: ['b'], timeline: 5 }))
   await s.cycle()
@@ -46,7 +46,7 @@ test('the number reserved for a promotion stays in the status, whatever an older
   )
 })
 
-test('who has the lock and is not a primary yet leaves the position of the last primary as it is', async () => {
+test('a lock holder that is not a primary yet leaves the position of the last primary as it is', async () => {
   const publishes = async (s: Scene): Promise<number | undefined> => {
     await s.cycle()
     const statuses = written(s)

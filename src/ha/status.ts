@@ -12,14 +12,14 @@ import { lacksTimeline, maintainHistory } from './promotion/history.ts'
 import { retainedSlots } from './retention/retention.ts'
 import { type Cycle, type Ha, inStore } from './world.ts'
 
-/** What `status` is made of, and written with. */
+/** What the agent needs to build and write the `status` key. */
 export type StatusScope = ServerScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'identity' | 'log' | 'slots'>
 
-/** What a renewal may wait for, so that its store needs one request instead of two. */
+/** How long a renewal may wait for the status, so that the DCS gets both in one request. */
 const AT_ONCE_MS = 100
 
-/** The status for a renewal to take along; `undefined`: the store has no use for it, or PostgreSQL does not answer at once. */
+/** The status to send with a renewal; `undefined`: this DCS cannot take it along, or PostgreSQL does not answer at once. */
 export async function statusForRenewal(c: StatusScope): Promise<Status | undefined> {
   if (!c.dcs.renewalTakesStatus) return undefined
   const end = new AbortController()
@@ -45,7 +45,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
     ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
     ...lastFailovers(c.view.status),
-    // Who fails before its promotion ends has not moved the cluster to its site.
+    // // A winner that fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, seen),
   }
@@ -58,7 +58,7 @@ export function currentSlotRecords(
   return c.slots.records(c.view.status.logicalSlots ?? {}, c, seen)
 }
 
-/** Only a primary names itself: the record also says that `timeline` is kept up to date, which it is not in a standby cluster. */
+/** Only a primary names itself, because the record also says that `timeline` is kept up to date. In a standby cluster it is not. */
 function lastLeader(c: StatusScope, seen: Observation): Pick<Status, 'leader'> {
   const isPrimary = !seen.inRecovery || c.postgres.role === 'promoted'
   const leader = isPrimary ? { ...asLastLeader(c, seen.inRecovery), ...backlog(c, seen) } : c.view.status.leader
@@ -105,16 +105,16 @@ export async function publishHistory(c: StatusScope & Pick<Cycle, 'dataDirectory
 }
 
 /**
- * Who has the lock and is no primary yet has acknowledged nothing. Its own position, perhaps on a timeline that the last
- * primary had left, says nothing of what that one acknowledged: it would bar whoever has it, or let in who lacks it. In a
- * standby cluster there is no other position.
+ * A lock holder that is not a primary yet has acknowledged nothing, so the last primary's position stays. Its own position, perhaps on a
+ * timeline that the last primary had left, says nothing about what that primary acknowledged. It could bar a member that has those commits,
+ * or admit one that lacks them. A standby cluster has no other position.
  */
 function positionBefore({ view, settings }: Pick<Cycle, 'view' | 'settings'>, own: Lsn): Lsn {
   const { lastLsn } = view.status
   return settings.standbyCluster || lastLsn === ZERO_LSN ? own : lastLsn
 }
 
-/** The record of timelines that are used up is carried along; a cluster that never promoted has none. */
+/** Carries the highest used timeline over into the next status. A cluster that never had a promotion publishes none. */
 function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timeline): Pick<Status, 'timeline'> {
   const seen = own === UNKNOWN_TIMELINE ? (known.timeline ?? own) : highestCredible(own, [known.timeline])
   const highest = timeline(Math.max(seen, memory.promotion.reserved ?? UNKNOWN_TIMELINE))
@@ -126,7 +126,10 @@ function onlyPermanent(c: Pick<Cycle, 'name' | 'settings'>, slots: Record<string
   return Object.fromEntries(Object.entries(slots).filter(([name]) => name === own || name in c.settings.permanentSlots))
 }
 
-/** The last word of a primary that stops: its final position, with the slots as last published, however long ago. @returns whether it was written */
+/**
+ * Publishes the final position of a primary that stops, with the slots as they were last published, however long ago that was.
+ * @returns whether the position was written
+ */
 export async function writeLastLsn(
   ha: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'log'>,
   lastLsn: Lsn,

@@ -47,7 +47,7 @@ for (const [title, situation, follows, rewindsTo] of CASES)
     assert.equal(found.rewindsTo, rewindsTo)
   })
 
-test('inside a standby cluster its restore and clean-up commands count', async () => {
+test('members of a standby cluster use its restore and clean-up commands', async () => {
   const { upstream } = await upstreams({ leader: 'b', settings: STANDBY })
   assert.ok(upstream?.kind === 'member')
   assert.deepEqual([upstream.restoreCommand, upstream.archiveCleanupCommand], ['fetch %f', 'clean %r'])

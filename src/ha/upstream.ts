@@ -7,8 +7,8 @@ import { livingPrimary } from './leadership/free-lock.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /**
- * Whom this member should follow: first match decides; never itself. While nobody has the lock that is the last
- * leader, as long as it still takes writes. `null`: nobody.
+ * The server that this member should follow, which is never its own. The first match decides. While the lock is free, it is the last
+ * leader, as long as that still takes writes. `null`: there is no upstream.
  */
 export function chooseUpstream(
   c: Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>,
@@ -28,7 +28,7 @@ export function chooseUpstream(
   return withStandbyCommands(c, { kind: 'member', member, ...(ahead ? { withoutSlot: true } : {}) })
 }
 
-/** It may only have been paused, and a voter has promised not to confirm its commits any more. */
+/** The old primary may only have been frozen, and a voter has promised not to confirm its commits any more. */
 function isOldPrimary(view: ClusterView, { name, data }: Member): boolean {
   return isLocked(view) && lockOwner(view) !== name && (data.role === 'primary' || isSyncLeader(view.sync, name))
 }
@@ -38,7 +38,7 @@ function lastLeader(c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): M
   return server?.kind === 'member' ? server.member : null
 }
 
-/** The primary outside that a standby cluster copies from. */
+/** The remote primary that a standby cluster replicates from. */
 export function remoteMember(c: Pick<Cycle, 'settings'>): Upstream | null {
   const { standbyCluster } = c.settings
   return standbyCluster && { kind: 'remote', name: 'remote_member', standbyCluster }

@@ -20,14 +20,14 @@ export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead
 
 type Known = Pick<Memory, 'store'>
 
-/** What reading the cluster takes. */
+/** What a read of the DCS needs. */
 export type StoreReader = Pick<Ha, 'memory' | 'dcs' | 'clock' | 'name' | 'journal' | 'minimumTiming'>
 
 function change(memory: Known, changes: Partial<LastRead>): void {
   memory.store = { ...memory.store, ...changes }
 }
 
-/** The last view is not to be shown any more: this member has just changed what it shows. */
+/** Drops the last view, which is outdated because this member has just changed the DCS. */
 export function forgetView(memory: Known): void {
   change(memory, { view: null })
 }
@@ -55,8 +55,8 @@ export function takeResumed(memory: Known): boolean {
 }
 
 /**
- * Reads the cluster and lets it take effect on what is remembered.
- * @returns `null` when the store did not answer
+ * Reads the cluster from the DCS, and updates the agent's memory from it.
+ * @returns `null` if the DCS did not answer
  */
 export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<ClusterView | null> {
   const { memory, dcs, clock, name } = ha
@@ -92,7 +92,9 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   return view
 }
 
-/** The last word of this leader in the DCS is its shutdown checkpoint. One that was not promoted yet only passed that on. */
+/**
+ * Whether this leader's last write to the DCS was its own shutdown checkpoint. A leader that was not promoted yet only passed that position on.
+ */
 function isShutDown({ status }: ClusterView, earlier: ClusterView | null, leader: string | null): boolean {
   const role = earlier && memberNamed(earlier, leader)?.data.role
   return (
@@ -100,7 +102,7 @@ function isShutDown({ status }: ClusterView, earlier: ClusterView | null, leader
   )
 }
 
-/** A leader's key without an address does not replace the one before: its server has to be asked when the lock ends. */
+/** A leader's member key without an address does not replace the earlier one, because its server has to be asked when the lock ends. */
 function withLeaderAddress(read: ClusterView, before: ClusterView | null): ClusterView {
   const leader = leaderMember(read)
   if (!leader || !before || memberAddress(leader).host !== null) return read
@@ -128,7 +130,7 @@ function learnSettings(c: Pick<Ha, 'memory' | 'minimumTiming' | 'dcs'>, { config
   change(memory, { dynamicConfig: config.document, timing, isResumed })
 }
 
-/** Reads the view again in the middle of a cycle. A store that does not answer leaves the old one. */
+/** Reads the view again in the middle of a cycle. If the DCS does not answer, the old view stays. */
 export async function reloadView(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): Promise<boolean> {
   const view = await loadView(c, c.signal)
   if (!view) return false
@@ -136,7 +138,7 @@ export async function reloadView(c: StoreReader & Pick<Cycle, 'view' | 'signal'>
   return true
 }
 
-/** A cycle's scope for work that runs beside the loop, on a fresh view. `null`: the store does not answer. */
+/** A cycle's scope with a fresh view, for work that runs beside the loop. `null`: the DCS does not answer. */
 export async function freshCycle<H extends StoreReader>(ha: H, signal: AbortSignal): Promise<(H & OneCycle) | null> {
   const view = await loadView(ha, signal)
   return view ? newCycle(ha, view, signal) : null

@@ -3,7 +3,7 @@ import { elapsedMs, later } from '../cluster/time.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { type Ha, inStore } from './world.ts'
 
-/** A wait inside of a cycle takes at most half of `loop_wait`: the next cycle is not to be late for it. */
+/** A wait inside a cycle takes at most half of `loop_wait`, so that the next cycle is not late. */
 export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
   return Math.min(wantedMs, ha.memory.settings.loopWaitMs / 2)
 }
@@ -32,7 +32,7 @@ export async function awaitInDcs(
     await deadlineEvent(ha, Math.min(limitMs / 10, elapsedMs(ha.clock.now(), deadline)), signal, events)
 }
 
-/** Waits for one of these events in the store, at most `limitMs`. */
+/** Waits for one of these DCS events, for at most `limitMs`. */
 export async function deadlineEvent(
   ha: Pick<Ha, 'clock' | 'dcs'>,
   limitMs: number,

@@ -20,7 +20,7 @@ import type { LongActions } from './long-action.ts'
 import type { Memory } from './memory.ts'
 import type { Mutex } from './mutex.ts'
 
-/** Everything that decisions may ask of the world. */
+/** Everything outside the HA core that a decision may use. */
 export interface World extends PostgresPorts {
   readonly name: string
   readonly clock: Clock
@@ -28,7 +28,7 @@ export interface World extends PostgresPorts {
   readonly dcs: Dcs
   readonly peers: Peers
   readonly fence: Fence
-  /** Absent where no `restore_command` can hang, as in a simulation. */
+  /** This is absent where no `restore_command` can hang, as in the simulator. */
   readonly archiveWatch?: ArchiveWatch
   /** Why a site that has returned keeps this member's server down; `null`: it does not. */
   readonly siteHold?: (c: SiteScope) => Promise<string | null>
@@ -36,9 +36,9 @@ export interface World extends PostgresPorts {
   readonly coordinator: Coordinator
   readonly log: Log
   readonly journal: Journal
-  /** What a person has to mend here; each part reports its own. */
+  /** The problems that an operator has to fix on this member. Each component reports its own. */
   readonly problems: MemberProblems
-  /** What the local configuration says of this member, as of now. */
+  /** What the local configuration currently says about this member. */
   readonly identity: () => Identity
   /** The smallest timings that may be configured. */
   readonly minimumTiming: Timing
@@ -56,28 +56,28 @@ export interface Identity {
   readonly tags: Tags
 }
 
-/** One agent's decision maker: the world, what it remembers, and what runs beside the loop. */
+/** The HA core of one agent: the world, the agent's memory, and the work that runs beside the loop. */
 export interface Ha extends World {
   readonly memory: Memory
   readonly actions: LongActions
   readonly mutex: Mutex
   readonly alarm: Alarm
-  /** Absent where nothing runs beside the cycle. */
+  /** This is absent where fast failover is not installed. */
   readonly fastFailover?: FastFailoverHooks
   /** Runs the next cycle at once. */
   readonly wake: () => void
 }
 
-/** What one run of the decision is made on. `view` changes only where a rule says "reload the view". */
+/** The facts on which one cycle decides. `view` changes only when the cycle reads the DCS again, or writes the `sync` key. */
 export interface OneCycle {
   view: ClusterView
   readonly settings: ClusterSettings
   readonly signal: AbortSignal
-  /** The store did not answer in this cycle: nothing more is asked of it. */
+  /** The DCS did not answer in this cycle, so the cycle sends it no further request. */
   storeFailed: boolean
 }
 
-/** One run of the decision, with all that it may need. */
+/** One cycle, with all that it may need. */
 export interface Cycle extends Ha, OneCycle {}
 
 export type SiteScope = OneCycle &
@@ -88,7 +88,7 @@ export function holdsLock(c: Pick<Cycle, 'view' | 'name'>): boolean {
   return lockOwner(c.view) === c.name
 }
 
-/** Runs one operation on the store with the whole `retry_timeout`. */
+/** Runs one DCS operation, with the whole `retry_timeout` as its limit. */
 export function inStore<T>(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal'>,
   operation: (budget: Budget) => Promise<T>,
@@ -96,7 +96,7 @@ export function inStore<T>(
   return withBudget(c.clock, c.memory.settings.retryTimeoutMs, c.signal, operation)
 }
 
-/** Writes down what happened in this cycle. */
+/** Journals what the agent has observed in this cycle. */
 export function saw<W extends keyof Seen>(ha: Pick<Ha, 'journal'>, what: W, ...[detail]: Details<Seen[W]>): void {
   ha.journal.record({ kind: 'saw', what, detail: detail ?? null } as JournalEvent)
 }
@@ -113,12 +113,12 @@ export function decided<W extends keyof Decided>(
   ha.journal.record({ kind: 'decided', what, detail: detail ?? null } as JournalEvent)
 }
 
-/** Somebody who might take over, and what speaks for or against it. */
+/** Journals a member that might take over, and the verdict on it. */
 export function considered(ha: Pick<Ha, 'journal'>, member: string, verdict: Verdict, detail: Position = {}): void {
   ha.journal.record({ kind: 'considered', what: member, detail: { verdict, ...detail } })
 }
 
-/** Says who has the lock, where a branch depends on it. Outside tools look for the line. */
+/** Logs the owner of the lock. Outside tools look for this line. */
 export function logLockOwner(c: Pick<Cycle, 'view' | 'name' | 'log'>): void {
   c.log.info(`Lock owner: ${lockOwner(c.view) ?? 'None'}; I am ${c.name}`)
 }

@@ -16,7 +16,7 @@ export function possibleStandbys({ view, name: self }: Leader): readonly Member[
   )
 }
 
-/** @returns those whose agents have answered within the limit, or until they were enough */
+/** @returns the standbys whose agents answered before the time limit, or before `isEnough` ended the wait */
 export async function askStandbys(
   c: Asker,
   limitMs: number,

@@ -62,7 +62,7 @@ test('an empty member copies the leader only after its promotion', async () => {
   assert.equal((await s.member('b', { role: 'primary' }).cycle()).rule, 'clone')
 })
 
-test('a standby that has run without names is promoted when its checkpointer has them, without a second wait', async () => {
+test('a standby that has run without synchronous_standby_names is promoted once its checkpointer has read them, without a second wait', async () => {
   const s = await waitingLeader()
   const observe = s.ha.sql.observe.bind(s.ha.sql)
   s.ha.sql.observe = async (signal) => {

@@ -46,7 +46,7 @@ export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] 
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
-    // The key of a member that returns wakes the loop.
+    // // No polling is needed while no standby is listed, because the key of a member that returns wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     return verdict.because
   }
@@ -64,8 +64,8 @@ export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problem
 }
 
 /**
- * An old primary that has stopped in good order, or runs on as a member, has all of its successor's WAL. An operator's order is
- * carried out with the copies that there are.
+ * No wait is needed if the old primary has shut down cleanly or still runs as a member, because it has all of its successor's WAL. A manual
+ * failover does not wait either: the operator accepts the copies that exist.
  */
 function mustCatchUp(c: Scope): boolean {
   const { view, name, memory } = c
@@ -146,7 +146,7 @@ function judge(c: Scope, end: CatchUpFacts['end'], reports: readonly Standby[]):
   return judgeCatchUp({ name, view, settings, end, standbys, ...times })
 }
 
-/** This also shows a new copy and a starting standby, whose agents report no position, and a voter that has no agent. */
+/** The WAL senders also show a new copy and a starting standby, whose agents report no position, and a voter that has no agent. */
 async function streamingStandbys(c: Scope, timeline: Timeline | null): Promise<readonly Standby[]> {
   const nameOf = memberNames(c)
   const possible = possibleStandbys(c).map(({ name }) => name)

@@ -20,7 +20,7 @@ function verdict(standbys: readonly Standby[], ms = 0, cluster = {}, stalledMs =
   return judgeCatchUp({ ...leader(cluster), end, standbys, waitedMs: ms, stalledMs }).kind
 }
 
-test('nothing waits where as many standbys have the WAL as a commit needs', () => {
+test('a leader does not wait if as many standbys have its WAL as a commit needs', () => {
   assert.equal(verdict([at('b', 1000), at('c', 900)]), 'replicated')
   assert.equal(verdict([at('b', 999), at('c', 900)]), 'wait')
   assert.equal(verdict([at('b', 1000), at('c', 900)], 0, { quorum: 0 }), 'wait')
@@ -41,7 +41,7 @@ test('a standby that needs a rewind or a copy is not waited for, and one before 
   assert.equal(verdict([at('b', 2000, 1), at('c', 900)]), 'wait')
 })
 
-test('strict mode waits while there is no other member or one makes progress, and else for ttl', () => {
+test('strict mode waits without a limit while there is no other member or a standby makes progress, and otherwise for ttl', () => {
   assert.equal(verdict([], 3_600_000), 'wait')
   assert.equal(verdict([at('b', 900)], 3_600_000, {}, 29_999), 'wait')
   for (const standby of [at('b', 900), SILENT]) assert.equal(verdict([standby], 30_000), 'give up')

@@ -34,22 +34,22 @@ export interface Standby {
 }
 
 export interface CatchUpFacts extends Leader {
-  /** Of the leader's WAL; `null`: not known yet. */
+  /** Where the leader's WAL ends; `null`: that is not known yet. */
   readonly end: (Omit<WalPosition, 'lsn'> & { readonly lsn: Lsn }) | null
   readonly standbys: readonly Standby[]
   readonly waitedMs: number
-  /** Since a standby last appeared or received WAL. */
+  /** The time since a standby last appeared or received WAL. */
   readonly stalledMs: number
 }
 
 export interface CatchUpVerdict {
   readonly kind: 'replicated' | 'wait' | 'give up'
   readonly because: string
-  /** The answers that are still missing cannot change it. */
+  /** The answers that are still missing cannot change this verdict. */
   readonly isFinal?: true
 }
 
-/** For members that commits could do without. */
+/** How long the leader waits for members that its commits could do without. */
 export const GRACE_MS = 1000
 
 /** The facts, with the standbys sorted by what they can contribute. */

@@ -10,7 +10,7 @@ async function steps(s: Scene): Promise<readonly string[]> {
   return s.calls.filter((call) => /^(start|single user|archive)/.test(call))
 }
 
-/** Its only synchronous standby does not answer. */
+/** A strict leader whose only synchronous standby does not answer. */
 function strictLeader(clusterState: string, unarchived: number): Scene {
   const s = new Scene().primary().config({ synchronous_mode: true, synchronous_mode_strict: true })
   s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))

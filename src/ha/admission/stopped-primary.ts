@@ -20,7 +20,7 @@ const UNARCHIVED_MAX = 1
  * Starts a crashed primary as a hot standby if the standbys lack its WAL. It keeps the lock, and is promoted when they have caught up.
  * No acknowledged commit depends on that, so it is left out where it has a price. A standby empties the unlogged tables that a clean
  * shutdown has kept, and an archive backlog has to be copied before a standby starts.
- * @param wal where it ends; `null`: not measured
+ * @param wal where the WAL of the stopped server ends; `null`: it was not measured
  * @returns `null`: the caller starts it as a primary, on its timeline
  */
 export async function startReadOnlyIfAhead(

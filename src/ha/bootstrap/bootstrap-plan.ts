@@ -37,7 +37,7 @@ export function chooseSource(stage: ClusterStage, available: Readonly<Record<Dat
 export interface RivalFacts {
   readonly view: ClusterView
   readonly holdsLock: boolean
-  /** Of the new data; `null` until they are ready. */
+  /** The system identifier of the new data; `null` until they are ready. */
   readonly system: string | null
   readonly earlierData: BootstrapObstacle | null
 }
@@ -53,7 +53,7 @@ export function rivalOf({ view, holdsLock, system, earlierData }: RivalFacts): s
 export interface AttemptFacts {
   readonly rival: string | null
   readonly server: 'down' | 'up' | 'recovering'
-  /** Of the roles and the user's script; `failed` also where the data could not be made. */
+  /** The progress of creating the roles and running the user's script. It is also `failed` if the data could not be created. */
   readonly setup: 'due' | 'done' | 'failed'
 }
 

@@ -4,7 +4,7 @@ import { runCycle } from '../cycle.ts'
 import { Scene } from '../testing/scene.ts'
 import { bootstrapOnRequest } from './bootstrap.ts'
 
-test('a wiped store is no new cluster: a member that lost its data leaves ttl to those who have some', async () => {
+test('after a wipe of the DCS, a member that lost its data waits ttl for the members that have some', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   s.newCluster()
@@ -16,7 +16,7 @@ test('a wiped store is no new cluster: a member that lost its data leaves ttl to
   assert.equal((await s.cycle()).rule, 'bootstrap', 'nobody has any')
 })
 
-test('the time is counted anew where somebody has written the key in between', async () => {
+test('the wait of ttl begins again if the initialize key was written in between', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   await s.newCluster().cycle()
@@ -27,7 +27,7 @@ test('the time is counted anew where somebody has written the key in between', a
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
 })
 
-test('nobody begins a new cluster while another member shows that it has data', async () => {
+test('no new cluster is created while another member shows that it has data', async () => {
   const s = new Scene().newCluster().member('c', { role: 'replica' })
   assert.equal((await s.cycle()).rule, 'wait-for-leader')
   s.nowMs += 600_000

@@ -55,7 +55,7 @@ export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
   if (view.initialize !== null) change(c.memory, { missingSince: null })
-  // Without a leader they may be the last copy, which the other members have to know before the DCS is lost too.
+  // // Without a leader, data that were set aside may be the last copy. The other members must learn that before the DCS is lost too.
   if (!isLocked(view)) await c.copies.reportOldData?.()
   if (isPromotionAhead(c)) return result('wait-for-leader')
   // The old data of a site that rejoins will never lead, so a member that still has them is not waited for.
@@ -85,9 +85,9 @@ function mayCreateCluster({ bootstrap, identity }: Pick<Ha, 'bootstrap' | 'ident
 }
 
 /**
- * A store that was wiped looks like one of a new cluster. Who has the data of the old one writes `initialize` again within a
- * cycle; a new cluster begun before that would take its name, and nobody could join it. So a member that has lost its data
- * waits while another one may have some, and for `ttl` where it knows that there was a cluster.
+ * A wiped DCS looks like that of a new cluster. A member with the old cluster's data writes `initialize` again within a cycle. A new
+ * cluster that began before that would take the key, and the old members could not join it. So a member that has lost its data waits while
+ * another member may have some, and for `ttl` if it knows that there was a cluster.
  */
 function mustWaitForData(c: DataLook & Pick<Cycle, 'settings' | 'memory' | 'clock' | 'journal' | 'log'>): boolean {
   const { memory, settings, clock } = c
@@ -115,7 +115,7 @@ function obstacleIn({ name, view, bootstrap, problems }: DataLook): BootstrapObs
   })
 }
 
-/** `matriarchctl bootstrap`: the operator vouches for the absent members, and for nothing else. */
+/** Serves `matriarchctl bootstrap`. The operator vouches only that the absent members have no data, so all other checks still apply. */
 export function bootstrapOnRequest(
   ha: StoreReader & Founder & Pick<Ha, 'mutex' | 'wake' | 'identity' | 'dataDirectory'>,
   signal: AbortSignal,

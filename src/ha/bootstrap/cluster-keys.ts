@@ -14,7 +14,7 @@ interface ClusterKey {
   readonly write: (c: Scope, identifier: string) => Promise<StoreOutcome>
 }
 
-/** The name comes first. A member that loses the race for it must not impose its settings on the winner's cluster. */
+/** The `initialize` key comes first. A member that loses the race for it must not impose its settings on the winner's cluster. */
 const CLUSTER_KEYS: readonly ClusterKey[] = [
   { isThere: ({ initialize }) => isSystemIdentifier(initialize), write: replaceInitialize },
   {
@@ -37,7 +37,7 @@ export async function describeCluster(c: Scope, keys: 'all' | 'missing'): Promis
   return 'done'
 }
 
-/** Only if the key is still as this cycle read it: of a new cluster and a member with data, exactly one names the cluster. */
+/** Writes `initialize` only if it is still as this cycle read it, so that a new cluster and a member with data cannot both set it. */
 export function replaceInitialize(c: Scope, identifier: string): Promise<StoreOutcome> {
   const { initialize } = c.view
   const options = initialize === null ? { createOnly: true } : { createOnly: false, replaces: initialize }

@@ -108,7 +108,10 @@ async function lookPastMarker(c: DiskScope): Promise<Disk | null> {
   return content.kind === 'present' ? null : content
 }
 
-/** A leader key alone proves nothing: it outlives its host, and it may be that of an empty cluster which was created meanwhile. */
+/**
+ * Finds what could replace unfinished data. A leader key alone proves no source: it outlives its host, and it may belong to an empty
+ * cluster that was created meanwhile.
+ */
 async function findReplacements(c: DiskScope): Promise<Replacements> {
   const { view, settings, signal } = c
   if (settings.paused || c.postgres.isAlive()) return 'hands off'

@@ -7,14 +7,14 @@ import { namesText } from '../../cluster/text/quantities.ts'
 export interface EarlierDataFacts {
   readonly name: string
   readonly members: readonly Member[]
-  /** `bootstrap.members`: names, or hosts of REST addresses. */
+  /** The entries of `bootstrap.members`, which are member names or the hosts of REST addresses. */
   readonly listed: readonly string[]
-  /** Its member key shows them only a cycle later. */
+  /** This member's own problems, which its member key shows only a cycle later. */
   readonly ownProblems: readonly MemberProblem[]
 }
 
 export interface BootstrapObstacle {
-  /** `data`: a member shows a sign of an earlier cluster. `absent`: nobody knows, so the operator may overrule it. */
+  /** `data`: a member shows a sign of an earlier cluster. `absent`: there may be data or not, so the operator may overrule the obstacle. */
   readonly kind: 'data' | 'absent'
   readonly member: string | null
   readonly text: string

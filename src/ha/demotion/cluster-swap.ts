@@ -6,8 +6,8 @@ import { isLeader } from '../lock/lease.ts'
 import { type Cycle, inStore } from '../world.ts'
 
 /**
- * The source's primary says where its WAL ends, which allows the promotion of the other cluster. Only the lock holder may:
- * beside a primary that has lost the lock, another one may have acknowledged more.
+ * Publishes where the WAL of the demoted cluster ends, which allows the promotion of the other cluster. Only the lock holder may do so: if
+ * this primary has lost the lock, its successor may have acknowledged more commits.
  * @returns whether nothing is left to publish
  */
 export async function publishShutdownForSwap(

@@ -14,7 +14,10 @@ const cluster = (given: typeof settings, isArchiving: boolean): DemotionFacts =>
   isArchiving,
 })
 
-/** Stop mode, CHECKPOINT first, stop limit, at the shutdown checkpoint, last position, lock, restart. */
+/**
+ * Each expected text lists the stop mode, the first CHECKPOINT, the stop limit, the step at the shutdown checkpoint, the last position, the
+ * lock and the restart.
+ */
 const PLANS: readonly (readonly [string, DemotionFacts, string])[] = [
   [
     'a switchover',

@@ -21,15 +21,15 @@ export type DemotionFacts =
 export interface DemotionPlan {
   readonly mode: DemotionFacts['mode']
   readonly stop: Pick<StopRequest, 'mode' | 'checkpoint' | 'limitMs' | 'stallLimitMs'>
-  /** Routers hold their clients during the stop. Other demotions are urgent, or leave nobody who can be written to. */
+  /** Routers hold their clients during the stop. The other demotions are urgent, or leave no primary that the clients could wait for. */
   readonly holdsClients: boolean
-  /** Once the shutdown checkpoint is written, while the postmaster may still be archiving. */
+  /** What happens once the shutdown checkpoint is written, while the postmaster may still be archiving. */
   readonly atCheckpoint: 'release lock' | 'publish for swap' | 'nothing'
   /** Which position of the shutdown the DCS gets as the last one; `null`: none is read. */
   readonly lastPosition: keyof ShutdownPositions | null
-  /** After the stop, unless it was released at the checkpoint. */
+  /** What happens to the lock after the stop, unless it was released at the checkpoint. */
   readonly lock: 'release' | 'keep' | 'leave'
-  /** It runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
+  /** The demotion runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
   readonly isLongAction: boolean
   /** How the server starts again. `without upstream`: the DCS is not asked for one. */
   readonly restart: 'after divergence check' | 'at once' | 'without upstream'
@@ -65,11 +65,11 @@ export function demotionPlan(facts: DemotionFacts): DemotionPlan {
 }
 
 function clusterPlan(isArchiving: boolean, isSwap: boolean, stallLimitMs: number | null): DemotionPlan {
-  // A standby cluster wants a leader too: whoever has everything may be it while this server comes back.
+  // // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts.
   const withoutSwap = isArchiving ? 'nothing' : 'release lock'
   return {
     mode: 'demote-cluster',
-    // A cluster that follows by the archive alone needs all of it, so the server may take its time.
+    // // A cluster that follows through the archive alone needs all WAL archived, so the stop has no time limit.
     stop: { mode: 'fast', checkpoint: isSwap, limitMs: null, stallLimitMs },
     holdsClients: false,
     // In a swap the lock stays with the one member that certainly has all WAL, for a rollback.

@@ -11,7 +11,7 @@ import { demote, demoteCluster } from './demotion.ts'
 import type { DemotionPlan } from './demotion-plan.ts'
 import { shutdown } from './shutdown.ts'
 
-/** A primary that is demoted; what happens stands in `calls`. */
+/** Demotes a primary. The scene's `calls` show what happened. */
 async function demoted(mode: DemotionPlan['mode'], scene: (s: Scene) => void = () => {}): Promise<Scene> {
   const s = new Scene().primary()
   scene(s)
@@ -45,7 +45,7 @@ const CASES: readonly (readonly [DemotionPlan['mode'], calls: readonly string[]]
 ]
 
 for (const [mode, calls] of CASES) {
-  test(`${mode}: how it stops, whether it gives the key back, how it comes back`, async () => {
+  test(`a demotion in mode ${mode} stops the server, settles the lock and restarts the server as planned`, async () => {
     const s = await demoted(mode)
     assert.deepEqual(
       s.calls.filter((call) => !/^(renew|names|legacy)/.test(call)),
@@ -59,7 +59,7 @@ for (const [mode, calls] of CASES) {
   })
 }
 
-test('demote-cluster keeps the key where nobody else has everything, and comes back as the standby leader', async () => {
+test('demote-cluster keeps the lock if no other member has all WAL, and comes back as the standby leader', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(900) })
   })
@@ -71,7 +71,7 @@ test('demote-cluster keeps the key where nobody else has everything, and comes b
   assert.ok(s.ha.memory.lease.until > s.nowMs)
 })
 
-test('demote-cluster without an archive gives the key to a replica that has everything, before its server has ended', async () => {
+test('demote-cluster without an archive releases the lock for a replica that has all WAL, before its server has exited', async () => {
   const s = await demoted('demote-cluster', (scene) => {
     scene.config({ standby_cluster: { host: 'far' } }).peer('b', { lsn: lsn(1120) })
     Object.assign(scene.ha.lifecycle, {
@@ -150,7 +150,7 @@ test('a graceful demotion whose history has diverged leaves the server stopped f
   assert.equal((await s.cycle()).text, 'running pg_rewind from b')
 })
 
-test('a switchover that waits for its turn to release the lock ends when the cycle that lost the store cancels it', async () => {
+test('a switchover that waits for the mutex to release the lock ends when a cycle without the DCS cancels it', async () => {
   const s = new Scene()
     .primary()
     .config({ failsafe_mode: true })
@@ -199,7 +199,7 @@ test('a server that cannot be stopped keeps its lock, its fence and its role', a
   assert.equal(s.server.role, 'primary')
 })
 
-test('the key is given away before the server has ended, once somebody has everything up to its last record', async () => {
+test('the lock is released before the server has exited, once a successor has all WAL up to its last record', async () => {
   const order: string[] = []
   const at = (checkpoint: number) => ({ checkpoint: lsn(checkpoint), previous: lsn(checkpoint - 24) })
   const s = await demoted('graceful', (scene) => {
@@ -221,7 +221,7 @@ test('the key is given away before the server has ended, once somebody has every
   assert.equal(s.calls.filter((call) => call === 'release').length, 1)
 })
 
-test('an agent that ends gives its lock away, in pause it leaves everything as it is', async () => {
+test('an agent that exits releases its lock, except in a pause, in which it leaves everything as it is', async () => {
   const never = new AbortController().signal
   const s = new Scene().primary()
   await s.cycle()
@@ -237,7 +237,7 @@ test('an agent that ends gives its lock away, in pause it leaves everything as i
   )
 })
 
-test('in failsafe mode an ending leader stays for the questions of its successors, at most 5 s', async () => {
+test('in failsafe mode the agent of a stopped leader stays for the questions of its successors, at most 5 s', async () => {
   const stayedMs = async (s: Scene): Promise<number> => {
     await s.cycle()
     const from = s.nowMs
@@ -274,7 +274,7 @@ test('a server that does not stop keeps its leader key', async () => {
   )
 })
 
-test('an agent that ends beside a server that is not there lets the watchdog go and says so', async () => {
+test('an agent that exits without a running server disables the watchdog and publishes its member key', async () => {
   const s = new Scene().primary()
   await s.cycle()
   Object.assign(s.server, { alive: false, state: 'crashed' })
@@ -284,7 +284,7 @@ test('an agent that ends beside a server that is not there lets the watchdog go 
   assert.doesNotMatch(s.keys.get('members/a') ?? '', /xlog_location/, 'its last word is of now')
 })
 
-test('killed processes that hang in I/O: the lock is released, and the data directory is left alone until they exit', async () => {
+test('when killed processes hang in I/O, the lock is released and the data directory is left alone until they exit', async () => {
   const s = await demoted('immediate', (scene) => {
     scene.config({ synchronous_mode: true })
     Object.assign(scene.ha.lifecycle, {

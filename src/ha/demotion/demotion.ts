@@ -19,7 +19,7 @@ import { endOfShutdown } from './handover.ts'
 import { type Demotion, type Releaser, release, releaseAtCheckpoint, releaseWithoutLoss } from './lock-handover.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 
-/** How long the others get to take a key that was given back, before this member looks at the cluster again. */
+/** How long the other members get to take a released lock, before this member reads the DCS again. */
 const SUCCESSION_MS = 2000
 
 /** What an operator's request adds to a graceful demotion. */
@@ -30,9 +30,9 @@ export interface DemotionTerms {
 }
 
 /**
- * Stops being a primary, lets somebody else become one, and comes back as a standby. Only an operator's
- * request calls this directly; the agent's own reasons go through step-down.ts.
- * @returns false when the server could not be stopped: then it is what it was
+ * Stops the primary, lets another member take over, and starts the server again as a standby. Only an operator's request calls this
+ * directly; the agent's own reasons go through step-down.ts.
+ * @returns false if the server could not be stopped, and so keeps its role
  */
 export async function demote(
   c: Cycle,
@@ -107,7 +107,7 @@ async function stopPrimary(
   const begun = clock.now()
   const outcome = await (plan.holdsClients ? whileClientsWait(c, 'switchover', stop) : stop({}))
   did(c, 'stop PostgreSQL', { mode: plan.stop.mode, outcome, tookMs: Math.round(elapsedMs(begun, clock.now())) })
-  // While it may still take writes the key stays, the guard stays, and commits go on waiting for their standbys.
+  // // The server may still take writes, so the lock and the fence stay, and commits go on waiting for their standbys.
   if (outcome !== 'stopped') c.log.error('PostgreSQL could not be stopped for the demotion')
   return outcome === 'stopped'
 }
@@ -166,7 +166,7 @@ function startAsLongAction(
   if (started.kind === 'busy') c.log.info(`Starting after demotion is left to the next cycle: ${started.running.text}`)
 }
 
-/** For work that must end before a demotion, whoever runs it. */
+/** Ends the long action, and also a start of PostgreSQL that has outlived its action, as is needed before a demotion or a stop. */
 export async function endLongAction(ha: Pick<Ha, 'actions' | 'lifecycle'>): Promise<void> {
   await ha.lifecycle.cancelStart()
   await ha.actions.cancel()

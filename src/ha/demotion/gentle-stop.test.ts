@@ -10,7 +10,7 @@ const OLD: OpenTransaction = { pid: 7, user: 'shop', application: 'psql', state:
 const DOWN = { routers: 1, held: 0, open: 0, tookMs: 5, unheld: ['app1'] }
 const BUSY = { routers: 1, held: 0, open: 2, tookMs: 5000, unheld: [] }
 
-/** A leader that is asked to go; the action has ended. */
+/** Asks a leader for a switchover, and returns when the action has ended. */
 async function asked(request: object, config: object, scene: (s: Scene) => void = () => {}): Promise<Scene> {
   const s = new Scene()
     .primary()

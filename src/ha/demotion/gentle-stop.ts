@@ -12,10 +12,10 @@ export interface PlannedStop {
   readonly isGentle: boolean
 }
 
-/** Beside the poolers: statements of monitoring come and go, and nobody waits for them. */
+/** A younger transaction that bypasses the poolers is ignored: monitoring queries come and go, and the stop does not wait for them. */
 const PASSING_MS = 1000
 
-/** Why no primary is stopped as planned with the routers that are there; `null`: it may be. */
+/** Why the routers that are present do not allow a planned stop of the primary; `null`: they allow it. */
 export function missingRouters(
   { routingRequired }: Pick<ClusterSettings, 'routingRequired'>,
   isGentle: boolean,
@@ -27,8 +27,9 @@ export function missingRouters(
 }
 
 /**
- * Lets clients wait for a planned stop of this primary that must not go wrong for them. Nothing has been stopped when it
- * objects, and clients go on. @returns why the primary stays; `null`: clients wait now, or nobody asked for such care
+ * Has the routers hold their clients before a planned stop that the clients must not notice. After an objection the server still runs, and
+ * the clients go on.
+ * @returns why the primary must not stop; `null`: the clients wait now, or neither a gentle stop nor `routing.required` asks for that
  */
 export async function objectionToStop(
   ha: Pick<Ha, 'memory' | 'clock' | 'journal' | 'log' | 'postgres' | 'routers' | 'sql'>,
@@ -42,10 +43,10 @@ export async function objectionToStop(
   if (missing !== null) return missing
   const unended = async (sinceMs: number): Promise<readonly OpenTransaction[]> =>
     stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= sinceMs) : []
-  // All others would wait for the whole limit, and in vain.
+  // // With such a long transaction open, all other clients would wait in vain for the whole limit.
   const long = await unended(limitMs)
   if (long.length > 0) return unendedWords(long)
-  // The stop itself has little left to write then, while clients wait.
+  // // A checkpoint now leaves little to write for the shutdown checkpoint, during which clients wait.
   await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
   const report = await letClientsWait(ha, stop.because, limitMs, signal)
   const objection = objectionTo(report, routingRequired, stop.isGentle) ?? unendedWords(await unended(PASSING_MS))

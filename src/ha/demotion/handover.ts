@@ -49,7 +49,7 @@ export function successorHasCheckpoint(c: SuccessorSearch, checkpoint: Lsn): Pro
   return successorHas(c, past(checkpoint))
 }
 
-/** A member that stands at the start of a record does not have it. */
+/** A member whose WAL ends at the start of a record does not have that record. */
 const past = (record: Lsn): Lsn => lsn(record + 1)
 
 /** Where the WAL of a stopped primary ends; `null`: it was not shut down cleanly. The control file will do where pg_waldump fails. */

@@ -23,9 +23,9 @@ const STAY_MS = 5000
 const LOOK_AGAIN_MS = 250
 
 /**
- * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes
- * a free lock only when the old leader says that it has stopped, or after `ttl` (race-rules.ts). A rolling update ends the
- * leader at just that time. In any mode the same holds for a leader whose member key has gone early, as that of a deleted pod.
+ * Whether this agent has to answer `GET /patroni` until `shutdown` returns. In failsafe mode a member that was just started takes a free
+ * lock only when the old leader says that it has stopped, or after `ttl` (race-rules.ts). A rolling update stops the leader at just that
+ * time. In any mode the same holds for a leader whose member key has vanished early, as that of a deleted pod does.
  */
 export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   return !ha.memory.settings.paused && leads(ha)
@@ -36,7 +36,7 @@ function leads(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
 }
 
-/** The agent ends in good order. Call it when no cycle runs any more. */
+/** Shuts the agent down cleanly. The caller must have ended the HA loop. */
 export async function shutdown(ha: Ending, signal: AbortSignal): Promise<void> {
   const { memory, postgres, fence, log } = ha
   await endLongAction(ha)
@@ -50,12 +50,12 @@ export async function shutdown(ha: Ending, signal: AbortSignal): Promise<void> {
   const stays = leader && memory.settings.failsafeMode
   if (!leader && postgres.isAlive()) noteFinalStop(memory)
   await awaitRelease(ha, signal)
-  // Where no server runs there still is a watchdog to let go of, a key to give back and a last word to say.
+  // // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
   await stopServer(ha, leader, signal)
   if (stays) await waitForSuccessor(ha, signal)
 }
 
-/** Ends early where the store does not answer, or no other member runs. */
+/** The wait ends early if the DCS does not answer, or if no other member runs. */
 function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortSignal): Promise<void> {
   return withBudget(ha.clock, STAY_MS, signal, async (budget) => {
     while (!budget.signal.aborted && ha.clock.now() < budget.deadline) {

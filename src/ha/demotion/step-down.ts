@@ -11,7 +11,7 @@ import type { DemotionMode } from './demotion-plan.ts'
 export const STALL_STEP_DOWN_INTERVAL_MS = 600_000
 
 /**
- * The record has the wall clock of another host. One from the far future must not bar failovers for ever.
+ * The record uses the wall clock of another host, so a time in the far future must not bar failovers for ever.
  * @param lastAt the last failover of its kind as the DCS has it, in seconds since 1970
  */
 export function failoverBarredForMs(lastAt: number | undefined, wallMs: number): number {
@@ -25,9 +25,9 @@ interface StepDown {
   readonly mode: Exclude<DemotionMode, 'graceful'>
   /** Which long action is ended first. `any start`: also a start of PostgreSQL that has outlived its action. */
   readonly ends?: 'any' | 'any start' | readonly LongActionKind[]
-  /** A server that cannot end by itself gets little time to. */
+  /** The server probably cannot exit by itself, so it gets little time before it is killed. */
   readonly seemsHung?: true
-  /** For the log. Without it the caller has logged details, or the cycle's result says it all. */
+  /** The log line. It is absent where the caller has logged the details, or where the cycle's result says enough. */
   readonly says?: readonly [level: 'info' | 'warning', text: string]
 }
 

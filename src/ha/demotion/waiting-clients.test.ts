@@ -6,7 +6,7 @@ import { letClientsWaitForShutdown } from './waiting-clients.ts'
 
 const NEVER = new AbortController().signal
 
-test('clients wait while a primary is restarted in place; for a replica nobody is asked to wait', async () => {
+test('clients are held while a primary is restarted in place, but not for the restart of a replica', async () => {
   for (const [scene, calls] of [
     [new Scene().primary(), ['let clients wait: restart', 'restart', 'end the handover']],
     [new Scene().leader('b'), ['restart']],
@@ -35,7 +35,7 @@ test('the clients of a leader whose agent ends wait only if another member can t
   }
 })
 
-test('a leader whose agent ends stops to wait for clients as soon as the store has ended its lock', async () => {
+test('a leader whose agent exits ends its wait for the routers as soon as the DCS has ended its lock', async () => {
   const s = new Scene().primary()
   await s.cycle()
   const ended: boolean[] = []
@@ -53,7 +53,7 @@ test('a leader whose agent ends stops to wait for clients as soon as the store h
   assert.ok(s.said('WARNING The lock was lost while clients were asked to wait'))
 })
 
-test('nobody waits for a successor where the system identifier in the store is foreign: no member can lead', async () => {
+test('clients are not held for a successor if the DCS has a foreign system identifier, because no member can lead', async () => {
   const s = new Scene().primary()
   await s.cycle()
   s.keys.set('initialize', '7999999999999999999')

@@ -14,8 +14,8 @@ type Holder = Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | '
 type LockWatcher = Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>
 
 /**
- * Stops a primary with the clients of the poolers waiting, and of a Citus worker those of the coordinator. They are let go as soon as
- * the server can be written to again, here or elsewhere; who leads them sees that for himself.
+ * Stops a primary while the poolers hold their clients, and on a Citus worker while the coordinator holds its queries. The clients go on as
+ * soon as this or another server takes writes again, which the poolers and the coordinator find out for themselves.
  * @param work gets the hook for the moment before the server is told to stop
  */
 export async function whileClientsWait<T>(
@@ -40,8 +40,8 @@ export async function whileClientsWait<T>(
 }
 
 /**
- * Before the agent of a leader ends: while its REST server can still be asked. Nobody renews the lease any more, so that it
- * takes a part of what is left of it at most.
+ * Holds the clients before a leader's agent exits, while its REST server still answers. No cycle renews the lease any more, so this takes
+ * only a part of the lease that is left.
  */
 export async function letClientsWaitForShutdown(
   ha: Holder & LockWatcher & Pick<Ha, 'sql'>,
@@ -56,7 +56,7 @@ export async function letClientsWaitForShutdown(
   if (!isLockInForce(ha)) return
   const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await whileLocked(ha, signal, async (locked) => {
-    // A short shutdown checkpoint: clients wait for it.
+    // // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
     await withBudget(ha.clock, leftMs() / 4, locked, (budget) =>
       repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
     )
@@ -69,12 +69,12 @@ export async function letClientsWaitForShutdown(
   })
 }
 
-/** How often the store is asked even if no event came. */
+/** How often the DCS is read even without an event. */
 const LOOK_AGAIN_MS = 1000
 
 /**
- * The server takes writes during this work, and no cycle watches the lock any more. A store may end it before its time: then
- * the work is ended too, and the server can be stopped before another member is promoted.
+ * The server takes writes during this work, and no cycle watches the lock any more. If the DCS ends the lock early, the work is aborted, so
+ * that the server can be stopped before another member is promoted.
  */
 async function whileLocked(
   ha: LockWatcher,
@@ -109,11 +109,11 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
   }
 }
 
-/** Otherwise another member leads already, or none can. */
+/** If this is false, another member leads already or no member can, so holding the clients gains nothing. */
 function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
   const { view } = memory.store
   if (!view || (lockOwner(view) ?? self) !== self) return false
-  // The agents of all members end on a foreign identifier.
+  // // Every agent exits if the `initialize` key has a foreign system identifier.
   const { systemIdentifier } = memory.bootstrap
   return (
     !isSystemIdentifier(view.initialize) ||
@@ -122,7 +122,7 @@ function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boo
   )
 }
 
-/** Asks the routers for it. Whoever does so releases them at the end. */
+/** Asks the routers to hold their clients. The caller must release them afterwards. */
 export async function letClientsWait(
   ha: Pick<Ha, 'journal' | 'log' | 'routers'>,
   because: HandoverReason,

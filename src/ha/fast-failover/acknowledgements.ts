@@ -14,7 +14,7 @@ export interface SentHeartbeat {
  * Invariant: a voter counts only for a heartbeat that it has acknowledged itself. It may have missed an earlier, longer one.
  */
 export class Acknowledgements {
-  /** So many voters renew the lease, or release the primary from it. */
+  /** The number of voters that it takes to renew the lease, or to release the primary from it. */
   readonly needed: number
   /** By voter: the newest heartbeat that it acknowledged. */
   readonly #heard: Map<string, SentHeartbeat>
@@ -44,7 +44,7 @@ export class Acknowledgements {
     const oldest = enough.at(-1)
     if (oldest === undefined || oldest.sentAt <= this.#heardByEnough.sentAt) return null
     this.#noteSilence(this.#heardByEnough.sentAt, now)
-    // The shortest one bounds the lease, and the primary has to disarm before that ends.
+    // // The shortest timeout bounds the lease, and the primary has to disarm before the lease ends.
     this.#heardByEnough = { sentAt: oldest.sentAt, timeoutMs: Math.min(...enough.map((one) => one.timeoutMs)) }
     return Math.min(...enough.map(({ sentAt, timeoutMs }) => later(sentAt, peerTiming(timeoutMs).leaseMs))) as Instant
   }

@@ -9,7 +9,7 @@ export interface ArmingFacts {
   readonly isRunningPrimary: boolean
   /** The long action that runs, in words. */
   readonly action: string | null
-  /** What the local configuration or the platform rules out. */
+  /** Why the local configuration or the platform rules fast failover out. */
   readonly localObstacle: string | null
   readonly others: readonly Member[]
 }

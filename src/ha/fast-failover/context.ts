@@ -9,7 +9,7 @@ export interface PeerLeasePorts {
   /** How many milliseconds the guard takes to suspend a server on this host, or why that is unknown. */
   readonly timeGuard: () => Promise<number | string>
   readonly send: SendPeerLease
-  /** Unique across restarts of the agent. */
+  /** Makes a ticket that is unique even across restarts of the agent. */
   readonly newTicket: () => string
   /** Why this member cannot arm with its local configuration; `null`: it can. */
   readonly localObstacle: () => string | null

@@ -17,18 +17,19 @@ import {
   whyPromotionIsFaster,
 } from './crash-plan.ts'
 
-/** A silent standby delays crash recovery by so much. */
+/** A silent standby delays crash recovery by at most this time. */
 const ANSWER_MS = 250
 const LOOK_AGAIN_MS = 1000
 
 /**
- * For a leader that has just renewed its lock, and whose PostgreSQL is down or starting.
- * @param since when crash recovery began; `null`: it has not
+ * Replaces a crashed primary if a failover ends the outage sooner than crash recovery. The caller has just renewed the lock, and its
+ * PostgreSQL is down or starting.
+ * @param since when crash recovery began; `null`: it has not begun
  * @returns `null`: this member recovers
  */
 export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise<CycleResult | null> {
   const { postgres, clock } = c
-  // With or without fast failover: in a quick crash loop, no cycle may find the server running.
+  // // This check runs even without fast failover, because in a quick crash loop it may be that no cycle finds the server running.
   const stalled = crashesOnItsDisk(c.memory) ? await endStalledPrimary(c) : null
   if (stalled) return stalled
   if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null

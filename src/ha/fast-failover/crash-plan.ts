@@ -8,9 +8,9 @@ import type { ClusterFacts } from '../leadership/facts.ts'
 import { hasCrashed } from '../recovery/recovery-plan.ts'
 import { isSyncActive } from '../sync/active.ts'
 
-/** With the promotion that follows it, the outage stays below a second. */
+/** How long crash recovery may take before a failover. Together with the promotion, the outage then stays below a second. */
 export const CRASH_RECOVERY_MS = 400
-/** More is not replayed and checkpointed within that time. */
+/** Crash recovery cannot replay and checkpoint more WAL than this within `CRASH_RECOVERY_MS`. */
 const CRASH_RECOVERY_BYTES = 16 * 1024 * 1024
 
 /** Whether this cluster replaces its crashed primary `name` by a synchronous standby, rather than wait for crash recovery. */
@@ -20,7 +20,7 @@ export function prefersFailover(facts: ClusterFacts & { readonly name: string })
   if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
   // A manual failover may promote an asynchronous member.
   if (pending(view.failover)?.leader === null) return false
-  // In strict mode the successor takes no commit until it has a standby of its own, and this member would be that too late.
+  // // In strict mode the successor takes no commit until it has a standby of its own, and this member would rejoin too late for that.
   const standbys = view.members.filter(
     (member) => member.name !== name && member.data.state === 'running' && !isNosync(member.data.tags),
   )

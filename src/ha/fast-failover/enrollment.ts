@@ -18,7 +18,7 @@ export interface Candidate {
 
 export interface Enrollment {
   readonly voters: readonly Voter[]
-  /** One for each candidate that did not enroll. */
+  /** The reason for each candidate that did not enroll. */
   readonly refusals: readonly string[]
 }
 
@@ -51,7 +51,7 @@ export async function enroll(c: Enrolling, candidates: readonly Candidate[], tim
   }
 }
 
-/** Of those that have enrolled: all replicas, and at most one witness. */
+/** Chooses the voters among the enrolled members: all replicas, and at most one witness. */
 export function votersAmong(enrolled: readonly Voter[]): readonly Voter[] {
   const replicas = enrolled.filter((one) => !isWitness(one))
   return hasRoomForWitness(replicas) ? [...replicas, ...enrolled.filter(isWitness).slice(0, 1)] : replicas
@@ -75,7 +75,7 @@ async function enrollOne(c: Enrolling, { name, url }: Candidate, timeoutMs: numb
   if (answer.kind === 'refused') return `${name}: ${answer.reason}`
   const tookMs = elapsedMs(sentAt, c.clock.now())
   if (tookMs > roundTripMs) {
-    // Rounded: the text goes into the member key, and each change of it is a DCS write.
+    // // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
     const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
     const limit = `the ${roundTripMs} ms that fast_failover_timeout ${judgedMs / 1000} allows`
     return `${name}: the round trip exceeds ${limit}; it takes up to ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`

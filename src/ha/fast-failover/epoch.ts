@@ -75,7 +75,7 @@ export class Epoch {
     return { voters: this.voters, nonVoters: this.#nonVoters, timeoutMs: this.enrolledMs }
   }
 
-  /** Only while the lease holds: afterwards the DCS may have been restored, and lack the successor. */
+  /** Call this only while the lease holds. Afterwards the DCS may have been restored, and its members may not include the successor. */
   noteMembers(others: readonly Member[]): void {
     if (others === this.#others) return
     this.#others = others
@@ -125,7 +125,7 @@ export class Epoch {
     return null
   }
 
-  /** The first one arms the epoch: the guard must be bound by then. None is sent once `disarm` was called. */
+  /** The first heartbeat arms the epoch, so the guard must be bound by then. No heartbeat is sent once `disarm` was called. */
   sendHeartbeat(wantedMs: number): void {
     // Some DCSs change the version with every renewal.
     const lock = this.#c.lock.ownLockVersion() ?? this.#lock
@@ -166,7 +166,7 @@ export class Epoch {
     return this.#end
   }
 
-  /** For an inherited epoch, after a wait in which the leader key may have been lost otherwise than by a revocation. */
+  /** Repeats the disarm of an inherited epoch, after a wait in which the leader key may have been lost without a revocation. */
   disarmAgain(): Promise<EpochEnd | null> {
     this.#end = null
     return this.disarm()

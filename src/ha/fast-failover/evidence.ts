@@ -5,7 +5,7 @@ import { GUARD_SHARE, peerTiming, timeoutAdvice } from './timing.ts'
 
 const REPORTED_MS = 24 * 3_600_000
 const RECENT_MINUTES = 5
-/** The default timeout is armed for so long before a shorter one. */
+/** The primary runs with the default timeout for this long before it changes to a shorter one. */
 const TRIAL_MS = 5000
 
 /** What the primary has measured of its host and network, and whether that allows a short timeout. */
@@ -31,7 +31,7 @@ export class Evidence {
     if (from >= this.#since) for (const record of [this.#reported, this.#recent]) record.note(from, to)
   }
 
-  /** @returns the longest recent one: advice from a single round trip would not hold on a network that varies */
+  /** @returns the longest recent round trip, because advice from a single one would not hold on a network that varies */
   noteRoundTrip(voter: string, from: Instant, to: Instant): number {
     const record = this.#roundTrips.get(voter) ?? new Silences(RECENT_MINUTES * 60_000)
     this.#roundTrips.set(voter, record)

@@ -20,7 +20,7 @@ const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leade
 
 /** Fast failover in one agent (docs/development/peer-lease.md): both sides of the protocol, and where they meet the cycle. */
 export class FastFailover implements FastFailoverHooks {
-  /** The decision maker to run, with these hooks. */
+  /** The HA core with these hooks installed. The agent must run this one. */
   readonly ha: Ha
   readonly #c: PeerLeaseContext
   readonly #primary: PrimarySide
@@ -28,11 +28,11 @@ export class FastFailover implements FastFailoverHooks {
   readonly #closing = new AbortController()
   /** When the leader key was lost with an expired peer lease; `null` once the DCS has confirmed it as ours again. */
   #lost: 'in this cycle' | 'earlier' | null = null
-  /** The state as the last cycle published it, and whether that was news. */
+  /** The state as the last cycle published it, and whether it had changed. */
   #published = { text: 'null', isNew: false }
-  /** Of PostgreSQL's state after the last cycle. */
+  /** When PostgreSQL had entered the state that it was in after the last cycle. */
   #stateSince: Instant = LONG_AGO
-  /** As of the last cycle, so that health checks compute nothing. */
+  /** The report is computed once after each cycle, so that health checks compute nothing. */
   #silences: SilenceReport | null = null
 
   constructor(ha: Ha, ports: PeerLeasePorts) {
@@ -45,7 +45,7 @@ export class FastFailover implements FastFailoverHooks {
     ports.onSessionLost?.(() => this.#suspectCrash())
   }
 
-  /** Before the agent first connects to PostgreSQL, which may be suspended. */
+  /** Call this before the agent first connects to PostgreSQL, which may be suspended. */
   start(): Promise<void> {
     return this.#primary.inherit()
   }
@@ -105,7 +105,7 @@ export class FastFailover implements FastFailoverHooks {
     void this.#replica.leave()
   }
 
-  /** Before the agent's shutdown. */
+  /** Call this before the agent's shutdown. */
   async end(): Promise<void> {
     await this.#replica.leave()
     if (!(await this.#primary.end(this.#deadline()))) {
@@ -133,7 +133,7 @@ export class FastFailover implements FastFailoverHooks {
   async gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
     if (this.#isUninvolved) return write()
     if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
-    // This cycle still believes in the server that was killed.
+    // // The facts of this cycle still describe the server that was killed.
     if (this.#lost === 'in this cycle') return REVOKED
     const outcome = await write()
     if (outcome.kind === 'done') this.#lost = null

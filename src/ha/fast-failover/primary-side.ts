@@ -28,12 +28,15 @@ import { Evidence } from './evidence.ts'
 import { mayHaveSuccessor } from './successor.ts'
 import { enrolledTimeoutMs, peerTiming, REPLACEMENT_MS } from './timing.ts'
 
-/** Between two attempts to arm, or to add a voter. */
+/** The pause between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
-/** A heartbeat checks only the guard and the voters. The rest mostly changes in a cycle, and is checked after each and this often. */
+/**
+ * A heartbeat checks only the guard and the voters. The other conditions are checked at this interval and after each cycle, in which they
+ * mostly change.
+ */
 const REVIEW_MS = 1000
-/** The guard's time grows with the number of processes. */
+/** The guard is timed again at this interval, because its time grows with the number of processes. */
 const TIME_GUARD_MS = 60_000
 
 /**
@@ -48,7 +51,7 @@ export class PrimarySide {
   readonly #evidence = new Evidence()
   #guardTimedAt: Instant = LONG_AGO
   #reviewedAt: Instant = LONG_AGO
-  /** From before the guard is bound until after it is unbound. */
+  /** The epoch is set from before the guard is bound until after it is unbound. */
   #epoch: Epoch | null = null
   #isGuardStarting = false
   /** Why the epoch, or the attempt to arm one, has to end. */
@@ -61,7 +64,7 @@ export class PrimarySide {
   #isEnding = false
   #unarmedUntil: Instant = LONG_AGO
 
-  /** @param onLost the leader key may have been revoked */
+  /** @param onLost is called when the leader key may have been revoked */
   constructor(context: PeerLeaseContext, onLost: () => void) {
     this.#c = context
     this.#onLost = onLost
@@ -89,7 +92,7 @@ export class PrimarySide {
     return this.#evidence.summary(this.#c.clock.now())
   }
 
-  /** News for the cycle that the loss has woken; it remembers what it concludes. */
+  /** The voters that were lost a moment ago. The loss wakes a cycle, which remembers its own conclusions, so this list expires. */
   get lostVoters(): readonly string[] {
     const lost = this.#lostVoters
     return lost && elapsedMs(lost.at, this.#c.clock.now()) < this.#c.memory.settings.retryTimeoutMs ? lost.names : []
@@ -104,7 +107,7 @@ export class PrimarySide {
     void this.#run()
   }
 
-  /** After each cycle: settings, members or the version of the leader key may have changed. */
+  /** Runs after each cycle, because settings, members or the version of the leader key may have changed. */
   notice(): void {
     if (this.#isRunning) this.#reconsider()
     else if (this.#obstacle() === null) void this.#run()
@@ -130,7 +133,10 @@ export class PrimarySide {
     this.#tick.wake()
   }
 
-  /** Only a reason to disarm, which takes a release or a rewrite as ever. An attempt to arm may have the ticket too, and ends. */
+  /**
+   * A voter's notice only starts a disarm, which still needs the releases or a rewrite of the leader key. An attempt to arm may hold that
+   * voter's ticket too, so it is ended.
+   */
   voterLeaves(ticket: string): PeerLeaseAnswer {
     const voter = this.#epoch?.voters.find((one) => one.ticket === ticket)
     if (!this.#epoch) this.#endsBecause ??= "a replica's agent is stopping"
@@ -179,7 +185,7 @@ export class PrimarySide {
     }
   }
 
-  /** Until the epoch has to end, or the setting changes. */
+  /** Sends heartbeats until the epoch has to end, or the setting changes. */
   async #renew(epoch: Epoch, wantedMs: number): Promise<void> {
     const { clock, signal, memory } = this.#c
     const { intervalMs } = peerTiming(wantedMs)
@@ -219,7 +225,7 @@ export class PrimarySide {
     return releaseObstacle(this.#others()) ?? this.#evidence.obstacle(wantedMs, epoch, armedMs, this.#c.clock.now())
   }
 
-  /** @returns why it failed, as text */
+  /** @returns the new epoch, or the reason why arming failed */
   async #arm(timeoutMs: number): Promise<Epoch | string> {
     const c = this.#c
     const others = this.#others()
@@ -228,7 +234,7 @@ export class PrimarySide {
     this.#noteHeard(voters)
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
-    // Only a version that comes of a rewrite can be revoked in every DCS. It also shows that a disarm will be possible.
+    // // Only a version that a rewrite has made can be revoked in every DCS. The rewrite also shows that a disarm will be possible.
     const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#obstacle()
@@ -265,7 +271,7 @@ export class PrimarySide {
     // Each cycle makes the full check, in `lapse`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
-    // Only a sleep of the host ends the lease without a silence.
+    // // The lease can expire without a silence only if the host was suspended.
     const hasExpired = (isReviewed || !hearsAll) && guard.hasExpired()
     if ((hearsAll || isExcused) && !hasExpired) return null
     const isUnheard = epoch.isUnheard || hasExpired

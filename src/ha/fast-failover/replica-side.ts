@@ -9,14 +9,14 @@ import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
 import { DCS_REPEAT_MS, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
 import { judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
 
-/** Consents are used for so long. A DCS that is restored later may show the old version of the leader key again. */
+/** A voter acts on consents only within this time. A DCS that is restored later may show the old version of the leader key again. */
 const REVOKE_WITHIN_MS = RESTORE_MS
 /** How long the old primary's PostgreSQL gets to show that it was not suspended. */
 const PROBE_MS = 100
 /** The watch may report the deleted key before the voter that deleted it does. */
 const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
-/** So long before its promise ends, the voter prepares for the leader race. */
+/** The voter prepares for the leader race this long before its promise ends. */
 const AHEAD_MS = 150
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
@@ -24,7 +24,7 @@ export class ReplicaSide {
   readonly #c: PeerLeaseContext
   readonly #notice: Wakeup
   #vote: Vote | null = null
-  /** Tickets: of the epoch that is watched, and of the last one that was revoked. */
+  /** The ticket of the epoch that is watched, and below it that of the last epoch that was revoked. */
   #watched: string | null = null
   #revoked: string | null = null
   #revocation: Revocation | null = null
@@ -74,7 +74,8 @@ export class ReplicaSide {
   }
 
   /**
-   * Before this agent ends: a restarted one could release nothing, and where the voters are the DCS, the primary could not disarm.
+   * Gives up the vote before this agent exits. A restarted agent could release nothing, and where the voters are the DCS, the primary could
+   * then not disarm.
    * Invariant: the vote is released by the rule for a primary's request, so never after a consent, and no consent follows.
    * Returns when the primary no longer counts on this voter, or would have noticed its silence.
    */
@@ -145,14 +146,17 @@ export class ReplicaSide {
     return REVOKE_WITHIN_MS - elapsedMs(Math.max(promisedUntil, this.#triedAt) as Instant, this.#c.clock.now())
   }
 
-  /** Without restores an old version never returns, so the voters outlast a slow election in the DCS. A stalled one does not. */
+  /**
+   * A DCS that cannot be restored never shows an old version again, so a voter keeps trying through a slow election in the DCS. A voter
+   * that has stalled meanwhile does not.
+   */
   #keepTrying(vote: Vote): void {
     const { clock, memory, isDcsRestorable } = this.#c
     const mayKeyLive = elapsedMs(vote.promisedUntil, clock.now()) < memory.settings.ttlMs
     if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
   }
 
-  /** @param mayTakeWrites by a probe of a moment ago, when the primary's lease may not have ended yet */
+  /** @param mayTakeWrites the result of a probe a moment ago, when the primary's lease may not have ended yet */
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat, mayTakeWrites: Promise<boolean> | true): Promise<void> {
     if ((await mayTakeWrites) && (await this.#takesWrites(vote.leader)))
       return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
@@ -160,7 +164,7 @@ export class ReplicaSide {
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
     if (others.length < needed) return
-    // Last, because it is final: a voter that alone lost the primary for a moment can go on acknowledging.
+    // // This voter consents last, because a consent is final. If it alone has lost the primary for a moment, it can go on acknowledging.
     if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
       void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
   }
@@ -210,7 +214,7 @@ export class ReplicaSide {
     wake()
   }
 
-  /** @returns the voters that have granted it, as soon as they are `enough`: a silent one delays nothing */
+  /** @returns the voters that have granted the request, as soon as they are `enough`, so that a silent voter delays nothing */
   #askOthers(
     vote: Vote,
     { voters }: Heartbeat,

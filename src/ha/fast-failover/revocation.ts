@@ -6,12 +6,12 @@ import type { Vote } from './vote.ts'
 /** The last leader key that this member and the other voters revoked. */
 export interface Revocation {
   readonly leader: string
-  /** The revoked one, and the one that this member had last read. Any other may belong to a later term. */
+  /** The version that was revoked, and the one that this member had last read. Any other version may belong to a later term. */
   readonly versions: readonly Version[]
   readonly until: Instant
 }
 
-/** Long enough for a leader race. Later the old leader may be back, in a term that this member has not seen. */
+/** A revocation counts long enough for a leader race. Later the old leader may be back, in a term that this member has not seen. */
 const VALID_MS = 3000
 
 /** @param last the last leader key that this member has read */

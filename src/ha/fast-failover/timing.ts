@@ -1,11 +1,11 @@
 import { isShortTimeout, PEER_LEASE_MS } from '../../cluster/keys/peer-lease.ts'
 
 export interface PeerTiming {
-  /** Between two heartbeats. All short timeouts share one, so that a silence that was measured under one holds for the others. */
+  /** The time between two heartbeats. All short timeouts share one interval, so that a silence measured under one holds for the others. */
   readonly intervalMs: number
   /** The longest round trip that a voter may have. */
   readonly roundTripMs: number
-  /** Without any acknowledgement for so long the primary disarms. */
+  /** The primary disarms after this time without any acknowledgement. */
   readonly silenceMs: number
   /** The primary's lease from sending a heartbeat. The rest of the timeout is the guard's time to act, and covers clock drift. */
   readonly leaseMs: number
@@ -30,7 +30,7 @@ export function timeoutAdvice(neededMs: number): string {
   return `that needs a fast_failover_timeout of at least ${Math.ceil(neededMs / 100) / 10}`
 }
 
-/** A DCS request that was lost in a leader election is answered only after seconds: another one is sent beside it after so long. */
+/** A DCS request that was lost in the DCS's own election is answered only after seconds, so another one is sent after this time. */
 export const DCS_REPEAT_MS = 500
 
 /**
@@ -39,5 +39,5 @@ export const DCS_REPEAT_MS = 500
  */
 export const RESTORE_MS = 5000
 
-/** An agent that expects to be replaced neither arms nor votes for so long. */
+/** An agent that expects to be replaced neither arms nor votes for this time. */
 export const REPLACEMENT_MS = 30_000

@@ -6,13 +6,13 @@ export interface Vote {
   readonly ticket: string
   readonly leader: string
   readonly enrolledMs: number
-  /** From the newest heartbeat to the end of the promise. */
+  /** The time from the newest heartbeat to the end of the promise. */
   readonly timeoutMs: number
   /** `consented` and `released` are final, and exclude each other. */
   readonly state: 'promised' | 'consented' | 'released'
-  /** No consent before this moment. It never moves back: the primary may hold a lease from any heartbeat that was granted. */
+  /** The voter gives no consent before this moment. It never moves back, because the primary may hold a lease from any granted heartbeat. */
   readonly promisedUntil: Instant
-  /** The newest one; `null`: the primary has not armed this epoch yet. */
+  /** The newest heartbeat; `null`: the primary has not armed this epoch yet. */
   readonly heartbeat: Heartbeat | null
 }
 
@@ -22,7 +22,7 @@ export function newVote(ticket: string, leader: string, timeoutMs: number, now: 
 }
 
 function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
-  // The first one also covers the lease that the primary took before it sent any.
+  // // The first heartbeat also covers the lease that the primary took before it sent any.
   const namedMs = (vote.heartbeat && heartbeat.timeout_ms) ?? vote.enrolledMs
   const timeoutMs = Math.max(namedMs, elapsedMs(now, vote.promisedUntil))
   return { ...vote, heartbeat, timeoutMs, promisedUntil: later(now, timeoutMs) }

@@ -12,7 +12,7 @@ const VOTES_MAX = 32
 export class WitnessVoter {
   readonly #clock: Pick<Clock, 'now'>
   readonly #newTicket: () => string
-  /** By ticket, the least recently used first. */
+  /** The votes by ticket, with the least recently used one first. */
   readonly #votes = new Map<string, Vote>()
 
   constructor(clock: Pick<Clock, 'now'>, newTicket: () => string) {

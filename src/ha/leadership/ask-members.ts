@@ -3,21 +3,20 @@ import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import type { Cycle } from '../world.ts'
 
 /**
- * How long a member may take to say how far it is; not longer than an answer may take at all. With a short lease the
- * agent of a frozen leader would else hold up the race for a good part of the outage.
+ * How long a member may take to report its WAL position. `retry_timeout` caps this, or with a short lease the agent of a frozen leader
+ * would hold up the race for a good part of the outage.
  */
 const ANSWER_MS = 2000
 
 /**
- * The leader before is waited for less long where its lock is gone: mostly its host is lost or cut off and says nothing at
- * all, and everybody waits for the race. Longer would not help a connection whose first packet was lost: TCP sends it again
- * after one second.
+ * A former leader whose lock is gone gets less time. Usually its host is lost or cut off, and the cluster has no primary during the wait. A
+ * little more time would not help a connection whose first packet was lost, because TCP resends it only after one second.
  */
 export const FORMER_LEADER_MS = 700
 
 export type Asker = Pick<Cycle, 'settings' | 'clock' | 'signal' | 'journal' | 'peers'>
 
-/** Asks members how far they are, all at once. */
+/** Asks all these members in parallel for their WAL positions. */
 export async function askMembers(
   c: Asker,
   members: readonly PeerAddress[],
@@ -32,10 +31,10 @@ export async function askMembers(
 }
 
 /**
- * As `askMembers`, and waits for no more answers than the question needs: one member that hangs would else hold up every
- * switchover for as long as it may take to answer.
- * @param isEnough whether the answers that are there decide, whatever the others say
- * @returns the answers that were there by then
+ * Works like `askMembers`, but waits only for the answers that the question needs. Otherwise one member that hangs would hold up every
+ * switchover for the whole time limit.
+ * @param isEnough whether the answers so far decide, whatever the other members say
+ * @returns the answers that have arrived by then
  */
 export async function askMembersUntil(
   c: Asker,
@@ -46,7 +45,7 @@ export async function askMembersUntil(
   const answers: PeerStatus[] = []
   await withBudget(c.clock, Math.min(ANSWER_MS, c.settings.retryTimeoutMs), c.signal, async ({ deadline, signal }) => {
     const given = new AbortController()
-    // With its reason: a member that is late is told, one whose answer is not needed is not.
+    // // The abort passes its reason on, so that a member that is late is reported, and one whose answer is not needed is not.
     const end = (): void => given.abort(signal.reason)
     signal.addEventListener('abort', end, { once: true })
     let isDecided = false

@@ -9,7 +9,7 @@ import { inability } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
 import { warning } from './rule.ts'
 
-/** There is no primary meanwhile, and the missing WAL is usually a few records. */
+/** The poll is quick because the cluster has no primary meanwhile, and the missing WAL is usually a few records. */
 const POLL_MS = 100
 
 /** Of the standbys that have more WAL and that will not take the lock, the one with the most. */
@@ -32,7 +32,7 @@ export function standbyToCatchUpFrom(
 
 export const catchUpFirst: RaceRule = {
   name: 'a member first streams the WAL of a standby that is ahead and will not lead',
-  // Member C has the tag nofailover and every commit. B lacks the last ones.
+  // // Example: member C has the tag nofailover and every commit, and B lacks the last ones.
   prevents: 'Commits are lost although a running member has them, or no member can ever collect its vote.',
   judge(facts) {
     const { aheadSeenAt, now, settings } = facts

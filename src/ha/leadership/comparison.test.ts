@@ -97,7 +97,7 @@ const QUORUM: readonly (readonly [title: string, name: string, answers: readonly
   ['the leader of the sync key, back and alone', 'a', [gone('b'), gone('c')], true],
 ]
 
-test('a member that is further, on a timeline that is said to have ended, neither blocks nor gives a vote', () => {
+test('a member with more WAL on a timeline that has ended neither blocks the election nor gives a vote', () => {
   const sync = quorum('a', ['b', 'c'], 1)
   const own = { ...OWN, timeline: timeline(2), quorum: sync, syncLeader: 'a' }
   assert.equal(compare(own, [gone('a'), standby('c', 101)]).won, false)
@@ -106,7 +106,7 @@ test('a member that is further, on a timeline that is said to have ended, neithe
   assert.equal(compare({ ...own, quorum: quorum('a', [], 0) }, [standby('a', 101)]).won, false, 'an outsider')
 })
 
-test('where votes count, who does not tell its timeline gives none to who knows his, and the other way round', () => {
+test('a member with an unknown timeline gives no vote to one that knows its own, nor the other way round', () => {
   const own = { ...OWN, quorum: quorum('a', ['b'], 0), name: 'c', syncLeader: 'a' }
   const silent = { ...standby('a', 90), timeline: null } as PeerStatus
   assert.equal(compare(own, [standby('a', 90)]).won, true)
@@ -122,7 +122,7 @@ for (const [title, name, answers, won] of QUORUM) {
   })
 }
 
-test('who was elected by the sync key does not wait for a timeline that its election had passed over (seed 32000364)', () => {
+test('the leader of the sync key does not wait for a timeline that its election had passed over (seed 32000364)', () => {
   const on = (position: number, number: number): PeerStatus =>
     ({ ...standby('a', position), timeline: timeline(number) }) as PeerStatus
   const own: Ballot = {

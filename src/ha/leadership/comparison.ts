@@ -14,7 +14,7 @@ import { type SiteRanks, siteAdvantage } from './site-preference.ts'
 export interface Ballot {
   readonly name: string
   readonly lsn: WalEnd
-  /** `null`: not known, positions alone are compared. */
+  /** `null`: the timeline is not known, so only positions are compared. */
   readonly timeline: Timeline | null
   readonly priority: number
   /** `null`: votes are not counted. */
@@ -125,7 +125,7 @@ function aheadText(name: string): string {
   return `Wal position of ${name} is ahead of my wal position`
 }
 
-/** Whether a member that is behind shows by that that this one has every commit that it has confirmed. */
+/** Whether the position of a peer that is not ahead proves that this member has every commit that the peer has confirmed. */
 export function isConfirming(peer: Reachable, own: Pick<Ballot, 'lsn' | 'timeline' | 'reserved'>): boolean {
   if (peer.lsn === 0) return false
   if (peer.lsn > own.lsn) return hasOnlyAbandonedWal(peer, own)
@@ -144,8 +144,8 @@ function hasOnlyAbandonedWal({ replayed }: Reachable, own: Pick<Ballot, 'lsn' | 
 }
 
 /**
- * Positions on different timelines do not compare: what a member wrote beyond the point where its timeline ended was
- * given up when the next one began, however much it is.
+ * Positions on different timelines cannot be compared. The WAL that a member has beyond the end of its timeline was given up when the next
+ * timeline began, however much it is.
  *
  * Example: timeline 2 began at 0/5000. Member b is on it, at 0/5100; member c is still on timeline 1, at 0/9000. b is ahead.
  */
@@ -159,13 +159,14 @@ export function isAhead(
 }
 
 /**
- * Member b was elected with every acknowledged commit, and the `sync` key names it as leader since: no other member was promoted
- * after that, or the key would name that one. For its promotion b had taken timeline number 11, which it never began. Member a
- * is on timeline 10, newer than b's 9, but begun before that election: nothing was acknowledged on it. So b, which was yesterday's
- * leader, does not wait for a.
+ * Whether a peer's newer timeline was abandoned before the election of this member, and so does not count.
  *
- * Two cases are not passed over: a has more WAL than b (it may hold what b had when it was elected and has lost since), and
- * a's timeline has reached the number that b took (a store put back from a backup names such a number).
+ * Example: member b was elected with every acknowledged commit, and the `sync` key has named it as the leader since, so no other member was
+ * promoted after it. For its promotion b reserved timeline 11, which it never began. Member a is on timeline 10, which is newer than b's 9
+ * but began before that election, and nothing was acknowledged on it. So b does not wait for a.
+ *
+ * There are two exceptions. If a has more WAL than b, it may hold what b had at its election and has lost since. If a's timeline has
+ * reached the number that b reserved, that number may come from a DCS that was restored from a backup.
  */
 function isPassedOver(peer: Reachable, own: Ballot): boolean {
   if (!own.quorum || !isSyncLeader(own.quorum, own.name)) return false

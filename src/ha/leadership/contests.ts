@@ -27,7 +27,7 @@ import {
 import { decide, type Verdict } from './rule.ts'
 import { hasShutdownWal } from './shutdown-wal.ts'
 import { slotsGoFirst } from './slot-rules.ts'
-/** What a free lock is raced for. An operator's request changes who may take it, and how much is asked of that member. */
+/** The kind of election for a free lock. An operator's request changes which member may take the lock, and what that member must prove. */
 export type Contest = 'open' | 'ordered-to-me' | 'ordered-to-another' | 'switchover-to-me' | 'switchover'
 
 export function contestOf({ request, name }: Pick<OwnFacts, 'request' | 'name'>): Contest {
@@ -37,7 +37,7 @@ export function contestOf({ request, name }: Pick<OwnFacts, 'request' | 'name'>)
   return request.candidate === name ? 'switchover-to-me' : 'switchover'
 }
 
-/** Who takes a free lock: for each contest its rules, in their order; the first that decides ends it. */
+/** The rules of each contest, in the order in which they are asked. The first rule that decides ends the election. */
 export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   open: [
     consentFromBeforeTheStart,
@@ -96,7 +96,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   ],
 }
 
-/** Whether this standby takes the lock that nobody has, and why: it does where no rule tells it to stand back. */
+/** Decides whether this standby takes the free lock, and why. It does so unless a rule tells it to stand back. */
 export function elect(facts: RaceFacts): Verdict {
   return decide(RACE_RULES[contestOf(facts)], facts)
 }

@@ -11,11 +11,11 @@ import { leaveToCandidate } from './request-rules.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 
 /**
- * Whether the answers that are there decide a switchover, whatever the others would say. Nobody is primary meanwhile: one member
- * that accepts connections and never answers would make each planned switchover two seconds longer.
+ * Whether the answers so far decide a switchover, whatever the other members would say. The cluster has no primary meanwhile, and one
+ * member that accepts connections but never answers would make each planned switchover two seconds longer.
  *
- * The old leader knows best that there is no primary: it had the lock, and says itself that it has stopped. A member that has all
- * that the old leader wrote need not fear that another one has more.
+ * The old leader had the lock, so its word that it has stopped proves that there is no primary. And no member can have more WAL than one
+ * that has all that the old leader wrote.
  */
 export function areAnswersEnough(facts: RaceFacts): boolean {
   const { request, name, answers, position } = facts
@@ -23,7 +23,7 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
   const { candidate } = request
   const answerOf = (member: string) => answers.find((answer) => answer.name === member)
   if (candidate !== null && candidate !== name) {
-    // A member that may still take the lock has to hear the old leader: the store may have ended its lock early.
+    // // A member that may still take the lock has to hear from the old leader, because the DCS may have ended that leader's lock early.
     return answerOf(candidate) !== undefined && leaveToCandidate.judge(facts)?.verdict === 'stand-back'
   }
   const oldLeader = answerOf(request.leader)
@@ -51,7 +51,7 @@ function mayBeOutranked(facts: RaceFacts): boolean {
   )
 }
 
-/** After a fast failover in quorum mode, where fewer than all the others are a quorum. */
+/** Whether the race need not wait for every member. That is so after a fast failover in quorum mode, if fewer than all others are a quorum. */
 export function mayDoWithoutSome(facts: RaceFacts, others: number): boolean {
   const { revokedLeader, trust, view, name } = facts
   if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || asksFailsafeRecord(facts)) return false

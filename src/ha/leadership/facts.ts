@@ -12,25 +12,25 @@ import type { DcsTrust } from './dcs-trust.ts'
 /** Where a member is in the WAL. */
 export interface WalPosition {
   readonly lsn: WalEnd
-  /** `null`: that of the cluster, or not known. */
+  /** `null`: the timeline is that of the cluster, or it is not known. */
   readonly timeline: Timeline | null
-  /** Where it left the timelines before, by its own files; `null`: not known. */
+  /** Where the member left its earlier timelines, according to its own history file; `null`: that is not known. */
   readonly cameBy: readonly TimelineSwitch[] | null
 }
 
-/** The cluster as the store shows it in one cycle. */
+/** The cluster as the DCS shows it in one cycle. */
 export interface ClusterFacts {
   readonly view: ClusterView
   readonly settings: ClusterSettings
 }
 
-/** What a member knows before it asks anybody. */
+/** What a member knows before it asks the other members. */
 export interface OwnFacts extends ClusterFacts {
   readonly name: string
   readonly tags: Tags
   readonly now: Instant
   readonly server: OwnServer
-  /** What an operator has asked for, once its time has come; `null` too while it is planned for later. */
+  /** The operator's request, once it is due. It is `null` while it is scheduled for later. */
   readonly request: FailoverRequest | null
   /** The last view in which the lock had an owner: members whose keys have expired since still count. */
   readonly lockedView: ClusterView | null
@@ -50,7 +50,7 @@ export type OwnServer =
   | { readonly kind: 'standby' }
   | {
       readonly kind: 'primary'
-      /** `null`: it does not say now. */
+      /** `null`: the server does not answer now. */
       readonly timeline: Timeline | null
       readonly systemIdentifier: string | null
     }
@@ -73,7 +73,7 @@ export interface RaceFacts extends OwnFacts {
   readonly startSeenAt: Instant | null
   /** The server of the last leader, where it may run on without agent and guard; `null`: there is no such server. */
   readonly unattended: UnattendedServer | null
-  /** The member that last answered that it is a primary, though nobody has the lock; `null`: none has. */
+  /** The member that last answered as a primary while the lock was free; `null`: no member has. */
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null
 }
 
@@ -82,7 +82,7 @@ export interface UnattendedServer {
   /** What makes it likely that neither an agent nor a guard has stopped it. */
   readonly sign: SignOfPrimary
   readonly role: RoleAfterPause
-  /** It is silent now, but was a primary since nobody has the lock, or its WAL has come in until now. */
+  /** The server is silent now, but it has answered as a primary since the lock became free, or it has sent WAL until now. */
   readonly isSlow: boolean
   /** For how long it has not answered. */
   readonly silentMs: number
@@ -93,9 +93,10 @@ export interface UnattendedServer {
 }
 
 /**
- * `left-in-pause`: its agent was ended while the cluster was paused. `no-lease-guard`: its agent is of a kind that has none.
- * `sends-wal`: this agent has seen no leader since it was started, and WAL comes from that server. `lease-may-run`: none of
- * these; but the store may have ended the lock before its time.
+ * `left-in-pause`: its agent was stopped while the cluster was paused.
+ * `no-lease-guard`: its agent, such as Patroni, has no lease guard.
+ * `sends-wal`: this agent has seen no leader since its start, and WAL arrives from that server.
+ * `lease-may-run`: none of these applies, but the DCS may have ended the lock early.
  */
 export type SignOfPrimary = 'left-in-pause' | 'no-lease-guard' | 'sends-wal' | 'lease-may-run'
 
@@ -107,7 +108,7 @@ export function primaryAmong(answers: readonly PeerStatus[]): PeerStatus | undef
   return answers.find((peer) => peer.kind === 'reachable' && !peer.inRecovery)
 }
 
-/** Who had the lock last, as far as this member has seen. */
+/** The member that had the lock last, as far as this member has seen. */
 export function formerLeader({ lockedView }: Pick<OwnFacts, 'lockedView'>): string | null {
   return lockedView?.leader?.name ?? null
 }

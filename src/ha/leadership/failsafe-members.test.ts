@@ -9,7 +9,7 @@ import { Scene } from '../testing/scene.ts'
 
 const url = (name: string): string => `http://${name}:8008/patroni`
 
-/** Nobody has the lock, the last record of the failsafe mode names these members; `b` and `c` are behind. */
+/** The lock is free, and the last failsafe record names these members. `b` and `c` are behind. */
 function scene(record: readonly string[], more: JsonObject = {}): Scene {
   const s = new Scene().config({ failsafe_mode: true, ...more }).leader(null)
   s.keys.set('failsafe', printJson(Object.fromEntries(record.map((name) => [name, url(name)]))))
@@ -24,26 +24,26 @@ const ANSWERS: readonly (readonly [title: string, answer: Partial<PeerStatus>, r
   ['says that its server is stopped', { kind: 'unreachable', stopped: true }, 'promote-by-acquiring'],
 ]
 for (const [title, answer, rule] of ANSWERS) {
-  test(`who is not in the failsafe record asks everybody in it, and one of them ${title}`, async () => {
+  test(`a member outside the failsafe record asks every member in it, and one of them ${title}`, async () => {
     const s = scene(['b', 'c'])
     s.peers.set('c', { ...s.peers.get('c'), ...answer } as PeerStatus)
     assert.equal((await s.cycle()).rule, rule)
   })
 }
 
-test('whoever the failsafe record names asks nobody for that', async () => {
+test('a member that the failsafe record names needs no answers from the others', async () => {
   const s = scene(['a', 'b', 'c'])
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('in a standby cluster nobody takes writes: the failsafe record keeps nobody from its lead', async () => {
+test('the failsafe record bars no member from leading a standby cluster, because no member takes writes there', async () => {
   const s = scene(['b'], { standby_cluster: { host: 'far' } })
   s.peers.clear()
   assert.equal((await s.cycle()).rule, 'standby-leader-by-acquiring')
 })
 
-test('nobody stands back for the priority of a member that stands back itself, not being in the failsafe record', async () => {
+test('a member does not yield to the priority of one that the failsafe record keeps from leading', async () => {
   const s = scene(['a', 'b']).peer('c', { tags: { failover_priority: 5 } })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest', 'b answers, so c takes over')
   s.peers.delete('b')
@@ -61,7 +61,7 @@ test('a member streams the WAL of one that is ahead and that the failsafe record
   assert.equal(await upstreamWith(false), 'c')
 })
 
-test('an ordered failover past the failsafe record says who may be a primary without a store', async () => {
+test('an ordered failover that overrides the failsafe record logs which members may be a primary without the DCS', async () => {
   const warning = (who: string): string => `WARNING manual failover: ${who} does not answer and may be a primary`
   const s = scene(['b', 'c']).request({ member: 'a' })
   s.peers.delete('c')
@@ -73,7 +73,7 @@ test('an ordered failover past the failsafe record says who may be a primary wit
   assert.ok(!named.said(warning('c')), 'it would have been asked for its consent')
 })
 
-test('a candidate that may not take over says so and takes the request back: the others wait for it', async () => {
+test('a candidate that may not take over says so and withdraws the request, because the others wait for it', async () => {
   const leftOut = scene(['b', 'c']).request({ leader: 'b', member: 'a' })
   leftOut.peers.delete('c')
   const sync = scene(['a'], { synchronous_mode: true }).request({ leader: 'b', member: 'a' })
@@ -91,7 +91,7 @@ test('a candidate that may not take over says so and takes the request back: the
   }
 })
 
-test('an agent started a moment ago waits while one that it asks knows of a primary without a store', async () => {
+test('an agent that has just started waits while another member has consented to a primary without the DCS', async () => {
   const s = scene(['a', 'b', 'c']).peer('b', { failsafeActive: true })
   s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
@@ -99,7 +99,7 @@ test('an agent started a moment ago waits while one that it asks knows of a prim
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a server whose data are gone is told as stopped', async () => {
+test('a server whose data are gone is reported as stopped', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, { alive: false, directory: { kind: 'inaccessible', reason: 'no such disk' } })
   assert.equal((await s.cycle()).rule, 'directory-inaccessible')

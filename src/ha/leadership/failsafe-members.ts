@@ -4,15 +4,15 @@ import type { PeerStatus } from '../../ports/peers.ts'
 import type { ClusterFacts, OwnFacts } from './facts.ts'
 
 /**
- * Whether the failsafe record of the last leader leaves this member out: without a store that leader would not have asked it
- * for its consent. In a standby cluster no member takes writes, with a store or without one.
+ * Whether the failsafe record of the last leader leaves this member out, so that this leader would not ask it for consent in a DCS outage.
+ * The record does not matter in a standby cluster, in which no member takes writes.
  */
 export function isLeftOut({ view, settings }: ClusterFacts, name: string): boolean {
   const record = settings.failsafeMode && !settings.standbyCluster ? failsafeMembers(view) : null
   return record !== null && !(name in record)
 }
 
-/** Whether a member has to hear those of the failsafe record: it was left out, or has just been started and may have consented. */
+/** Whether a member must ask the members of the failsafe record: either it was left out, or it has just started and may have consented before. */
 export function asksFailsafeRecord(
   own: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'now' | 'agentStartedAt'>,
 ): boolean {
@@ -21,15 +21,14 @@ export function asksFailsafeRecord(
   return now < later(agentStartedAt, settings.ttlMs) || isLeftOut(own, name)
 }
 
-/** Whether this may be a primary that goes on without a store, or knows one. A promotion under way is still in recovery. */
+/** Whether this peer may be a primary in failsafe mode, or has consented to one. A server that is being promoted is still in recovery. */
 export function mayRunWithoutStore(peer: PeerStatus): boolean {
   return peer.kind === 'unreachable' ? peer.stopped !== true : !peer.inRecovery || peer.failsafeActive === true
 }
 
 /**
- * The members of the failsafe record were asked. When each of them answers that it is no primary, and has consented to none, no
- * primary runs without the store.
- * @param name who asks
+ * No primary runs without the DCS if every member of the failsafe record answers that it is no primary and has consented to none.
+ * @param name the member that asks
  * @returns a member that may be such a primary, or have consented to one; `null`: there is none
  */
 export function possiblePrimaryWithoutStore(

@@ -25,7 +25,7 @@ function change(memory: Known, changes: Partial<FreeLock>): void {
   memory.freeLock = { ...memory.freeLock, ...changes }
 }
 
-/** Somebody has the lock: what was noted while nobody had it is of the past. */
+/** Call this when a member has the lock, because the notes from the time without a leader are then outdated. */
 export function forgetFreeLock(memory: Known): void {
   change(memory, NOBODY_LEADS)
 }
@@ -97,9 +97,9 @@ export function noteGivenBack(memory: Known, failed: 'promotion' | 'fence', now:
 }
 
 /**
- * The server that a standby goes on following while nobody has the lock: a primary that still takes writes. What it acknowledges
- * until its lease ends would be on no other server; with synchronous replication nobody could write. `null`: there is none, or its
- * time is over, and whoever takes the lock must not find that others still confirm commits of another.
+ * The primary that still takes writes while the lock is free, which a standby goes on following. Otherwise the commits that it acknowledges
+ * until its lease ends would be on no other server, and with synchronous replication no client could write.
+ * @returns `null`: there is no such primary, or its time is over. The next leader must not find standbys that still confirm its commits
  */
 export function livingPrimary({
   memory,

@@ -57,8 +57,8 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
 }
 
 /**
- * Asks the others, all at once, and once: all rules see the same answers. Only where a primary that this member waited for has just
- * ended, it asks again: until then the others may have got, and confirmed, more than they said.
+ * Asks the other members in parallel and only once, so that all rules see the same answers. It asks again only if a primary that this
+ * member waited for has just ended, because until then the others may have received and confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const hasWaited = livingPrimary(c) !== null
@@ -92,10 +92,10 @@ function stoppedLeader({ request }: OwnFacts, answers: readonly PeerStatus[]): s
   return answer?.kind === 'unreachable' && answer.stopped ? answer.name : null
 }
 
-/** A voter that was lost with the primary holds the race up for so long, where the others are a quorum. */
+/** A voter that was lost together with the primary holds up the race for this long, if the other voters are a quorum. */
 const AFTER_REVOCATION_MS = 300
 
-/** @param own with no answers yet */
+/** @param own the facts of the race, still without answers */
 async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[]> {
   const all = membersToAsk(own)
   const members = all.filter(({ name }) => name !== own.revokedLeader)

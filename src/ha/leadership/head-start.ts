@@ -8,13 +8,13 @@ import type { RaceRule } from './race-rules.ts'
 import { info, type Ruling } from './rule.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 
-/** Counted from when the lock became free, so that a tie-break never keeps a cluster without a primary. */
+/** The head start counts from when the lock became free, so that a tie-break never keeps a cluster without a primary. */
 const HEAD_START_MS = 3000
 
 /**
  * Leaves the lock for a moment to a better member that has the same WAL, and a site and a priority that are no worse.
- * @param lack what this member lacks, after its name
- * @param merit what the better one has
+ * @param lack what this member lacks, in words that follow its name
+ * @param merit what the better member has
  */
 export function headStart(
   facts: RaceFacts,

@@ -6,7 +6,7 @@ import { Scene } from '../testing/scene.ts'
 
 const found = (): Scene => new Scene().leader('a')
 
-test('a lock that this agent finds as its own, and did not take, is used where nobody speaks against it', async () => {
+test('a lock that this agent has found under its name, and did not take, is used if no answer speaks against it', async () => {
   const s = found().peer('b')
   assert.equal((await s.cycle()).rule, 'promote-with-lock')
 })

@@ -11,7 +11,7 @@ import { decide, type Rule, standBack, warning } from './rule.ts'
 import type { SuccessorSearch } from './successors.ts'
 
 interface InheritedLockFacts extends AgeFacts {
-  /** `null`: not known, or of no account in a standby cluster. */
+  /** `null`: the timeline is not known, or it does not matter because this is a standby cluster. */
   readonly timeline: Timeline | null
 }
 
@@ -27,7 +27,7 @@ const SUCCESSOR_RULES: readonly Rule<InheritedLockFacts>[] = [
   },
   {
     name: 'an inherited lock is given back where another member is on a newer timeline',
-    // Store and member A are put back to a moment when A was leader. B has been promoted since, and is a standby just now.
+    // // Example: the DCS and member A are restored to a moment when A was the leader. B has been promoted since, and is a standby just now.
     prevents: 'The commits of the primary that came after are lost.',
     judge({ answers, timeline }) {
       const newer = answers.find(
@@ -66,8 +66,8 @@ const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
 ]
 
 /**
- * The store says that this member has the lock, but this agent did not win it: the agent was restarted, or an old copy of the
- * store was put back. No race has shown that there is no other primary, so that is asked before promoting.
+ * The DCS says that this member has the lock, but this agent did not win it: the agent was restarted, or the DCS was restored from an old
+ * copy. No election has shown that there is no other primary, so the agent checks that before a promotion.
  * @returns `null`: nothing speaks against it
  */
 export async function whyNotPromoteOnInheritedLock(
@@ -79,8 +79,8 @@ export async function whyNotPromoteOnInheritedLock(
 }
 
 /**
- * The same question before a crashed primary is started in place, which opens it for writes without a promotion.
- * @param timeline of its last checkpoint
+ * Makes the same check before a crashed primary is started in place, which opens it for writes without a promotion.
+ * @param timeline the timeline of its last checkpoint
  */
 export function whyNotStartOnInheritedLock(
   c: SuccessorSearch & Pick<Cycle, 'memory' | 'identity'>,

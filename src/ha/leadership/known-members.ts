@@ -6,7 +6,7 @@ import type { PeerAddress } from '../../ports/peers.ts'
 import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, OwnFacts } from './facts.ts'
 
-/** Another member as the store knows it. */
+/** Another member as the DCS shows it. */
 export interface KnownMember {
   readonly name: string
   /** `null`: it has published none. */
@@ -28,8 +28,8 @@ export function knownMember(member: Member): KnownMember {
 }
 
 /**
- * All other members that may be there: of the last view that had a leader, of the failsafe record, and of this view; the newest
- * word about each. The key of a member that has lost the store expires, and the member may still have the best copy.
+ * All other members that may exist, each with the newest data about it. They come from the last view that had a leader, the failsafe record
+ * and this view, because the key of a member that has lost the DCS expires although that member may have the best copy.
  */
 export function otherMembers({
   view,

@@ -5,8 +5,8 @@ import { isSyncActive } from '../sync/active.ts'
 import type { ClusterFacts, WalPosition } from './facts.ts'
 
 /**
- * How many bytes of what the last leader published are lost with a member that is promoted at this position, for
- * `maximum_lag_on_failover`. WAL beyond the point where the cluster left its timeline does not count, however long it is.
+ * How many bytes of the last leader's published WAL are lost if a member is promoted at this position. `maximum_lag_on_failover` limits
+ * that. WAL beyond the point where the cluster left the member's timeline does not count, however much it is.
  *
  * Example: the cluster left timeline 1 at 0/5000, and its leader was at 0/6000 on timeline 2 when it was lost. A member that
  * is still on timeline 1, at 0/5F00, shares only 0/5000 with the cluster: 0x1000 bytes are lost, not 0x100.

@@ -33,7 +33,7 @@ function objectionToData(on: number, at: number): string | null {
 
 const objectionTo = (member: PeerStatus): string | null => inability(member)?.rule ?? null
 
-/** Each rule by its name: what it says of a member that it is for, and of one that is just good enough. */
+/** For each rule, its verdict on a member that breaks it, and on one that is just good enough. */
 const CASES: Readonly<Record<MemberObjection['rule'], readonly [string | null, string | null]>> = {
   unreachable: [objectionTo({ kind: 'unreachable', name: 'b' }), objectionTo(FIT)],
   'not-allowed': [objectionTo({ ...FIT, tags: { nofailover: true } }), objectionTo({ ...FIT, tags: { nosync: true } })],

@@ -22,7 +22,7 @@ type OldTimeline = {
   readonly clusterTimeline: Timeline
 }
 
-/** What speaks against a member by itself, whoever else there is. The names are those of the journal. */
+/** What speaks against a member, regardless of the other members. The journal uses the same names. */
 export type MemberObjection = Inability | Lag | OldTimeline
 
 interface MemberRule<Facts, Objection extends MemberObjection> {
@@ -39,7 +39,7 @@ export interface DataFacts extends ClusterFacts {
   readonly isRequested?: boolean
 }
 
-/** These rules judge a member by its own report. An operator's request does not go past these; the first that applies counts. */
+/** These rules judge a member by its own report, and an operator's request does not override them. The first one that applies counts. */
 export const ABILITY_RULES: readonly MemberRule<PeerStatus, Inability>[] = [
   {
     name: 'unreachable',
@@ -80,10 +80,10 @@ export const oldTimeline: MemberRule<DataFacts, OldTimeline> = {
   },
 }
 
-/** By its data; the first that applies counts. */
+/** These rules judge a member by its WAL. The first one that applies counts. */
 export const DATA_RULES: readonly MemberRule<DataFacts, Lag | OldTimeline>[] = [tooFarBehind, oldTimeline]
 
-/** Why this member cannot take over by its own word; `null`: it can. */
+/** Why this member cannot take over, according to its own report; `null`: it can. */
 export function inability(member: PeerStatus): Inability | null {
   return ABILITY_RULES.map((rule) => rule.objection(member)).find(Boolean) ?? null
 }
@@ -98,7 +98,7 @@ export function dataObjection(facts: DataFacts): MemberObjection | null {
   return DATA_RULES.map((rule) => rule.objection(facts)).find(Boolean) ?? null
 }
 
-/** What another member says of where it is. */
+/** The WAL position that another member reports. */
 export function positionOf({ lsn, timeline }: Reachable): WalPosition {
   return { lsn, timeline, cameBy: null }
 }

@@ -73,7 +73,10 @@ function possibleLoss(facts: AgeFacts): string | null {
   return memberAhead(facts)?.because ?? unknown
 }
 
-/** Its members may be missing from the snapshot, and publish their keys within `ttl`. Or it was reserved and never begun. */
+/**
+ * The members of a timeline that this agent has heard of may be missing from the snapshot, and publish their keys within `ttl`. The
+ * timeline may also have been reserved and never begun.
+ */
 function unlistedTimeline(facts: AgeFacts): string | null {
   const { trust, position, answers } = facts
   const listed = [lastTimeline(facts), position?.timeline, ...answers.map((peer) => walOf(peer)?.timeline)]
@@ -142,7 +145,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
 
 export const unconfirmedSyncKey: Rule<RaceFacts> = {
   name: 'a synchronous standby that cannot vouch for the sync key first fetches the WAL that other members have',
-  // The snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
+  // // Example: the snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
   prevents: 'A sync key from a snapshot elects a former synchronous standby that lacks commits.',
   judge(facts) {
     const { trust, settings, freeSince, now } = facts

@@ -17,7 +17,7 @@ const IN_CYCLE_MS = 5000
 /** With more WAL than can be read in this time, the next measurement begins where replay is by then. */
 const MEASURE_LIMIT_MS = 600_000
 
-/** Where the WAL of this standby ends; how it came there is in its own files. `null`: that is not proven. */
+/** Where the WAL of this standby ends, with the timeline history from its own files. `null`: the end is not proven. */
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
   const { memory, dataDirectory } = c
   const seen = await observation(c)

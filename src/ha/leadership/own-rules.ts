@@ -8,8 +8,8 @@ import { behindTimeline } from './race-rules.ts'
 import { info, type Rule, standBack, warning } from './rule.ts'
 
 /**
- * What a member decides without asking the others, when nobody has the lock. Where no rule decides it is a
- * standby that may race: RACE_RULES.
+ * The rules that a member applies to a free lock without asking the others. If no rule decides, the member is a standby that may enter the
+ * race, and `RACE_RULES` apply.
  */
 export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
@@ -52,7 +52,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   },
   {
     name: 'a primary on an older timeline than the cluster does not lead',
-    // Old leader A is on timeline 1, and B was promoted to timeline 2 and is lost: what B acknowledged is not on A.
+    // // Example: old leader A is on timeline 1. B was promoted to timeline 2 and is lost, and A lacks the commits that B acknowledged.
     prevents: 'A former leader that comes back takes the lock over the commits of its successor.',
     judge({ server, settings, view }) {
       if (server.kind !== 'primary' || settings.paused || server.timeline === null) return null

@@ -59,7 +59,7 @@ export function previewSuccession(
   })
 }
 
-/** For a planned cluster: all members run, have the same WAL, and are synchronous if they may be. */
+/** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
 export function previewAtBest({ view, settings }: ClusterFacts, leader: string): readonly Prospect[] {
   const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
   const level = { inRecovery: true, lsn: walEnd(1), follows: null, role: 'replica', timeline: null } as const
@@ -82,7 +82,7 @@ export function previewStandbys({ view, settings }: ClusterFacts, primary: strin
   return orderBySite(policy, standbys).map(({ name }) => name)
 }
 
-/** As `judgeCandidacy` and `collectPromises` decide for one member. Its agent is taken to have run, and read the DCS, for long. */
+/** Decides for one member as `judgeCandidacy` and `collectPromises` do. It assumes that the agent has run and read the DCS for a long time. */
 function race({ view, settings }: ClusterFacts, own: PeerStatus, all: readonly PeerStatus[], now: Instant): Verdict {
   const { name } = own
   const peer = own.kind === 'reachable' ? own : null
@@ -140,7 +140,7 @@ function behind(best: PeerStatus, all: readonly PeerStatus[]): readonly PeerStat
   )
 }
 
-/** Names the objection in the terms of the journal. A rule that has no such term speaks for itself. */
+/** Names the objection in the terms of the journal. If a rule has no such term, its own reason is passed on. */
 function refusal(cluster: ClusterFacts, peer: PeerStatus, { objection, considered }: Verdict): Prospect {
   const as = (verdict: MemberVerdict): Prospect => ({ member: peer.name, verdict })
   const rule = objection?.rule

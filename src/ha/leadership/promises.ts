@@ -14,13 +14,13 @@ import { hasOldPrimaryEnded, judgePromises, type PromiseVerdict } from './promis
 
 type Scope = PositionSources & Pick<Cycle, 'name' | 'view' | 'settings' | 'journal' | 'peers' | 'alarm'>
 
-/** A voter needs one cycle and a reload. There is no primary meanwhile. */
+/** A voter needs only one cycle and a reload, and the cluster has no primary meanwhile, so the first polls come quickly. */
 const FIRST_POLL_MS = 4
 const FIRST_ANSWER_MS = 200
 const IN_CYCLE_MS = 1000
 const STANDBYS_ALONE_MS = 3000
 
-/** `answers`: those of the last round, so that the next step need not ask again. */
+/** `answers` has the answers of the last round, so that the next step need not ask again. */
 type Promises = PromiseVerdict & { readonly answers?: readonly PeerStatus[] }
 
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */

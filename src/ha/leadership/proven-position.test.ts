@@ -42,7 +42,7 @@ test('a member that still replays races with the measured end of its WAL, and no
   assert.equal(unknown.did('acquire'), false)
 })
 
-/** Each measurement outlasts every deadline of the next 5 s. @returns what ends those that were begun */
+/** Makes each measurement outlast every deadline of the next 5 s. @returns the functions that end the measurements begun so far */
 function slowMeasurements(s: Scene): (() => Promise<void>)[] {
   const { recovery, clock } = s.ha
   const measureWal = recovery.measureWal.bind(recovery)

@@ -14,7 +14,7 @@ import { Scene } from '../testing/scene.ts'
 
 const NEVER = new AbortController().signal
 
-test('a replica that followed until now waits first when the lock is gone, and races when the time is over', async () => {
+test('a replica that followed until now waits for primary_race_backoff when the lock is gone, and then races', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   assert.equal((await s.cycle()).rule, 'following-leader')
   s.leader(null)
@@ -25,7 +25,7 @@ test('a replica that followed until now waits first when the lock is gone, and r
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('while WAL still comes in, a replica waits until the time is over', async () => {
+test('while WAL still arrives, a replica waits until primary_race_backoff is over', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -38,7 +38,7 @@ test('while WAL still comes in, a replica waits until the time is over', async (
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a lock that is back starts the time anew', async () => {
+test('the race backoff begins again after the lock has had an owner', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   await s.cycle()
   s.leader(null)
@@ -50,7 +50,7 @@ test('a lock that is back starts the time anew', async () => {
   assert.equal((await s.cycle()).rule, 'race-backoff')
 })
 
-test('WAL on a number that the cluster passed over, or from where the cluster went on, does not count (seed 32050548)', async () => {
+test('WAL on a timeline that the cluster skipped, or beyond the point where it left one, does not count (seed 32050548)', async () => {
   const race = async (history: string, left: number): Promise<string> => {
     const s = new Scene().config({ maximum_lag_on_failover: 500 }).leader(null)
     s.server.streams = false
@@ -67,7 +67,7 @@ test('WAL on a number that the cluster passed over, or from where the cluster we
   assert.equal(await race('[[1,600,"why"],[2,600,"passed over"]]', 400), 'follow-not-healthiest')
 })
 
-test('check_timeline: who is on an older timeline than the cluster, or does not know its own, does not race', async () => {
+test('with check_timeline a member does not race if its timeline is older than that of the cluster, or unknown', async () => {
   const scene = (timelineOf: number | null): Scene => {
     const s = new Scene().config({ check_timeline: true }).leader(null)
     s.keys.set('history', '[[1,500,"no recovery target specified"]]')
@@ -99,14 +99,14 @@ test('maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster
   assert.ok(far.said('INFO My wal position exceeds maximum replication lag'))
 })
 
-test('in a standby cluster nobody is too far behind: the remote primary has everything', async () => {
+test('no member of a standby cluster is too far behind, because the remote primary has all WAL', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' }, maximum_lag_on_failover: 0 }).leader(null)
   s.keys.set('history', '[[1,900,"no recovery target specified"]]')
   s.keys.set('status', printJson({ optime: 5_000_000 }))
   assert.equal((await s.cycle()).rule, 'standby-leader-by-acquiring')
 })
 
-test('the leader before, that says nothing, holds a race up for 0.7 s, another member for 2 s', async () => {
+test('a silent former leader holds up a race for 0.7 s, and any other silent member for 2 s', async () => {
   for (const [silent, waits] of [
     ['b', 700],
     ['c', 2000],
@@ -160,7 +160,7 @@ test('a standby that stands back waits a quarter of a second for the winner, and
   }
 })
 
-test('who is not in the failsafe record does not take over by a switchover either; an ordered failover may', async () => {
+test('a member outside the failsafe record does not take over by a switchover, but may by an ordered failover', async () => {
   const scene = (request: JsonObject, record: JsonObject): Scene => {
     const s = new Scene().config({ failsafe_mode: true }).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify(record))
@@ -219,7 +219,7 @@ test('an ordered failover does not wait for a primary that has become a standby'
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
 })
 
-test('a candidate of a switchover that did not get what the leader wrote last leaves the lock to who has it', async () => {
+test('a candidate of a switchover that lacks the last WAL of the leader leaves the lock to a member that has it', async () => {
   const scene = (lastLsn: number): Scene => {
     const s = new Scene()
       .config({ maximum_lag_on_failover: 100 })
@@ -254,7 +254,7 @@ for (const [key, text] of [
   ['sync', '{"leader":"b"}'],
   ['failsafe', '{"b":"http://b:8008"}'],
 ] as const) {
-  test(`the lock is not taken where ${key} in the store is not what decided the election`, async () => {
+  test(`the lock is not taken if ${key} in the DCS has changed since it decided the election`, async () => {
     const s = new Scene().config({ failsafe_mode: true }).leader(null)
     beforeTheLock(s, () => s.keys.set(key, text))
     assert.equal((await s.cycle()).rule, 'follow-race-lost')
@@ -262,7 +262,7 @@ for (const [key, text] of [
   })
 }
 
-test('who promises a primary without a store not to race, while the lock is on its way, gives the lock back', async () => {
+test('a member that consents to a primary without the DCS while its request for the lock is under way gives the lock back', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader(null)
   let answer = 0
   beforeTheLock(s, () => {
@@ -273,7 +273,7 @@ test('who promises a primary without a store not to race, while the lock is on i
   assert.ok(s.did('release') && !s.did('promote'))
 })
 
-test('who has the lock, or is being promoted, promises nothing', () => {
+test('a member that has the lock, or is being promoted, refuses a failsafe request', () => {
   const asked = { name: 'b', conn_url: 'postgres://b/', api_url: 'http://b:8008/patroni' }
   const holder = new Scene().config({ failsafe_mode: true }).leader('a')
   holder.remembers('settings', { failsafeMode: true })
@@ -285,7 +285,7 @@ test('who has the lock, or is being promoted, promises nothing', () => {
   assert.equal(receiveFailsafe(holder.ha, asked).status, 500)
 })
 
-test('who was started a moment ago does not know what it promised a primary without a store, and waits one ttl', async () => {
+test('an agent that has just started waits one ttl, because it may have consented to a primary without the DCS before', async () => {
   const scene = (more: JsonObject = { failsafe_mode: true }): Scene => {
     const s = new Scene().config(more).leader(null).peer('c')
     s.keys.set('failsafe', JSON.stringify({ a: 'http://a:8008', b: 'http://b:8008', c: 'http://c:8008' }))
@@ -328,7 +328,7 @@ test('a member that does not answer holds up a race for 2 s, or for retry_timeou
   }
 })
 
-test('a number of a timeline that nobody can have reached does not stop a promotion', async () => {
+test('an implausibly high timeline number does not stop a promotion', async () => {
   const s = new Scene().leader(null).member('ghost', { timeline: 4_294_967_295 })
   s.keys.set('status', '{"optime":1000,"timeline":4294967295}')
   const written: unknown[] = []
@@ -342,7 +342,7 @@ test('a number of a timeline that nobody can have reached does not stop a promot
   assert.deepEqual(written, [2])
 })
 
-test('a primary that was left in pause by its agent is asked itself: its lock ends, it does not (seed 22007750)', async () => {
+test('a primary whose agent exited in a pause is asked directly, because it outlives its lock (seed 22007750)', async () => {
   const end = async (left: { readonly pause: boolean; readonly server: ServerRole; readonly order?: boolean }) => {
     const s = await leftAlone({ pause: left.pause })
     if (left.order) s.keys.set('failover', printJson({ member: 'a' }))
@@ -361,7 +361,7 @@ test('a primary that was left in pause by its agent is asked itself: its lock en
   }
 })
 
-test('a primary left in pause that is late with its answer is not passed over: silence counts after a ttl', async () => {
+test('a primary that was left in a pause and is late with its answer is passed over only after ttl of silence', async () => {
   const ttlMs = 30_000
   const s = await leftAlone({ pause: true })
   const rule = async (server: ServerRole, afterMs: number): Promise<string> => {
@@ -413,7 +413,7 @@ function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
       statuses: async (members: readonly PeerAddress[], budget: Budget) => {
         const answers = await peers.statuses(members, budget)
         if (!members.some(({ name }) => name === silent)) return answers
-        // As long as everybody else needs for an answer, and then all the rest of the time.
+        // // This yields long enough for the other members to answer, and then uses up the rest of the time limit.
         for (let i = 0; i < 20 && !budget.signal.aborted; i++) await Promise.resolve()
         isWaitedFor ||= !budget.signal.aborted
         return answers
@@ -444,7 +444,7 @@ test('a switchover does not wait for a member that hangs, once the old leader sa
   )
 })
 
-test('a primary that still answers is not passed over where its agent has no lease guard; one that is silent is', async () => {
+test('a primary without a lease guard is passed over if it is silent, but not while it answers', async () => {
   const end = async (version: string, remoteRole: ServerRole) => {
     const s = new Scene().leader('b').member('b', { version })
     await s.cycle()
@@ -490,7 +490,7 @@ async function endedEarly(): Promise<Scene> {
   await s.cycle()
   s.peers.set('b', { kind: 'unreachable', name: 'b' })
   s.server.remoteRole = 'primary'
-  // Its settings are those of a standby that follows nobody.
+  // // Its settings are those of a standby without an upstream.
   s.server.difference = 'reload'
   s.calls.length = 0
   return s.leader(null)
@@ -519,7 +519,7 @@ test('a standby goes on following a primary that still takes writes, for as long
   )
 })
 
-test('how far the others are is asked again once the primary has ended that they all were following', async () => {
+test('the other members are asked for their positions again once the primary that they all followed has ended', async () => {
   const s = await endedEarly()
   s.peer('c', { lsn: lsn(900) })
   await s.cycle()
@@ -534,7 +534,7 @@ test('how far the others are is asked again once the primary has ended that they
   assert.equal((await s.cycle()).rule, 'follow-not-healthiest')
 })
 
-test('a primary that is slow to answer is no dead one: it was heard since the lock was free, or sends its WAL', async () => {
+test('a primary that is slow to answer counts as alive if it has answered since the lock became free, or sends WAL', async () => {
   const rule = async (hasAnswered: boolean, sendsWal: boolean): Promise<string> => {
     const s = await endedEarly()
     if (hasAnswered) await s.cycle()

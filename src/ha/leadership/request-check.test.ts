@@ -30,7 +30,7 @@ test('a request needs one member that answers, may be promoted and has its watch
   assert.equal(await obstacle((s) => s.peer('b'), { leader: null, candidate: 'c' }), `failover ${NO_GOOD}`)
 })
 
-test('what the store alone shows is told without asking anybody', async () => {
+test('an obstacle that the DCS alone shows is reported without asking any member', async () => {
   const asked = (s: Scene): void => {
     Object.assign(s.ha.peers, { statuses: () => assert.fail('nobody is to be asked') })
   }

@@ -13,8 +13,8 @@ import { inability, isUnproven } from './member-rules.ts'
 import { consideredAs } from './succession.ts'
 
 /**
- * Why no member could take over by this request, whichever member it is sent to. A candidate
- * that receives it judges itself by the rules by which the others would judge it. `null`: one could.
+ * Why no member could take over by this request; `null`: one could. The answer is the same on every member, because a candidate that
+ * receives the request judges itself by the same rules as the others would.
  */
 export async function switchoverObstacle(
   ha: Pick<

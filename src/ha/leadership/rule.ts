@@ -11,7 +11,7 @@ export interface Note {
  * that decides ends the election.
  */
 export interface Rule<Facts> {
-  /** Stable: in the journal, and in the title of its test. */
+  /** The name must stay stable, because the journal and the title of the rule's test use it. */
   readonly name: string
   /** What goes wrong without this rule, in one sentence. */
   readonly prevents: string
@@ -22,18 +22,18 @@ export interface Rule<Facts> {
 export type Ruling = Remarks &
   (
     | { readonly verdict: 'lead' }
-    /** `because` goes on after the member's name: "it is 5 bytes behind". */
+    /** `because` describes the member in a clause, such as "it is 5 bytes behind". */
     | { readonly verdict: 'stand-back'; readonly because: string }
-    /** The next rule is asked. What the ruling says besides holds all the same. */
+    /** The next rule is asked, but the remarks of this ruling still apply. */
     | { readonly verdict: 'undecided' }
   )
 
 interface Remarks {
   readonly notes?: readonly Note[]
   readonly considered?: readonly Considered[]
-  /** The operator's request is taken off the table, so that the others do not wait for its candidate. */
+  /** The operator's request is withdrawn, so that the other members do not wait for its candidate. */
   readonly withdrawsRequest?: boolean
-  /** When this may look different. */
+  /** When the rule should be asked again, because its verdict may have changed by then. */
   readonly lookAgainAt?: Instant
   /** The standby that this member streams from meanwhile. */
   readonly catchUpFrom?: string

@@ -22,7 +22,7 @@ const NOW = 1_000_000 as Instant
 const SYSTEM_ID = '7000000000000000001'
 
 interface Situation {
-  /** Keys of the store, as JSON; `null`: no such key. */
+  /** The keys of the DCS, as JSON; `null`: there is no such key. */
   readonly keys?: JsonObject
   /** Dynamic configuration. */
   readonly config?: JsonObject
@@ -124,7 +124,7 @@ const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT }
 const B_HAS_PEER_LEASE = { 'members/b': { api_url: 'http://b:8008/', role: 'primary', fast_failover: { armed: true } } }
 const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
 
-/** Each rule by its name: where it decides, and the situation next to it where it does not. */
+/** For each rule, a situation in which it decides, and a similar one in which it does not. */
 const CASES: Readonly<Record<string, { readonly decides: Situation; readonly silent: Situation }>> = {
   'a member first streams the WAL of a standby that is ahead and will not lead': {
     decides: { c: { lsn: walEnd(2000), tags: { nofailover: true } } },
@@ -314,7 +314,7 @@ test('an unfit member leads when the head start is over, or no fit one can; a fi
   for (const one of situations) assert.equal(deciding(situation(one)), null)
 })
 
-test('each rule of who may lead has a test with its name, and says what it prevents', () => {
+test('each election rule has a test with its name, and says what it prevents', () => {
   const rules: readonly Rule<never>[] = [...OWN_RULES, ...Object.values(RACE_RULES).flat()]
   assert.deepEqual([...new Set(rules.map((rule) => rule.name))].sort(), Object.keys(CASES).sort())
   for (const { name, prevents } of rules) assert.match(prevents, /^[A-Z].*\.$/, name)

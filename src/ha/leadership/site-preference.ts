@@ -1,7 +1,7 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import type { OwnFacts } from './facts.ts'
 
-/** Member name to rank; the higher rank wins between members with the same WAL. A missing name has rank 0. */
+/** The rank of each member by name. The higher rank wins between members with the same WAL, and a missing name has rank 0. */
 export type SiteRanks = ReadonlyMap<string, number>
 
 /**
@@ -23,7 +23,7 @@ export function siteRanks(facts: Pick<OwnFacts, 'view' | 'settings' | 'request' 
   return new Map(view.members.map(({ name, data }) => [name, rank(data.site)]))
 }
 
-/** Positive: `rival` is in a better site than `own`. Negative: in a worse one. */
+/** The result is positive if `rival` is in a better site than `own`, and negative if it is in a worse one. */
 export function siteAdvantage(ranks: SiteRanks | undefined, rival: string, own: string): number {
   return (ranks?.get(rival) ?? 0) - (ranks?.get(own) ?? 0)
 }

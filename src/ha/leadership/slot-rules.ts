@@ -30,9 +30,9 @@ export const slotsGoFirst: RaceRule = {
 
 export type SlotVerdict =
   | { readonly kind: 'ready' }
-  /** No candidate was named, and only some would do. */
+  /** The request names no candidate, and only some of the possible successors have the slots. */
   | { readonly kind: 'choose'; readonly candidate: string }
-  /** `isVerifying`: one has every slot, and is expected to be ready within seconds. */
+  /** `isVerifying`: a candidate has every slot, and is expected to be ready within seconds. */
   | { readonly kind: 'lacking'; readonly because: string; readonly isVerifying: boolean }
 
 /** Whether the pending switchover keeps these slots. @param name the leader */

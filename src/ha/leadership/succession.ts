@@ -19,11 +19,11 @@ import { type Considered, info, type Note, warning } from './rule.ts'
 
 /** What a leader asks before it gives up: could another member take over now? */
 export interface SuccessionQuestion extends ClusterFacts {
-  /** Who asks. */
+  /** The member that asks. */
   readonly name: string
   /** What a successor must have received; without it `maximum_lag_on_failover` is the limit. */
   readonly requiredLsn?: Lsn
-  /** Any member but the candidate of the request. */
+  /** The question is about every member except the candidate of the request. */
   readonly excludeCandidate?: boolean
   /** A successor has to be in this site. Members elsewhere still count for a quorum. */
   readonly site?: string
@@ -38,7 +38,7 @@ export interface Succession {
 interface Terms {
   /** The members that may stand, by their keys in the DCS. */
   readonly field: readonly Member[]
-  /** So many of them must be fit: the winner, and the members that confirm that it has every acknowledged commit. */
+  /** How many of them must be fit: the winner, and the members that confirm that it has every acknowledged commit. */
   readonly needed: number
 }
 

@@ -5,22 +5,22 @@ import { askMembers, askMembersUntil } from './ask-members.ts'
 import { requestInForce } from './operator-request.ts'
 import { judgeSuccession, type Succession, type SuccessionQuestion, successorsToAsk } from './succession.ts'
 
-/** What finding out who could take over takes. */
+/** What the search for a successor needs. */
 export type SuccessorSearch = Pick<
   Cycle,
   'name' | 'view' | 'settings' | 'clock' | 'signal' | 'journal' | 'log' | 'peers'
 >
 
 /**
- * Whether another member could take over, asked while the primary still works: all of them are heard, and the
- * log says which cannot, and why.
+ * Whether another member could take over. The primary still works, so this waits for every answer, and logs which members cannot take over
+ * and why.
  */
 export async function isSwitchoverPossible(c: SuccessorSearch): Promise<boolean> {
   const question = { ...questionOf(c), ...requestedSite(c) }
   return told(c, judgeSuccession(question, await askMembers(c, successorsToAsk(question))))
 }
 
-/** As `isSwitchoverPossible`, where the primary is down already: as soon as one member can take over, the others are not waited for. */
+/** Whether another member could take over from a primary that is down. The wait for answers ends as soon as one member can. */
 export async function isFailoverPossible(c: SuccessorSearch): Promise<boolean> {
   return told(c, await firstSuccessor(c, questionOf(c)))
 }

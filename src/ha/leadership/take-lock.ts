@@ -13,7 +13,7 @@ import { primaryWithoutAgent, type SuspensionFacts, unknownToSuspendedPrimary } 
 import { decide, type Verdict } from './rule.ts'
 import { unattendedServer } from './unattended-server.ts'
 
-/** Whether this member should try to take the lock that nobody has. */
+/** Whether this member should try to take the free lock. */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
   const raced = otherAddresses(own)

@@ -15,14 +15,14 @@ import type { UnattendedServer } from './facts.ts'
 import { noteSuspect } from './free-lock.ts'
 import { leaseOfLostSession, withLastLeader } from './last-leader.ts'
 
-/** How long a server that was left in pause may take to say what it is: its silence counts, so it is not cut short. */
+/** How long a server that was left in a pause may take to report its role. Its silence delays the election, so the limit is generous. */
 const LEFT_IN_PAUSE_MS = 3000
 
 /**
  * A primary may have lost its agent, and with it its key, and go on taking writes: no guard stops it. Only the server itself can say
  * that it is there.
  * @param handedOver the leader of a switchover, once its agent has said that its server is stopped
- * @returns `null`: nothing suggests that there is one
+ * @returns `null`: nothing suggests that there is such a primary
  */
 export async function unattendedServer(
   c: Pick<
@@ -31,7 +31,7 @@ export async function unattendedServer(
   >,
   handedOver: Promise<string | null> = Promise.resolve(null),
 ): Promise<UnattendedServer | null> {
-  // Remembered: a member that stands back stops streaming, and with that the sign is gone.
+  // // The suspect is remembered, because a member that stands back stops streaming, and then the sign is gone.
   const seen = await observation(c)
   const asked = await Promise.all(
     suspects(c, seen).map(async (one) => ({

@@ -25,7 +25,7 @@ function change(memory: Pick<Memory, 'failsafe'>, changes: Partial<Consent>): vo
   memory.failsafe = { ...memory.failsafe, ...changes }
 }
 
-/** How long one member may take to consent; a primary without a store asks all of them at once. */
+/** How long one member may take to consent. A primary without the DCS asks all members in parallel. */
 const CONSENT_MS = 2000
 
 export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
@@ -33,7 +33,7 @@ export function isFailsafeActive(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
   return elapsedMs(failsafe.at, ha.clock.now()) < settings.ttlMs
 }
 
-/** Says in the store who has to consent when it is lost: every member known now, and this one. */
+/** Publishes which members have to consent in a DCS outage: every member that is known now, including this one. */
 export async function publishFailsafeRecord(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'identity'>,
 ): Promise<void> {
@@ -45,14 +45,14 @@ export async function publishFailsafeRecord(
 }
 
 /**
- * Whether every other member promises not to race. On consent the lease is longer: counted from
- * before the question was asked, so that no promise ends first.
+ * Whether every other member promises not to race. Their consent extends the lease. The lease counts from before the question was sent, so
+ * that no promise ends before it.
  */
 export async function allMembersConsent(
   c: ServerScope & Pick<Cycle, 'name' | 'clock' | 'identity' | 'peers' | 'fence' | 'journal'>,
 ): Promise<boolean> {
   const { memory, clock, identity, peers } = c
-  // Members go by the record that the store has: everybody whom the last one read or the last one written names.
+  // // The members go by the record in the DCS, which may be the one last read or the one last written. So the members of both are asked.
   const read = memory.store.lockedView && failsafeMembers(memory.store.lockedView)
   const known = { ...read, ...memory.failsafe.written }
   if (!(c.name in known)) return false
@@ -103,21 +103,24 @@ export function endOutage(ha: Pick<Ha, 'memory'>): void {
   forgetFailsafe(ha)
 }
 
-/** Otherwise a switchover or a fast failover soon after the outage would leave the cluster without a leader for the rest of `ttl`. */
+/**
+ * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would
+ * leave the cluster without a leader for the rest of `ttl`.
+ */
 export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
   const { leader, promisedFor } = ha.memory.failsafe
   if (!leader || promisedFor === null) return
   if (memberNamed(view, leader.name)?.data.raw['ended_outage'] === promisedFor) forgetFailsafe(ha)
 }
 
-/** POST /failsafe: a primary without a store asks us not to race for one `ttl`. */
+/** Serves `POST /failsafe`, in which a primary without the DCS asks this member not to race for one `ttl`. */
 export function receiveFailsafe(
   ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>,
   body: JsonObject,
 ): { readonly status: number; readonly body: string; readonly lsn: Lsn | null } {
   const { memory, postgres, clock } = ha
   if (!memory.settings.failsafeMode) return { status: 502, body: 'Failsafe mode is disabled', lsn: null }
-  // Also one that is about to be: it has the lock, and whoever asks has lost it.
+  // // A member that is about to be promoted refuses too: it has the lock, so the sender has lost it.
   if (isLeader(ha) || (postgres.state === 'running' && roleClass(postgres.role) === 'primary'))
     return { status: 500, body: 'Running as a leader', lsn: null }
   const { name, conn_url: connUrl, api_url: apiUrl, slots, outage } = body

@@ -14,7 +14,7 @@ test('a lock that was acquired is held from the moment it was asked for, and kee
   assert.equal(s.ha.memory.slotsSeen.get('gone'), askedAt, 'the clock of each one begins anew')
 })
 
-test('a store that grants less than ttl is believed: the lease ends when the store ends it, however it came about', async () => {
+test('a lease shorter than ttl ends when the DCS ends it, however the lock was obtained', async () => {
   const acquired = new Scene().leader(null)
   acquired.answers.grantedMs = 20_000
   const askedAt = acquired.nowMs
@@ -31,7 +31,7 @@ test('a store that grants less than ttl is believed: the lease ends when the sto
   assert.equal(renewed.ha.memory.lease.until, renewed.nowMs + 30_000, 'a lease granted for a longer ttl of before')
 })
 
-test('a lock that somebody else has is never overwritten', async () => {
+test('the lock of another member is never overwritten', async () => {
   const s = new Scene().leader(null)
   s.answers.acquire = 'refused'
   await s.cycle()
@@ -39,7 +39,7 @@ test('a lock that somebody else has is never overwritten', async () => {
   assert.ok(!s.did('take') && !s.did('promote'))
 })
 
-test('a renewal makes the lease longer; a refusal ends it; no answer leaves it as it is', async () => {
+test('a renewal extends the lease, a refusal ends it, and a missing answer leaves it as it is', async () => {
   const renewed = new Scene().primary()
   const at = renewed.nowMs
   await renewed.cycle()
@@ -58,7 +58,7 @@ test('a renewal makes the lease longer; a refusal ends it; no answer leaves it a
   assert.equal(unknown.ha.memory.lease.until, until)
 })
 
-test('a new cluster takes the lock without asking, after the keys that make it a cluster', async () => {
+test('a new cluster takes the lock unconditionally, after it has written the cluster keys', async () => {
   const s = new Scene().newCluster()
   assert.equal((await s.cycle()).rule, 'bootstrap')
   Object.assign(s.server, { directory: { kind: 'present' }, alive: true, role: 'primary', inRecovery: false })
@@ -70,7 +70,7 @@ test('a new cluster takes the lock without asking, after the keys that make it a
 })
 
 for (const mode of ['on', 'quorum'] as const)
-  test(`a new cluster with synchronous_mode ${mode} says before it has a leader that nobody else may be one`, async () => {
+  test(`a new cluster with synchronous_mode ${mode} writes a sync key that bars other members before it takes the lock`, async () => {
     const s = new Scene().primary().leader(null).config({ synchronous_mode: mode })
     s.keys.set('initialize', '')
     for (const name of ['b', 'c']) s.member(name, { role: 'uninitialized' })
@@ -98,7 +98,7 @@ test('a bootstrap whose server is still in recovery waits; one whose server is g
   assert.ok(gone.did('delete initialize') && gone.did('move data directory aside'))
 })
 
-test('whoever gives the lock back says so, knows no lease any more, and lets the others see it', async () => {
+test('a member that releases the lock logs that, forgets its lease, and publishes its member key', async () => {
   const s = new Scene().primary()
   s.server.directory = { kind: 'empty' }
   s.server.alive = false

@@ -16,8 +16,8 @@ import { type Cycle, did, type Ha, inStore } from '../world.ts'
 import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from './lease.ts'
 
 /**
- * The lock. The lease runs from the moment the request left, so it ends here before it ends in the
- * store; and never longer than the store has granted it. `unknown` leaves it as it was: neither lost nor longer.
+ * Records the outcome of a request for the lock. The lease counts from when the request was sent, so it ends here before it ends in the
+ * DCS, and it never lasts longer than the DCS has granted. `unknown` neither ends nor extends it.
  */
 function remember(
   ha: Pick<Ha, 'memory' | 'clock' | 'journal'>,
@@ -50,9 +50,8 @@ function createKey(
 }
 
 /**
- * Only as long as the store has the very `sync` key and `status` that the election was decided by, and the very record of
- * those whose consent a primary without a store has: our view of them may be old. Only a leader writes `status`: another
- * one than was read is the word of a leader that we have not heard of.
+ * Takes the lock only if the DCS still has the versions of `sync`, `status` and the failsafe record that decided the election, because this
+ * member's view may be old. Only a leader writes `status`, so another version comes from a leader that this member has not heard of.
  */
 export async function acquireLock(
   c: Pick<
@@ -78,8 +77,8 @@ export async function acquireLock(
 }
 
 /**
- * Keeps the lock. Nothing else is asked of the store before: the renewal must not wait behind other work. A key that has
- * vanished is ours only while the lease runs: after it somebody else may have been leader, and be gone again.
+ * Renews the lock. No other DCS request comes first, because the renewal must not wait behind other work. A key that has vanished is
+ * created again only while the lease runs. After that, another member may have led and gone again.
  */
 export async function renewLock(
   c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'fence' | 'journal' | 'fastFailover'>,
@@ -97,7 +96,7 @@ export async function renewLock(
   return answer
 }
 
-/** Keeps the lock, and then tells the others how far the WAL and the slots are. */
+/** Renews the lock, and then publishes the positions of the WAL and the slots. */
 export async function renewLockWithStatus(
   c: StatusScope & Pick<Cycle, 'fence' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
@@ -106,7 +105,7 @@ export async function renewLockWithStatus(
   return answer
 }
 
-/** Writes the leader key whoever has it: the end of a bootstrap, when nobody else can. */
+/** Writes the leader key unconditionally. That is for the end of a bootstrap, when no other member can have the lock. */
 export async function takeLock(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
@@ -115,7 +114,7 @@ export async function takeLock(
   return answer
 }
 
-/** Gives the key back if it is ours; before that, says how far the WAL goes. */
+/** Publishes where the WAL ends, and then deletes the leader key if this member holds it. */
 export async function deleteLock(
   ha: Pick<Ha, 'memory' | 'clock' | 'dcs' | 'log' | 'journal'>,
   signal: AbortSignal,
@@ -123,7 +122,7 @@ export async function deleteLock(
 ): Promise<void> {
   forgetLease(ha.memory)
   const scope = { ...ha, signal }
-  // Without that position a lagging replica could win the race. The lock is left to expire: this member may be back before.
+  // // Without that position a lagging replica could win the race. So the lock is left to expire, and this member may be back by then.
   const publish = async (): Promise<boolean> => lastLsn === null || writeLastLsn(scope, lastLsn)
   const isPublished = await publish().then((isDone) => isDone || publish())
   if (!isPublished) return
@@ -133,7 +132,7 @@ export async function deleteLock(
   did(ha, 'delete leader key', { outcome: outcome.kind })
 }
 
-/** Gives the key back and tells everybody why by the member key. */
+/** Releases the lock, and publishes the member key so that the other members see the new state. */
 export async function releaseLock(ha: OwnMember & Pick<Ha, 'dcs'>, signal: AbortSignal): Promise<void> {
   await deleteLock(ha, signal, null)
   await publishMember(ha, signal)

@@ -85,7 +85,7 @@ test('a restarted agent follows the address in the request if the DCS has none, 
   assert.equal(await upstreamAfterCycle(s), B)
 })
 
-test('the address that the DCS had for the primary counts before the one in a request', async () => {
+test('the address that the DCS had for the primary takes precedence over the one in a request', async () => {
   const s = replica()
   await s.cycle()
   consent(s, { conn_url: urls('elsewhere').conn_url })

@@ -12,10 +12,10 @@ test('a primary waits for the DCS until a quarter of its lease is left', () => {
   assert.equal(timeToRetryMs(LEASE, at(19), at(16)), 0)
 })
 
-test('it stops waiting 3 s before an earlier watchdog would reset the host', () => {
+test('a primary stops waiting for the DCS 3 s before an earlier watchdog would reset the host', () => {
   assert.equal(timeToRetryMs(LEASE, at(10), at(5)), 2000)
 })
 
-test('without a fence it does not wait', () => {
+test('a primary without a fence does not wait for the DCS', () => {
   assert.equal(timeToRetryMs(LEASE, null, at(5)), 0)
 })

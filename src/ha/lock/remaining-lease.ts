@@ -22,8 +22,8 @@ export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | nu
 }
 
 /**
- * Tries to renew the lock for as long as the lease allows. Within this cycle and under one deadline: another cycle could wait for
- * `retry_timeout` several times.
+ * Tries to renew the lock for as long as the lease allows. All attempts run in this cycle and under one deadline, because another cycle
+ * could wait for `retry_timeout` several times.
  * @returns whether the lock was renewed
  */
 export async function renewWithinLease(c: StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>): Promise<boolean> {

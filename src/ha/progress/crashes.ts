@@ -4,7 +4,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import type { StallSign } from './findings.ts'
 
 export interface Crashes {
-  /** Within the window, oldest first. */
+  /** The times of the crashes within the window, oldest first. */
   readonly at: readonly Instant[]
   /** The server as last seen running; `null`: it has gone down since. */
   readonly last: { readonly startTime: string; readonly checkpointerPid: number | null } | null

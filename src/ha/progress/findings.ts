@@ -9,7 +9,7 @@ export interface StallSign {
   readonly since: Instant
   readonly confirmed: boolean
   readonly detail: string
-  /** Of a crash loop: a fault of this host's disk explains it, so it would not follow a failover. */
+  /** A fault of this host's disk explains the crash loop, so the loop would not follow a failover to another host. */
   readonly isLocal?: boolean
 }
 
@@ -19,7 +19,7 @@ const LONG_STALL_MS = 5000
 const PROBE_LATE_MS = 1500
 /** An idle standby replies every 10 s (`wal_receiver_status_interval`). */
 const REPLY_LATE_MS = 12_000
-/** Between test writes while a standstill lasts that the disk does not explain. */
+/** The pause between test writes during a standstill that the disk does not explain. */
 const DISK_PAUSE_MS = { primary: 5000, standby: 30_000 }
 
 export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
@@ -30,7 +30,7 @@ export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
 export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample): boolean {
   const pausedMs = elapsedMs(disk.settledAt, at)
   if (disk.openSince !== null) return true
-  // Otherwise the report would outlast its cause.
+  // A probe that could not run is repeated, or its report would outlast the cause.
   if (disk.last?.kind === 'unavailable' && pausedMs >= DISK_PAUSE_MS.standby) return true
   if (io === null || lastedMs(io, at) < PROBE_LATE_MS) return false
   return disk.settledAt < io.since || pausedMs >= DISK_PAUSE_MS[isPrimary ? 'primary' : 'standby']
@@ -107,7 +107,7 @@ function noResponse({ silence }: Signals, { at, connection, process }: Sample, p
       stopped: 'its process is stopped (state T)',
       blocked: 'its process is blocked in the kernel (state D)',
       sleeping: peersFail ? 'the other members get no answer either' : null,
-      // It is working through a flood of connections, which would follow a failover.
+      // // A running postmaster is working through a flood of connections, which would follow a failover to the next primary.
       running: null,
     }[process]
     const detail = `the postmaster does not answer new connections${witness ? `, and ${witness}` : ''}`

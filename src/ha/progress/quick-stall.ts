@@ -1,5 +1,5 @@
 /**
- * `primary_stall_timeout` below 20 s, for a disk that hangs.
+ * Implements a `primary_stall_timeout` below 20 s, which applies only to a disk that hangs.
  *
  * Invariant: it only moves the deadline of `disk_stalled`, and only while commits wait for a voter of the `sync` key. The witnesses,
  * the choice of the successor and the fencing are those of every stall. So a failover that comes too early loses no acknowledged commit.
@@ -11,10 +11,10 @@ import type { Ha } from '../world.ts'
 import { needsDisk, seenIn } from './signals.ts'
 
 export const QUICK_LOOK_MS = 1000
-/** A disk that works flushes WAL, or takes a test write, within this time. One that does not only costs a cycle. */
+/** A working disk flushes WAL, or completes a test write, within this time. A slower one costs only an extra cycle. */
 const SUSPECT_MS = 200
 
-/** The time that a hung disk gets now; `null`: as much as any stall. */
+/** The time that a hung disk gets before a failover; `null`: it gets as much as any other stall. */
 export function quickStallLimitMs({ name, memory }: Pick<Ha, 'name' | 'memory'>): number | null {
   const { settings, store, progress } = memory
   const { view } = store
@@ -22,7 +22,7 @@ export function quickStallLimitMs({ name, memory }: Pick<Ha, 'name' | 'memory'>)
   return isSyncLeader(view.sync, name) && view.sync.voters.length > 0 ? settings.quickStallTimeoutMs : null
 }
 
-/** By the server's default: a session may still choose `synchronous_commit = local`. */
+/** This goes by the server's default, although a session may still choose `synchronous_commit = local`. */
 export function hasSynchronousCommits({
   inRecovery,
   synchronousStandbyNames,

@@ -6,11 +6,11 @@ import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.t
 /** What one cycle has learned about the local server. */
 export interface Sample extends ProbeReadings {
   readonly isPrimary: boolean
-  /** Start of the cycle: a query without a reply has been waiting since about then. */
+  /** When the cycle began. A query without a reply has been waiting since about then. */
   readonly askedAt: Instant
   /** `null`: the server is stopping, and was not asked. */
   readonly answer: ObservationOutcome | null
-  /** As the leader has published it. */
+  /** The leader's WAL position, as the leader has published it. */
   readonly leaderLsn: Lsn
 }
 
@@ -22,9 +22,9 @@ export interface Standstill {
 
 /** What a primary hears from its standbys. */
 export interface Replies {
-  /** One for each standby; it changes with every reply. */
+  /** One mark for each standby, which changes with every reply. */
   readonly marks: readonly string[]
-  /** Of the last sign that other hosts reach this server. */
+  /** The time of the last sign that other hosts reach this server. */
   readonly since: Instant
   /** No standby has all the WAL, so a reply is due at once. */
   readonly isOwed: boolean
@@ -39,7 +39,7 @@ export interface Replies {
 
 /** First signs of a stall. Any progress clears them. */
 export interface Signals {
-  /** Anything that a hung disk would explain. */
+  /** A standstill of any kind that a hung disk would explain. */
   readonly io: Standstill | null
   readonly flush: Standstill | null
   readonly syncStandby: Standstill | null
@@ -65,7 +65,7 @@ const WAL_PAGE_BYTES = 8192
 const WAL_PAGE_HEADER_BYTES = 40
 /** Wait events of a startup process that has no complete record to replay, or is told to wait. */
 const REPLAY_RESTS = /^Recovery(ApplyDelay|Pause|WalAll|WalStream|RetrieveRetryInterval)$/i
-/** Autovacuum ends a transaction now and then; this many samples with one are clients whose sessions are too short to be seen. */
+/** Autovacuum also ends a transaction now and then. This many samples with a commit point to clients whose sessions are too short to be seen. */
 const COMMIT_SAMPLES = 3
 
 export function seenIn({ answer }: Pick<Sample, 'answer'>): Observation | null {

@@ -158,7 +158,7 @@ for (const [config, seconds] of [
 
 const QUICK = { primary_stall_timeout: 5, fast_failover: true, synchronous_mode: true }
 
-/** With b as its synchronous standby. */
+/** A primary with a hung disk, and with b as its synchronous standby. */
 function synchronous(config: JsonObject = {}, seen: Partial<Observation> = {}): Primary {
   const p = new Primary({ ...QUICK, ...config }).hangDisk()
   p.scene.keys.set('sync', printJson({ leader: p.scene.ha.name, sync_standby: 'b' }))
@@ -192,7 +192,7 @@ test('with a timeout of 5 s, other stalls than a hung disk get 20 s', async () =
   assert.equal(await p.run(60), 20)
 })
 
-test('"too many clients" is an answer: it is named, and never a reason to fail over', async () => {
+test('"too many clients" counts as an answer, so it is reported but never causes a failover', async () => {
   const p = new Primary({ primary_start_timeout: 0 })
   p.refusal = { kind: 'unreachable', reason: 'sorry, too many clients already', sqlState: '53300' }
   assert.equal(await p.run(60), null)
@@ -215,7 +215,7 @@ test('a primary whose files refuse every login fails over; a refused password ne
   assert.deepEqual([await p.run(60), p.causes, p.scene.did('restart')], [20, ['login_fails'], false])
 })
 
-test('lost shared memory is cured by one restart, never in a pause; where that does not help, by a failover', async () => {
+test('lost shared memory causes one restart, except in a pause, and a failover if that does not help', async () => {
   const paused = Object.assign(new Primary({ pause: true }), { loginFault: 'shared memory' })
   assert.deepEqual([await paused.run(40), paused.causes, paused.scene.did('restart')], [null, ['login_fails'], false])
   const p = Object.assign(new Primary(), { loginFault: 'shared memory' })
@@ -286,7 +286,7 @@ test('without a candidate the primary keeps the lock', async () => {
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'no_candidate'])
 })
 
-test('a second stall within 10 minutes waits for their end', async () => {
+test('a second stall within 10 minutes fails over only when those have passed', async () => {
   const p = new Primary().hangDisk()
   p.scene.keys.set('status', printJson({ optime: 1000, stall_failover_at: p.scene.wallMs / 1000 - 60 }))
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
@@ -301,7 +301,7 @@ test('time in which the agent did not run does not count', async () => {
   assert.equal(await p.run(40), 6)
 })
 
-test('the rule also ends a demotion that hangs', async () => {
+test('the stall rule also ends a demotion that hangs', async () => {
   const p = new Primary().hangDisk()
   p.scene.server.state = 'stopping'
   const hang = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve))
@@ -350,7 +350,7 @@ test('a crash loop fails over when a test write fails', async () => {
   }
 })
 
-test('a crash loop that the disk does not explain stays where it is', async () => {
+test('a crash loop that the disk does not explain causes no failover', async () => {
   for (const text of [null, ALMOST_FULL, 'the disk of its Raft log (raft.data_dir) is full: make room']) {
     const p = new Primary()
     assert.deepEqual([await crashing(p, 60, () => text), p.causes], [null, ['crash_loop']])

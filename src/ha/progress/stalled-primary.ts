@@ -93,7 +93,7 @@ async function planFailover(
   const candidates = await judgeCandidates(c, deadline.stall)
   if (candidates === 'none') return { ...waiting, blockedBy: 'no_candidate' }
   if (candidates === 'stalled') return { ...waiting, blockedBy: 'candidate_stalled', sharedAt: now }
-  // A test write takes as long to count as hung as this whole timeout.
+  // // With a quick timeout, a candidate's test write needs that whole timeout to count as hung, so a pending one counts as a shared stall.
   if (candidates === 'pending' && deadline.quickMs !== null) return { ...waiting, at, sharedAt: now }
   const uncheckedAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
   if (candidates === 'unchecked' && uncheckedAt > Math.max(at, now)) return { ...waiting, at: uncheckedAt }
@@ -165,7 +165,7 @@ async function judgeCandidates(
   return probes.includes('failed') ? 'stalled' : 'none'
 }
 
-/** Asking the candidates has taken time since the sample. */
+/** The probes are read again, because asking the candidates has taken time since the sample. */
 function hasJustRecovered({ probes }: Pick<Cycle, 'probes'>, { cause, confirmed }: OpenStall): boolean {
   const readings = probes.read()
   if (readings === null || !confirmed || cause === 'unreachable' || cause === 'crash_loop') return false

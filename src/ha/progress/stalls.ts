@@ -5,7 +5,7 @@ import type { StallSign } from './findings.ts'
 
 /** A finding over the cycles in which it has held. */
 export interface OpenStall extends StallSign {
-  /** The earliest `since` that it has had: what users are told. */
+  /** The earliest `since` that the stall has had. Reports show this time. */
   readonly beganAt: Instant
   readonly samples: number
   readonly confirmedSamples: number
@@ -24,7 +24,7 @@ export interface Deadline {
 
 const SAMPLES = 3
 
-/** @param blindMs of the time since the last sample */
+/** @param blindMs how much of the time since the last sample the agent did not run */
 export function nextStalls(
   before: readonly OpenStall[],
   findings: readonly StallSign[],
@@ -54,7 +54,7 @@ export function unconfirmedLimitMs(settings: ClusterSettings): number {
 
 /**
  * The earliest deadline; `null`: all stalls are only reported, because their cause would follow the clients to the next primary.
- * @param diskLimitMs what a hung disk gets, where that is less than for other stalls
+ * @param diskLimitMs the time limit for a hung disk, if that is shorter than for other stalls
  */
 export function firstDeadline(
   stalls: readonly OpenStall[],

@@ -41,7 +41,7 @@ const LOGIN_PAUSE_MS = 9000
 const LATE_CYCLE_MS = 8000
 const OUTAGE_TEST_MS = 3000
 const OUTAGE_TEST_PAUSE_MS = 10_000
-/** Between cycles while a failover may be near. */
+/** The time between cycles while a failover may be near. */
 export const STALL_CYCLE_MS = 2000
 
 function change(memory: Pick<Memory, 'progress'>, changes: Partial<Progress>): void {
@@ -86,7 +86,7 @@ export function noteLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartA
   change(memory, { loginRestartAt })
 }
 
-/** First in a cycle: before a query can use up its time limit, and before a crashed server is started again. */
+/** Runs first in a cycle, before a query can use up its time limit and before a crashed server is started again. */
 export function beginProgressWatch(ha: Watcher): void {
   const { memory, postgres, probes } = ha
   const readings = watchedReadings(ha)

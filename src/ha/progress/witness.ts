@@ -5,10 +5,10 @@ import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.
 import type { Cycle, Ha } from '../world.ts'
 
 const ASK_MS = 2000
-/** Fits into the shortest `retry_timeout`, which limits the member that asks. */
+/** This fits into the shortest `retry_timeout`, which is the time limit of the member that asks. */
 const ANSWER_MS = 700
 const POLL_MS = 20
-/** A test write that has passed counts for so long; one that takes so long has failed. */
+/** A passed test write stays valid for this time, and one that takes this long has failed. */
 const DISK_MS = 5000
 
 /** Has other members run a probe. Answers come in the order of `members`. */

@@ -6,7 +6,7 @@ import { Scene } from '../testing/scene.ts'
 const STRICT = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
 const ACTIVITY = { freeConnections: 9, waitsForIo: false, checkpointerPid: 1, nextXid: '', clientMark: '' }
 
-/** a does not stream, and its replay waits for a query. The leader b has no standby. */
+/** The standby a does not stream, and its replay waits for a query. The leader b has no standby. */
 function blocked(startupWait: string | null = 'RecoveryConflictSnapshot', more: Partial<Observation> = {}): Scene {
   const s = new Scene().config(STRICT).leader('b').peer('b', { lacksStandby: true })
   s.server.streams = false
@@ -35,7 +35,7 @@ test('the sessions that block replay are terminated on a standby that commits wa
     assert.equal(await terminates(blocked(wait)), true, wait)
 })
 
-test('they are terminated on the winner in the cycle that begins its promotion, in any mode', async () => {
+test('blocking sessions are terminated on the winner in the cycle that begins its promotion, in any mode', async () => {
   const s = blocked().config({}).leader('a')
   s.remembers('lease', { taken: true })
   assert.deepEqual([await terminates(s), s.did('promote')], [true, true])

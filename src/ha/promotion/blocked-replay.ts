@@ -23,7 +23,7 @@ type Scope = Terminator &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'identity'> &
   Pick<Cycle, 'postgres' | 'actions' | 'alarm' | 'peers'>
 
-/** A short query ends in this time, and another standby connects. */
+/** The grace period lets a short query end, or another standby connect. */
 const GRACE_MS = 250
 const LOOK_MS = 500
 /** Wait events of the startup process. */

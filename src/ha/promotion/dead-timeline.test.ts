@@ -11,7 +11,7 @@ function leftAt900(lsn: number): Scene {
   return s
 }
 
-test('a replica with WAL from beyond the end of its timeline is on a dead one: its readers see what the cluster does not have', async () => {
+test('a replica with WAL beyond the end of its timeline counts as diverged, because its readers see rows that the cluster lacks', async () => {
   for (const [lsn, dead] of [
     [800, false],
     [900, false],
@@ -23,7 +23,7 @@ test('a replica with WAL from beyond the end of its timeline is on a dead one: i
   }
 })
 
-test('the password of the rewind user is wrong: the replica says so and whom it tried to be, instead of following in silence', async () => {
+test('a replica whose rewind user has a wrong password reports that, with the name of the user', async () => {
   const s = leftAt900(1000)
   const reason = 'cannot log in as rewind_user: password authentication failed for user "rewind_user"'
   s.server.rewindSource = { kind: 'unreachable', reason, refused: true }
@@ -46,7 +46,7 @@ test('a replica that has diverged where pg_rewind is off or missing says what is
   assert.match(s.problems.list[0]?.text ?? '', /timeline 1, 0\/3E8.*use_pg_rewind is off/)
 })
 
-test('after an ordinary failover nothing is told of a replica that has yet to follow', async () => {
+test('after an ordinary failover no problem is reported for a replica that has yet to follow', async () => {
   const s = leftAt900(900)
   s.server.canRewind = false
   await s.cycle()
@@ -82,7 +82,7 @@ test('a replica that may hold the real data logs once that it cannot follow the 
   assert.match(s.problems.list[0]?.text ?? '', /^it cannot follow the leader: use_pg_rewind is off/)
 })
 
-test('a refused rewind login is told in full, and no other cause is given for the missing WAL stream', async () => {
+test('a refused rewind login is reported in full, and no other cause is given for the missing WAL stream', async () => {
   const s = leftAt900(1000)
   const reason =
     'cannot log in as postgres: no pg_hba.conf entry for host "192.168.100.101", user "postgres", database "postgres", no encryption'

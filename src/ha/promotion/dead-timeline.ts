@@ -15,18 +15,18 @@ const REASON_MAX = 160
 const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
 /** Leaves room for the longer advice within a problem's text. */
 const SHORT_REASON_MAX = 80
-/** The server's own words say what to repair, so they get the room of the position. */
+/** The server's error text says what to repair, so it also gets the room that the WAL position would take. */
 const LOGIN_REASON_MAX = 145
 /** The problem's text needs these words; the log line has them already. */
 const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
- * Whether the cluster has left this standby behind: it has WAL of a timeline from beyond the point where the cluster
- * went on to the next one. No leader can stream to it any more, and its readers see what the cluster does not have.
- * Example: the cluster left timeline 1 at 0/5000000, and this standby is on timeline 1 at 0/5000060. At 0/5000000 it would
- * only have to follow, as all standbys do in the first second after a failover.
- * @returns `null`: the store does not say where the cluster went on
+ * Whether this standby has diverged: it has WAL beyond the point where the cluster left its timeline. No leader can stream to it any more,
+ * and its readers see rows that the cluster does not have.
+ * Example: the cluster left timeline 1 at 0/5000000, and this standby is on timeline 1 at 0/5000060. At 0/5000000 it would only have to
+ * follow, as all standbys do in the first second after a failover.
+ * @returns `null`: the DCS has no timeline history
  */
 export function isLeftBehind(
   { memory }: Pick<Ha, 'memory'>,
@@ -78,7 +78,7 @@ function unrepairedText(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'
         : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
     return `its data${where} are not in the leader's history, and were not repaired: ${because}. ${advice}`
   }
-  // A failed start alone proves no divergence, least of all where its reason is known to be another.
+  // // A failed start alone proves no divergence, least of all if it is known to have another cause.
   const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
   if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
   return `PostgreSQL does not start, and cannot be rewound: ${because}. ${advice}`

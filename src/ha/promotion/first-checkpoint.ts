@@ -6,8 +6,8 @@ import type { Cycle } from '../world.ts'
 const CHECKPOINT_DELAY_MS = 300
 
 /**
- * After a promotion the control file still shows the old timeline until the first checkpoint; others must not rewind
- * from this server before. So one is made in the background.
+ * After a promotion the control file shows the old timeline until the first checkpoint, and until then other members must not rewind from
+ * this server. So the agent runs that checkpoint in the background.
  */
 export async function checkpointAfterPromotion(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'sql' | 'wake'>,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Scene } from '../testing/scene.ts'
 
-/** The numbers of timelines that were taken in the store. */
+/** The timeline numbers that were reserved in the DCS. */
 function reservations(s: Scene): number[] {
   const { dcs } = s.ha
   const write = dcs.writeStatus.bind(dcs)
@@ -17,7 +17,7 @@ function reservations(s: Scene): number[] {
   return taken
 }
 
-test('a pre_promote script that says no uses up no number of a timeline', async () => {
+test('a pre_promote script that refuses uses up no timeline number', async () => {
   const s = new Scene().leader(null)
   s.server.prePromoteScript = 'fails'
   const taken = reservations(s)
@@ -50,7 +50,7 @@ test('what a pre_promote script said counts for one lock only', async () => {
   assert.equal(s.calls.filter((call) => call === 'pre_promote').length, 2)
 })
 
-test('a promotion that is postponed because the sync key cannot be written takes one number, however often it is tried', async () => {
+test('a promotion that is postponed because the sync key cannot be written reserves one timeline, however often it is tried', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader(null)
   s.keys.set('sync', '{"leader":"b","sync_standby":"a"}')
   const taken = reservations(s)

@@ -3,7 +3,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { successorsToAsk } from '../leadership/succession.ts'
 import type { Cycle } from '../world.ts'
 
-/** Replayed within milliseconds. */
+/** A standby replays this much WAL within milliseconds. */
 const SMALL_LAG_BYTES = 1024 * 1024
 const LOOK_MS = 100
 /** A replay that is paused, delayed or slower than the primary does not catch up by waiting. */
@@ -34,7 +34,7 @@ export async function awaitReplay(
   }
 }
 
-/** The greatest, since any of the candidates may win the race. */
+/** The greatest lag counts, because any of the candidates may win the race. */
 function replayLag({ walSenders, primaryLsn }: Observation, candidates: readonly string[]): number {
   const lags = walSenders
     .filter(({ applicationName }) => candidates.includes(applicationName))

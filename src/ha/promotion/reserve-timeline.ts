@@ -10,18 +10,17 @@ import { type Cycle, did, inStore } from '../world.ts'
 import { noteReserved } from './attempt.ts'
 
 /**
- * Takes the number of the timeline that the coming promotion will begin, and says so in the store before PostgreSQL is
- * promoted. PostgreSQL only knows the numbers in its own files: a member that was promoted and lost, and one that
- * never heard of it, would both call their history by the same number, and neither PostgreSQL nor a comparison of
- * numbers could tell them apart later: one would replay the other's WAL.
- * @returns `null` when the number could not be taken: then nobody is promoted now
+ * Reserves the number of the next timeline in the DCS before PostgreSQL is promoted. PostgreSQL knows only the numbers in its own files. So
+ * a member that was promoted and lost, and a member that never heard of it, would give their histories the same number. Neither PostgreSQL
+ * nor a comparison of numbers could tell them apart later, and one would replay the other's WAL.
+ * @returns `null` if the number could not be reserved; the promotion then has to wait
  */
 export async function reserveTimeline(
   c: StatusScope & Pick<Cycle, 'journal' | 'archiveWatch'>,
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
-  // Taken in a cycle before, for a promotion that was postponed.
+  // // An earlier cycle has reserved it, for a promotion that was postponed.
   if (reserved !== null && !begun && view.status.timeline === reserved) return reserved
   const own = await sql.identifyTimeline(c.signal)
   if (own === null) return null

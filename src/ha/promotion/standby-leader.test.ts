@@ -22,7 +22,7 @@ const primary = (on: number, switchpoint: number): RewindSource => ({
     on > 1 ? [{ timeline: timeline(1), switchpoint: lsn(switchpoint), reason: 'no recovery target specified' }] : [],
 })
 
-test('a standby leader to which nothing comes from the remote primary compares histories once that is on a newer timeline', async () => {
+test('a standby leader that gets no WAL compares histories once the remote primary is on a newer timeline', async () => {
   const s = standbyLeader(false, primary(2, 900))
   assert.equal((await s.cycle()).text, 'running pg_rewind from remote_member')
   const again = standbyLeader(false, primary(2, 1000))
@@ -32,7 +32,7 @@ test('a standby leader to which nothing comes from the remote primary compares h
   assert.equal((await again.cycle()).rule, 'rewind', 'the rest of the local WAL was replayed only then')
 })
 
-test('a standby leader never goes back to an older timeline by itself, and asks nobody while WAL comes', async () => {
+test('a standby leader never goes back to an older timeline by itself, and does not query the remote primary while WAL arrives', async () => {
   const older = standbyLeader(false, primary(1, 0))
   older.server.timeline = 2
   assert.equal((await older.cycle()).rule, 'standby-leader-with-lock')
@@ -41,7 +41,7 @@ test('a standby leader never goes back to an older timeline by itself, and asks 
   for (const s of [older, streaming]) assert.deepEqual(s.ha.memory.divergence, NO_DIVERGENCE)
 })
 
-test('a settled standby leader ends what a sync key of before promised: it would bar all other copies from a promotion', async () => {
+test('a settled standby leader deletes an old sync key, which would bar all other members from a promotion', async () => {
   const s = standbyLeader(true, primary(1, 0))
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'c', quorum: 0 }))
   await s.cycle()

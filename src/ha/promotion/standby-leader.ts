@@ -33,10 +33,10 @@ export async function followRemotePrimary(
 }
 
 /**
- * The others see in the store that their leader is on a newer timeline than they are, and compare histories until they
- * are on it as well; who leads the primary outside, the store does not know. So it is asked as long as no WAL comes from
- * there: its own failover may have begun before the last that this server has. Never is that a reason to go back to an
- * older timeline: behind the address there may be a server that was restored, or was lost and is back.
+ * The other members see in the DCS when their leader is on a newer timeline, and compare histories until they are on it too. The DCS knows
+ * nothing about the remote primary, so the standby leader asks that server for as long as no WAL arrives from it: the new remote timeline
+ * may have forked before the end of the local WAL. An older remote timeline is never a reason to go back, because the server at that
+ * address may have been restored, or may be a lost primary that has returned.
  */
 async function remoteIsOnNewerTimeline(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'postgres' | 'recovery' | 'sql'>,

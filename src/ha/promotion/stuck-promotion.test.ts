@@ -4,7 +4,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** The rules of a minute of cycles of a member that was told to promote and stays in recovery. */
+/** Runs a minute of cycles on a member that was told to promote and stays in recovery. */
 async function promoting(each: (s: Scene) => unknown): Promise<{ readonly s: Scene; readonly rule: string }> {
   const s = new Scene().primary().peer('b')
   Object.assign(s.server, { role: 'promoted', inRecovery: true })

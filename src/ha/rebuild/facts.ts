@@ -51,8 +51,8 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
 }
 
 /**
- * Whether the leader's server has every commit of this member. That is more than `reinit` needs: diverged commits, which could be
- * saved, do not pass, and neither does WAL that is received but not replayed, if the leader's ends before it.
+ * Whether the leader's server has every commit of this member. This is stricter than `reinit`. Diverged commits fail the test although they
+ * could be saved, and so does WAL that is received but not replayed, if the leader's WAL ends before it.
  */
 export async function proveData(
   c: FactScope,

@@ -11,7 +11,7 @@ async function waitAndSearch(s: Scene): Promise<void> {
   await s.cycle()
 }
 
-test('a replica that gets no WAL from a running leader for long says so, and no more once it streams', async () => {
+test('a replica that gets no WAL from a running leader for a long time reports that until it streams', async () => {
   const s = new Scene().leader('b')
   Object.assign(s.server, NO_STREAM)
   await s.cycle()
@@ -27,7 +27,7 @@ test('a replica that gets no WAL from a running leader for long says so, and no 
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a replica that must not stream, or has no leader, has no such problem', async () => {
+test('a replica that must not stream, or has no leader, does not report missing WAL', async () => {
   for (const scene of [(s: Scene) => Object.assign(s.leader('b'), { tags: { nostream: true } }), (s: Scene) => s]) {
     const s = new Scene()
     s.tags = { nofailover: true }

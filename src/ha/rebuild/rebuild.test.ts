@@ -191,7 +191,7 @@ test('a replica that advances without streaming is left alone', async () => {
   assert.deepEqual(changes(s), [])
 })
 
-test('what changes during the checks before the copy calls the rebuild off', async () => {
+test('a change during the checks before the copy calls the rebuild off', async () => {
   for (const meanwhile of [
     (s: Scene) => s.config({ rebuild_replicas: true, pause: true }),
     (s: Scene) => s.leader(null),

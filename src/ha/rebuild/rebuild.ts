@@ -19,11 +19,11 @@ import { afterRebuild, judgeRebuild } from './verdict.ts'
 const NOT_STUCK = { stuck: null, found: null, claim: null, text: null } as const
 export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCauseAt: null, backoff: null }
 
-/** Before the first search. PostgreSQL tries every 5 s; after a failover a standby needs some attempts. */
+/** The wait before the first search. PostgreSQL retries every 5 s, and after a failover a standby needs several attempts. */
 const PATIENCE = { loops: 3, leastMs: 20_000 }
-/** A search may fetch a segment from the archive, so it is repeated the less often the longer the standby is stuck. */
+/** A search may fetch a segment from the archive, so the pause between searches grows, up to this limit, while the standby stays stuck. */
 const SEARCH_PAUSE_MAX_MS = 300_000
-/** Until the cycle that looks for the claim in the DCS. */
+/** The time until the cycle that looks for this member's claim in the DCS. */
 const CLAIM_MS = 1000
 
 type RebuildScope = FactScope & CopyScope & Pick<Cycle, 'actions' | 'alarm' | 'random' | 'sql' | 'wake'>
@@ -70,7 +70,7 @@ function noteStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: W
   return stuck
 }
 
-/** Beside the cycle: an archive may hang, and this member has to vote meanwhile. */
+/** The search runs beside the cycle, because an archive may hang and this member has to vote meanwhile. */
 function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): void {
   const { memory, clock } = c
   const { isSearching, found } = memory.rebuild
@@ -138,7 +138,7 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
   } finally {
     const { backoff, claim } = memory.rebuild
     const isCopied = outcome.kind === 'copied'
-    // It is told only if the replica still lacks WAL afterwards.
+    // // This reason is reported only if the replica still lacks WAL afterwards.
     const reason =
       'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
     const keptData = keepsOldData && !('reason' in outcome)
@@ -150,7 +150,7 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
   }
 }
 
-/** Asks and judges everything again. The fate of the old data was chosen by `proof`, so no other one counts. */
+/** Gathers and judges all facts again. `proof` has decided whether the old data are kept, so another proof calls the rebuild off. */
 async function isStillDue(ha: RebuildScope, proof: Proof, signal: AbortSignal): Promise<boolean> {
   const look = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
   const before = await freshCycle(ha, signal)

@@ -1,9 +1,9 @@
 import type { Member } from '../../cluster/keys/member.ts'
 
 /*
- * One member at a time, without a lock of its own in the DCS. A member writes a claim into its member key, and goes on only when one
- * view shows that claim and no other. Of two claims the DCS has one first, so the view with the later one has both. Then the member
- * with the greater name withdraws. Each claim has a new number, because a view may still show one that was withdrawn.
+ * Members rebuild one at a time, without a separate lock in the DCS. A member writes a claim into its member key, and goes on only when one
+ * view shows that claim and no other. The DCS orders any two claims, so a view that shows the later one shows both. Then the member with
+ * the greater name withdraws. Each claim has a new number, because a view may still show one that was withdrawn.
  */
 
 export type Turn =
@@ -26,7 +26,7 @@ function claimOf({ data }: Member): number | null {
   return typeof claim === 'number' ? claim : null
 }
 
-/** Also after `reinit`, as a new member, and under Patroni. */
+/** A member also copies after `reinit`, as a new member, and under Patroni. */
 function isCopying({ data }: Member): boolean {
   return data.state === 'creating replica' || data.role === 'uninitialized'
 }

@@ -13,7 +13,7 @@ export interface RebuildFacts {
   readonly hadOtherCause: boolean
   readonly data: Proof
   readonly settings: Pick<ClusterSettings, 'rebuildsReplicas' | 'paused' | 'standbyCluster'>
-  /** What its logical slots would cost; `null`: nothing. */
+  /** Which logical slots a rebuild would lose, in words; `null`: none. */
   readonly lastSlots: string | null
   /** Another member that has read pages with a wrong checksum. */
   readonly damagedMember: string | null
@@ -25,8 +25,8 @@ export interface RebuildFacts {
 const REASON_MAX = 100
 
 /**
- * Why such a standby keeps its data: the first that applies. Those that doubt the data come first, so that `off` and the ones
- * after it, which lead to a new copy, are told only with the proof.
+ * The reasons why such a standby keeps its data. The first one that applies counts. Doubts about the data come first, so that `off` and the
+ * later reasons, which lead to a new copy, are reported only after the proof.
  */
 const REFUSALS = {
   'archive may have it': ({ wal }) =>
@@ -61,7 +61,7 @@ const REFUSALS = {
 export type Refusal = keyof typeof REFUSALS
 
 export type RebuildVerdict =
-  /** `claim`: it may, once the DCS shows that it is this member's turn. */
+  /** `claim`: the member may rebuild once the DCS shows that it is its turn. */
   | { readonly kind: 'rebuild' | 'claim'; readonly text: string }
   | { readonly kind: 'refused'; readonly refusal: Refusal; readonly text: string }
 

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { CopyRequest } from '../../ports/postgres-data.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** An empty member; what it asks of the replica methods. */
+/** Sets up an empty member, and records the copies that it requests. */
 function empty(settings: JsonObject = {}): { readonly s: Scene; readonly asked: CopyRequest[] } {
   const s = new Scene().config(settings).leader('b')
   const asked: CopyRequest[] = []
@@ -22,7 +22,7 @@ function empty(settings: JsonObject = {}): { readonly s: Scene; readonly asked: 
 
 const OFFERS = { tags: { clonefrom: true } }
 
-test('postgres 5.1 the source is any running member that offers itself, at random, never this one or the leader; else the leader', async () => {
+test('postgres 5.1 the source of a copy is a random other replica that runs and has clonefrom, or else the leader', async () => {
   const sources = async (scene: (s: Scene) => void, chance = 0): Promise<string> => {
     const { s } = empty()
     scene(s)
@@ -41,7 +41,7 @@ test('postgres 5.1 the source is any running member that offers itself, at rando
   assert.equal(await sources(two, 0.6), "trying to bootstrap from replica 'd'")
 })
 
-test('postgres 5.1 without a leader only a method that needs no source, and only if nobody is initializing', async () => {
+test('postgres 5.1 without a leader a member copies only with a method that needs no source, and only if no member is initializing', async () => {
   const alone = async (initialize: string, works: boolean): Promise<string> => {
     const { s, asked } = empty()
     s.leader(null).keys.set('initialize', initialize)
@@ -86,7 +86,7 @@ test('in a standby cluster copies are made by its methods, and its first member 
   assert.equal(first.s.ha.memory.bootstrap.result, true)
 })
 
-test('in a standby cluster that nobody is left of, a member that lost its data copies the remote primary', async () => {
+test('a member that lost its data copies the remote primary if no member of its standby cluster has data', async () => {
   const far = { standby_cluster: { host: 'far', port: 5433 } }
   const alone = async (scene: (s: Scene) => void, settings: JsonObject = far): Promise<string> => {
     const { s, asked } = empty(settings)

@@ -14,7 +14,7 @@ import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
 export interface CloneSource {
   readonly source: Upstream
-  /** For the log. */
+  /** Names the source in the log. */
   readonly text: string
 }
 
@@ -23,7 +23,7 @@ export function isPromotionAhead({ view, settings }: Pick<Cycle, 'view' | 'setti
   return syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica'
 }
 
-/** Where an empty member copies from: any running member that offers itself, else the leader. Its own site goes first. */
+/** An empty member copies from any running member with the tag `clonefrom`, or else from the leader. It prefers its own site. */
 export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'identity'>): CloneSource | null {
   const leader = leaderMember(c.view)
   const offered = c.view.members
@@ -42,8 +42,8 @@ export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'i
 }
 
 /**
- * A standby cluster that nobody is left of: the remote primary has everything, so a member that lost its data copies it
- * from there instead of waiting for a leader that cannot come. As long as any other one has data, that one will lead.
+ * If no member of a standby cluster has data left, a member copies the remote primary, which has everything, instead of waiting for a
+ * leader that cannot come. As long as another member has data, that member will lead.
  */
 export function copyOfRemote(c: Pick<Cycle, 'name' | 'view' | 'settings'>): CloneSource | null {
   const { initialize, members } = c.view
@@ -53,7 +53,7 @@ export function copyOfRemote(c: Pick<Cycle, 'name' | 'view' | 'settings'>): Clon
   return { source, text: cloneText(source, null) }
 }
 
-/** What making a copy of another member takes. */
+/** What a member needs to copy another member. */
 export type CopyScope = StoreReader &
   DoubtScope &
   Pick<Ha, 'copies' | 'identity' | 'log' | 'dataDirectory' | 'lifecycle'>
@@ -62,7 +62,7 @@ interface CloneOptions {
   readonly basebackupOnly?: boolean
 }
 
-/** In a standby cluster copies are made by the standby cluster's methods, whoever the source is (spec postgres.md 5.2). */
+/** A standby cluster makes every copy with its own replica methods, whatever the source is (spec postgres.md 5.2). */
 function cloneRequest(ha: Pick<Ha, 'memory'>, source: Upstream | null, options: CloneOptions = {}): CopyRequest {
   const methods = ha.memory.settings.standbyCluster?.createReplicaMethods
   const initialize = ha.memory.store.view?.initialize ?? null
@@ -76,8 +76,9 @@ function cloneRequest(ha: Pick<Ha, 'memory'>, source: Upstream | null, options: 
 }
 
 /**
- * Asked before a member gives its data up for a copy: the source may just have lost its own, while its lease still runs, and
- * then this member's are the last. @returns for the log and the operator; `null`: nothing known stands in the way
+ * A member asks this before it gives up its data for a copy. The source may just have lost its own data while its lease still runs, and
+ * then this member's data are the last.
+ * @returns the obstacle, in words for the log and the operator; `null`: none is known
  */
 export async function obstacleToCopy(
   ha: Pick<Ha, 'memory' | 'copies'>,
@@ -152,7 +153,7 @@ async function mayBeLastCopy(ha: CopyScope, source: Upstream | null, signal: Abo
   return (await obstacleToCopy(ha, source, { basebackupOnly }, signal)) !== null
 }
 
-/** A standby cluster's first member: a copy of the remote primary. */
+/** Creates the first member of a standby cluster as a copy of the remote primary. */
 export async function bootstrapStandbyLeader(
   c: Pick<Cycle, 'settings' | 'memory' | 'copies' | 'lifecycle' | 'log' | 'postgres'>,
   signal: AbortSignal,

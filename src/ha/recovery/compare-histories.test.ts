@@ -40,7 +40,7 @@ for (const [title, on, at, inRecovery, end, needed] of CASES) {
   })
 }
 
-test('a timeline that the leader never was on', () => {
+test('a member on a timeline that the leader never was on has diverged', () => {
   const local = { timeline: timeline(2), lsn: lsn(10), inRecovery: true }
   const found = compareHistories(
     local,
@@ -90,7 +90,7 @@ test('a long history is shown around the line that decides', () => {
   )
 })
 
-test('what the leader never had is told by timeline, place and size, as far as it is known', () => {
+test('the WAL that the leader never had is described by timeline, position and size, as far as those are known', () => {
   const loss = (
     on: number,
     at: number,

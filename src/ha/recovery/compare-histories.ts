@@ -17,18 +17,18 @@ export interface HistoryComparison {
   readonly switchpoint: Lsn | null
 }
 
-/** The leader as it shows itself: its WAL is flushed up to `lsn`. */
+/** The history that the leader's server reports. Its WAL is flushed up to `lsn`. */
 export interface LeaderHistory extends Ancestry {
   readonly lsn: Lsn
 }
 
-/** What the local files say, beyond where the server stands. */
+/** What the local files say in addition to the server's position. */
 export interface LocalFiles {
-  /** How the local timeline was come to; `null`: no file says so. */
+  /** The switches that led to the local timeline; `null`: there is no history file. */
   readonly history: readonly TimelineSwitch[] | null
   /**
-   * End of the shutdown checkpoint record (0 when unreadable): a former primary whose last record is not exactly what the
-   * leader branched off from has something that the leader never had.
+   * The end of the shutdown checkpoint record, or 0 if it is unreadable. If the leader did not branch off exactly at the end of a former
+   * primary's last record, that primary has WAL that the leader never had.
    */
   readonly checkpointEnd: Lsn
 }
@@ -52,8 +52,8 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
 }
 
 /**
- * Where the store lost what it knew of a promotion, another member may have begun a timeline of the same number. PostgreSQL
- * and pg_rewind take both for one: WAL of one would be replayed on top of the other.
+ * If the DCS has lost its record of a promotion, another member may have begun a timeline with the same number. PostgreSQL and pg_rewind
+ * take both for one timeline, so the WAL of one would be replayed on top of the other.
  */
 function compareOnOneNumber(
   local: LocalPosition,
@@ -63,7 +63,7 @@ function compareOnOneNumber(
   const history = asWritten(leader.history)
   const isSame = (own: TimelineSwitch, i: number): boolean =>
     own.timeline === history[i]?.timeline && own.switchpoint === history[i].switchpoint
-  // No line: the file is missing, or only passes the number over.
+  // // The history is empty if its file is missing, or only skips timeline numbers.
   const cameTheSameWay = ownHistory.length === 0 || (ownHistory.length === history.length && ownHistory.every(isSame))
   if (cameTheSameWay && local.lsn <= leader.lsn) return { needed: false, because: 'same-timeline', switchpoint: null }
   return { needed: true, because: 'number-used-twice', switchpoint: null }
@@ -72,17 +72,17 @@ function compareOnOneNumber(
 /** What a member has that its leader never had, and that a rewind or a new copy throws away. */
 export interface Loss {
   readonly timeline: Timeline
-  /** Where the histories part; `null`: the leader does not know the local timeline, so nobody can tell. */
+  /** Where the histories fork; `null`: the leader does not know the local timeline, so the fork is unknown. */
   readonly from: Lsn | null
   readonly to: Lsn
-  /** `null` where `from` is. */
+  /** This is `null` if `from` is `null`. */
   readonly bytes: number | null
 }
 
 /** How far the local WAL goes, as far as that is known. */
 export interface LocalEnd {
   readonly end: Lsn
-  /** What comes after it is no change of a client: a server that recovers from a crash may fill 16 MB with nothing. */
+  /** The WAL after this record holds no change of a client. A server that recovers from a crash may add 16 MB without any. */
   readonly lastChange: LastChange | null
 }
 

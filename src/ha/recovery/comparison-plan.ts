@@ -18,7 +18,7 @@ export interface RunningStandby {
 
 interface ComparisonFacts {
   readonly server: Seen
-  /** As published. `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
+  /** The leader and its published timeline. It is `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
   readonly leader: Term | null
   readonly isPaused: boolean
   readonly now: Instant
@@ -44,6 +44,6 @@ export function isComparisonDue(known: Divergence, { server, leader, isPaused, n
   if (server === 'stopped') return lastRepair === null
   if (server.isAstray) return true
   if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
-  // A standby that fitted the last leader turns first, because the new leader's commits may be waiting for it.
+  // // A standby that fitted the last leader connects to the new one before any comparison, because commits may be waiting for it.
   return clearedFor === null || (!server.isTurning && !countsFor(clearedFor, leader))
 }

@@ -77,7 +77,7 @@ test('a replica that does not stream is told to reinitialize only if the leader 
   }
 })
 
-test('an automatic new copy sets the old data aside, and for good if they have more WAL than the leader', async () => {
+test('an automatic new copy sets the old data aside, and keeps them for good if they have more WAL than the leader', async () => {
   for (const [source, recovery, first] of [
     [leader(5000, 900), { ...FAILS, removeOnRewindFailure: true }, 'replaced'],
     [leader(5000, 900), { ...REMOVES, rewindObstacle: async () => 'off' }, 'replaced'],

@@ -5,7 +5,7 @@ import type { HistoryComparison, LeaderHistory } from './compare-histories.ts'
  * What a comparison with the leader's server says about giving up the local data.
  * - `replaceable`: the leader has all the local WAL, or has left it at a known point, so that the rest can be saved.
  * - `other-system`: the system identifiers differ.
- * - `unreadable-wal`: nobody can tell what the local WAL holds.
+ * - `unreadable-wal`: the local WAL cannot be read, so its content is unknown.
  * - `more-wal`: the local WAL goes beyond the leader's, on its timeline or a later one.
  * - `unproven`: positions on different timelines, or of a standby that does not run, are no proof.
  */
@@ -26,7 +26,7 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
   if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
     return 'more-wal'
   if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
-  // Behind the switch it may still have commits that a leader with an older disk has overwritten.
+  // // A member that ends before the switchpoint may still have commits that a leader with an older disk has overwritten.
   return found.because === 'same-timeline' && isRunning ? 'replaceable' : 'unproven'
 }
 

@@ -19,7 +19,7 @@ export const NO_DIVERGENCE: Divergence = {
   ...NOTHING_TO_REPAIR,
 }
 
-/** After a repair that failed the next one waits for `loop_wait`, then for twice that, and so on up to this many times. */
+/** After a failed repair the next one waits for `loop_wait`, then for twice that, and so on up to this multiple of `loop_wait`. */
 const PAUSE_MAX_LOOPS = 32
 
 type Known = Pick<Memory, 'divergence'>
@@ -119,7 +119,7 @@ export function noteStartAfterRepair(memory: Known): void {
   if (memory.divergence.lastRepair === 'rewound') change(memory, { lastRepair: null })
 }
 
-/** WAL of the leader's timeline comes in after all. */
+/** The standby streams the leader's timeline after all, so a failed repair no longer matters. */
 export function noteFollowing(memory: Known): void {
   if (memory.divergence.lastRepair === 'failed') change(memory, { ...NOTHING_FOUND, obstacle: null })
 }

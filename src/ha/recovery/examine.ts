@@ -16,7 +16,7 @@ type Scope = Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'post
 
 /** How long the leader may take to answer the questions of the divergence check. */
 export const SOURCE_ANSWER_MS = 5000
-/** Shorter than the time after which a replica that does not stream is reported. */
+/** This is shorter than the time after which a replica that does not stream is reported. */
 const STRANDED_MS = 15_000
 const VERDICT_LASTS_MS = 60_000
 
@@ -26,7 +26,7 @@ export function askSource(c: Pick<Cycle, 'clock' | 'signal' | 'recovery'>, sourc
 
 interface Examination {
   readonly found: HistoryComparison
-  /** Of the local WAL; 0: not known. */
+  /** The end of the local WAL; 0 if it is not known. */
   readonly end: Lsn
   readonly lastChange: LastChange | null
   readonly verdict: DataVerdict
@@ -60,7 +60,7 @@ export async function examineData(
   return { found, end, lastChange, verdict, misleads }
 }
 
-/** Asks the leader for its history, and remembers how the local one stands beside it. */
+/** Asks the leader for its timeline history, and remembers how the local history compares with it. */
 export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
   const { memory, recovery, log, journal } = c
   if (source.kind === 'member' && source.member.data.role !== 'primary') return
@@ -70,7 +70,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
   const leader = await askSource(c, source)
   if (leader.kind === 'unreachable') {
-    // A server that is being stopped is asked again. One that refuses the login has to be told to a person.
+    // // A server that is being stopped is simply asked again. A refused login must be reported to the operator.
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
     log[leader.refused ? 'warning' : 'info'](text)
     if (leader.refused) noteObstacle(memory, leader.reason)

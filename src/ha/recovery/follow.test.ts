@@ -20,7 +20,7 @@ function pausedReplay(version: number): Scene {
   return s
 }
 
-test('a replay that stands still is looked after from PostgreSQL 14 on, in pause it is left', async () => {
+test('a paused replay is resumed from PostgreSQL 14 on, unless the cluster is paused', async () => {
   const s = pausedReplay(140000)
   await s.cycle()
   assert.ok(s.did('resume replay'))
@@ -32,7 +32,7 @@ test('a replay that stands still is looked after from PostgreSQL 14 on, in pause
   assert.ok(!paused.did('resume replay'))
 })
 
-test('two primaries in pause are left alone, and told as what they are', async () => {
+test('two primaries in a pause are left alone, and reported as such', async () => {
   const s = new Scene().primary().leader('b').config({ pause: true })
   assert.equal((await s.cycle()).text, 'PAUSE: continue to run as primary without lock')
   assert.ok(s.said('WARNING b has the lock and is a primary too: what is written here, it does not have'))
@@ -53,26 +53,26 @@ test('histories are compared where this replica is on a timeline that the leader
     const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
     Object.assign(s.server, { timeline: 2, streams })
     s.server.rewindSource = { kind: 'primary', timeline: timeline(1), lsn: lsn(5000), history: [] }
-    // The first cycle learns the own timeline.
+    // // The first cycle only learns the local timeline.
     for (let i = 0; i < 2; i++) await s.cycle()
     assert.equal(s.did('rewind'), !streams)
   }
 })
 
-test('without a standby leader that has an address a replica goes on following the one before', async () => {
+test('a replica keeps its upstream while the standby leader has no address', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' } }).leader('b')
   s.keys.delete('members/b')
   assert.equal((await s.cycle()).rule, 'old-standby-leader')
 })
 
-test('a standby leader is told as one when it takes over without a restart', async () => {
+test('a member that takes over without a restart gets the role standby_leader', async () => {
   const s = new Scene().config({ standby_cluster: { host: 'far' } }).leader('a')
   assert.equal((await s.cycle()).rule, 'standby-leader-had-lock')
   assert.equal(s.server.role, 'standby_leader')
   assert.ok(s.did('on_role_change standby_leader'))
 })
 
-test('a standby that somebody promoted behind our back is found by its own next timeline', async () => {
+test('a standby that was promoted by hand is recognized by the history file of its next timeline', async () => {
   const s = new Scene()
     .config({ standby_cluster: { host: 'far' } })
     .leader('b')
@@ -89,7 +89,7 @@ test('a standby that somebody promoted behind our back is found by its own next 
   assert.ok(s.ha.memory.divergence.isUnanswered)
 })
 
-test('a standby asks each leader once, and turns to a new one before it asks', async () => {
+test('a standby compares histories once with each leader, and connects to a new leader before it compares', async () => {
   const s = new Scene().leader('b')
   s.ha.recovery.rewindSource = async (source) => {
     s.calls.push(`ask ${upstreamName(source)}`)

@@ -25,17 +25,17 @@ export type CycleStep = 'end crash' | 'compare' | 'inspect' | 'copy' | 'copy and
 export interface Need {
   /** `start`: no repair is needed, or none is possible now. A running server keeps running. */
   readonly step: CycleStep | ActionStep | 'start'
-  /** For the log. With `discard` it is the setting that permits the removal. */
+  /** The reason, for the log. With `discard` it is the setting that permits the removal. */
   readonly because: string
 }
 
-/** What the agent has found and done since this cycle took the data in hand. */
+/** What the agent has found and done since this cycle began to repair the data. */
 export interface Progress {
   readonly source: Upstream | null
   readonly done: readonly Need['step'][]
   /** It has the lock and will be promoted, so there is no leader whose history it could compare. */
   readonly leads?: boolean
-  /** Of a former primary that has crashed. A restored backup looks alike, but it needs its archive and does not count. */
+  /** This is set for a former primary that has crashed. A restored backup looks alike, but it needs its archive and does not count. */
   readonly crash: { readonly canRewind: boolean } | null
   /** `null` until the step `inspect`, which is too costly for each cycle of a healthy standby. */
   readonly files: FileFacts | null
@@ -65,7 +65,7 @@ interface RecoveryFacts extends Progress, Pick<Cycle, 'name' | 'view' | 'setting
 const need = (step: Need['step'], because: string): Need => ({ step, because })
 const START = need('start', 'no repair is due')
 
-/** For a server that is not running. */
+/** The answer is valid only for a server that is not running. */
 export function hasCrashed(control: Pick<ControlData, 'clusterState'> | null): boolean {
   return control !== null && ['in production', 'in crash recovery', 'shutting down'].includes(control.clusterState)
 }
@@ -114,8 +114,8 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   if (rewindObstacle === null && !hasWalGap && !wouldErr)
     return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : towardsRewind(f)
   if (hasWalGap || staysOut(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
-  // Old leader A and new leader B both call their history timeline 5: pg_rewind compares numbers, and would see nothing to do on A.
-  // An operator who lets pg_rewind throw away what B never had wants the same of a copy.
+  // // Example: old leader A and new leader B both call their history timeline 5. pg_rewind compares only the numbers, and would see
+  // nothing to do on A. An operator who lets pg_rewind discard what B never had wants a new copy to do the same.
   if ((f.recovery.removeOnDivergedTimelines || rewindObstacle === null) && !f.settings.standbyCluster)
     return need('copy', 'pg_rewind cannot repair the diverged data')
   return need('report', rewindObstacle ?? 'a standby cluster makes no new copy by itself')
@@ -152,9 +152,9 @@ function isReady(source: Upstream | null): boolean {
 }
 
 /**
- * A rewind that breaks off leaves nothing of use. The members of a standby cluster all rewind from the same site: should that
- * be lost meanwhile, only one copy may be lost with it. So the others wait until their leader has the site's timeline;
- * before that they could not stream from it anyway. Data that are of no use as they are have nothing to wait for.
+ * An interrupted rewind leaves useless data. All members of a standby cluster rewind from the same remote site, and if that site is lost
+ * meanwhile, only one copy may be lost with it. So the other members wait until their leader has the site's timeline; before that they
+ * could not stream from it anyway. A member whose data are already useless has no reason to wait.
  */
 function standbyLeaderGoesFirst({ name, view, settings, memory, files }: RecoveryFacts): boolean {
   if (!settings.standbyCluster || lockOwner(view) === name || memory.start.failed || files?.isHalfRewound) return false

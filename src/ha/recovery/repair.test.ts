@@ -60,7 +60,7 @@ for (const state of ['in production', 'in archive recovery'])
     assert.deepEqual([s.did('single user recovery'), s.did('rewind')], [true, false])
   })
 
-/** A standby cluster in which everybody has something that the site never had. */
+/** A standby cluster in which every member has WAL that the remote site never had. */
 function divergedStandby(): Scene {
   const s = diverged().config({ standby_cluster: { host: 'far' } })
   s.member('b', { role: 'standby_leader', timeline: 1 })
@@ -113,7 +113,7 @@ test('a member that was to be rewound from the site compares again with its own 
   assert.ok(!s.did('rewind'))
 })
 
-test('where two histories bear one number pg_rewind would see nothing to do: a copy is made in its place', async () => {
+test('a new copy replaces the rewind if two histories have the same timeline number, because pg_rewind would see nothing to do', async () => {
   for (const [canRewind, removes, copies] of [
     [true, false, true],
     [false, true, true],
@@ -195,7 +195,7 @@ test('a pg_rewind that fails says why, in the log and in the member key, and is 
   assert.deepEqual(s.problems.list, [])
 })
 
-test('a standby that cannot start is started once in loop_wait, though its end wakes the loop, and the reason is told', async () => {
+test('a standby that cannot start is started once per loop_wait although its exit wakes the loop, and the reason is reported', async () => {
   const s = diverged()
   s.server.starts = false
   s.server.rewindSource = { kind: 'unreachable', reason: 'cannot log in as rewinder: no', refused: true }

@@ -15,14 +15,14 @@ import { discardData, noteLoss, reinitializeFrom, replaceSuspectData, saveDiverg
 import { noteCrashRecovery, noteStandbyStart } from './start.ts'
 import { saveBacklogIfReplaced } from './wal-check.ts'
 
-/** What taking back data that have left the leader's history takes. */
+/** What the repair of diverged data needs. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
 
 interface Pass extends Progress {
   readonly server: Seen
   readonly done: Need['step'][]
   files: Progress['files']
-  /** Asked before the crash recovery of a former primary, as part of its long action. */
+  /** The long action asks this before it runs the crash recovery of a former primary. */
   readonly mayAddWal?: (signal: AbortSignal) => Promise<boolean>
 }
 

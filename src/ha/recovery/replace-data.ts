@@ -19,9 +19,9 @@ type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
 
 interface ReplaceOptions {
   readonly basebackupOnly?: boolean
-  /** For good. Where that is impossible, no copy is made. */
+  /** The old data are kept for good. If that is impossible, no copy is made. */
   readonly keepsOldData?: boolean
-  /** Asked just before the server is stopped: the checks before that may take as long as a base backup. */
+  /** This is asked just before the server is stopped, because the checks before that may take as long as a base backup. */
   readonly isStillDue?: () => Promise<boolean>
 }
 
@@ -57,7 +57,7 @@ export async function replaceData(
 
 /**
  * Makes a new copy for data that must be neither started nor rewound, and keeps the old ones.
- * @returns `null`: not now. The start that follows is refused, and reports why
+ * @returns `null`: no copy can be made now. The start that follows is refused, and reports why
  */
 export async function replaceSuspectData(
   c: ReplaceScope & Pick<Cycle, 'signal' | 'actions'>,
@@ -115,15 +115,15 @@ export async function reinitializeFrom(
   return outcome.kind === 'copied' || isReplaced(ha, source)
 }
 
-/** Writes down what is thrown away, and by whom, before it is. */
+/** Journals which WAL is about to be discarded, and by which step. */
 export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
   const loss = c.memory.divergence.finding?.loss
   if (loss) did(c, 'throw away WAL', { ...loss, by })
 }
 
 /**
- * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on whatever
- * comes of it: a cluster without its replica risks more commits than these.
+ * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on even if that fails,
+ * because a cluster without its replica risks more commits than these.
  */
 export async function saveDivergedWal(
   ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,

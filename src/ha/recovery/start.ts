@@ -28,7 +28,7 @@ export function noteStartOrdered(memory: Known, grantedMs: number | null = null)
   change(memory, { order: { grantedMs } })
 }
 
-/** A server that has come up has earned another crash recovery, and its last rewind is complete. */
+/** Once a server has come up, it may get another crash recovery, and its last rewind is complete. */
 export function endStartOrder({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): void {
   if (memory.start.order === null) return
   change(memory, { order: null })
@@ -47,8 +47,8 @@ export function noteCrashRecovery(memory: Known, crashRecovery: CrashRecovery): 
 }
 
 /**
- * Others may ask how far this member is while its server is not up yet: they would take over with less. So before it is started,
- * its control file is read.
+ * Reads the control file before the server starts. Other members may ask for this member's WAL position before the server is up, and
+ * without an answer they would take over with less WAL.
  */
 export async function learnWalOnDisk(
   c: Pick<Cycle, 'memory' | 'settings' | 'postgres' | 'dataDirectory' | 'view' | 'name' | 'signal'>,
@@ -64,12 +64,12 @@ export function noteWalOnDisk(memory: Known, { lsn, timeline }: WalOnDisk): void
   if (memory.start.walOnDisk !== null) change(memory, { walOnDisk: { lsn, timeline } })
 }
 
-/** A cycle has ended without a start: whatever keeps this server down, it is not waited for. */
+/** A cycle has ended without a start. Whatever keeps this server down, the other members must not wait for it. */
 export function settleWalOnDisk(memory: Known): void {
   if (memory.start.walOnDisk === 'unread') change(memory, { walOnDisk: null })
 }
 
-/** After a crash there may be more: where it ends is known when the server has read it. */
+/** After a crash the WAL may go on beyond this position. Its real end is known only when the server has read it. */
 function endOfWal(control: ControlData): WalOnDisk | null {
   const { checkpointLsn, checkpointTimeline, minRecoveryLsn, minRecoveryTimeline } = control
   if (minRecoveryLsn !== null && minRecoveryLsn > (checkpointLsn ?? 0))
@@ -78,18 +78,18 @@ function endOfWal(control: ControlData): WalOnDisk | null {
 }
 
 /**
- * Whether the server, started with its files as they are, takes writes as soon as it is up. The files alone say it:
- * a former primary that was found stopped counts as demoted, and would come up as what it was.
+ * Whether the server would take writes as soon as it is up. Only the files show that: a former primary that was found stopped has the role
+ * `demoted`, but would still come up as a primary.
  */
 export async function comesUpAsPrimary({ memory, dataDirectory }: Pick<Ha, 'memory' | 'dataDirectory'>) {
   return !memory.bootstrap.active && !(await dataDirectory.hasRecoverySignal())
 }
 
 /**
- * Puts the guard in charge before a primary is launched, and says until when it may be: as long as the lease runs, and
- * as long as the guard does that was there at the beginning. A guard needs a process to watch over: one that was not there is told
- * as soon as there is one, for the agent may hang before its next cycle.
- * @returns `null`: it must not be launched at all
+ * Arms the fence before a primary is launched. The launch stays permitted while the lease runs, and while a fence that was running at first
+ * still runs. The lease guard needs a process to watch, so it is told as soon as there is one, because the agent may hang before its next
+ * cycle.
+ * @returns `null`: the server must not be launched at all
  */
 export async function permissionToLaunch(
   c: Pick<Ha, 'memory' | 'dataDirectory' | 'fence' | 'clock' | 'fastFailover'>,

@@ -29,7 +29,7 @@ export async function endWaitToFollow(
   else lifecycle.endStartWait()
 }
 
-/** True at most every few seconds, because cycles follow each other quickly during a start. */
+/** The check runs only every few seconds, because cycles follow each other quickly during a start. */
 export async function startsOnAnotherTimeline(c: StartScope): Promise<boolean> {
   const { postgres, memory } = c
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null

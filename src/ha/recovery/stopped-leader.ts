@@ -20,7 +20,10 @@ import { hasCrashed } from './recovery-plan.ts'
 import { noteStartOrdered, permissionToLaunch } from './start.ts'
 import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
-/** The DBA can allow no time for a restart. A server that ended during its promotion, for want of space for example, would do so again. */
+/**
+ * Fails over at once if `primary_start_timeout` is 0, or if the server ended during its promotion. Such a server, on a full disk for
+ * example, would do so again.
+ */
 export async function yieldToSuccessor(c: Cycle): Promise<CycleResult | null> {
   const hasNoTime = c.settings.primaryStartTimeoutMs === 0
   if (!(hasNoTime || c.memory.promotion.failed) || !(await isFailoverPossible(c))) return null
@@ -64,7 +67,7 @@ async function isLastPrimary(c: InPlaceScope): Promise<boolean> {
   const control = await dataDirectory.controlData(c.signal)
   const endedAsPrimary = hasCrashed(control) || control?.clusterState === 'shut down'
   if (!endedAsPrimary || (await dataDirectory.hasRecoverySignal())) return false
-  // A lock that this agent has held without a break proves it. A lock that it only found may come from a restored DCS.
+  // // A lock that this agent has held without a break proves that no other member has led. One that it only found may come from a restored DCS.
   const objection = c.memory.lease.taken
     ? null
     : await whyNotStartOnInheritedLock(c, control?.checkpointTimeline ?? null)

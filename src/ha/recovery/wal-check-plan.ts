@@ -10,7 +10,10 @@ import { walOf } from '../leadership/dcs-trust.ts'
 import type { ClusterFacts } from '../leadership/facts.ts'
 import { isSyncActive } from '../sync/active.ts'
 
-/** `in place`: this agent saw it run as a primary. `crash recovery`: in single-user mode, perhaps after a reboot. */
+/**
+ * `in place`: the server starts as the primary that this agent saw running. `crash recovery`: it recovers in single-user mode, perhaps
+ * after a reboot.
+ */
 export type PlannedStart = 'in place' | 'crash recovery' | 'standby'
 
 /** A stopped server whose WAL was measured before anything has started it. */
@@ -18,7 +21,7 @@ export interface WalCheckFacts extends ClusterFacts {
   readonly name: string
   readonly wal: MeasuredWal
   readonly start: PlannedStart
-  /** By its control file it ended as a primary, without a clean shutdown. Asked only where the WAL is damaged. */
+  /** The control file shows that it ended as a primary, without a clean shutdown. This is checked only if the WAL is damaged. */
   readonly hasCrashed: boolean
   readonly answers: readonly PeerStatus[]
 }

@@ -12,7 +12,7 @@ import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 export type WalCheckScope = DoubtScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'journal' | 'peers' | 'dataDirectory'>
 
-/** Reading WAL is several times faster than replaying it. Only a delayed replica has more than this allows. */
+/** Reading WAL is several times faster than replaying it, so only a delayed replica has more WAL than can be read in this time. */
 const MEASURE_LIMIT_MS = 60_000
 
 /**
@@ -25,7 +25,8 @@ export async function checkWalBeforeStart(
   signal: AbortSignal,
 ): Promise<{ readonly mayRecover: boolean; readonly wal: MeasuredWal | null }> {
   const { view, settings, name, memory, recovery, clock, log } = c
-  // A backup that was restored by hand, or a copy whose agent was killed before it noted that. pg_rewind leaves a label too.
+  // // A label marks a backup that was restored by hand, or a copy whose agent was killed before it noted the doubt. pg_rewind leaves a
+  // label too.
   const isCopy =
     memory.divergence.lastRepair !== 'rewound' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
   if (isCopy) {

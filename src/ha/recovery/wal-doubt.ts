@@ -7,7 +7,7 @@ import { isReliedOn } from './wal-check-plan.ts'
 
 export type DoubtScope = Pick<Cycle, 'memory' | 'recovery' | 'problems' | 'log'>
 
-/** A failover cannot count on this member meanwhile, so it does not wait a whole `loop_wait` to notice that it streams. */
+/** A failover cannot count on a new copy until it streams, so the agent checks that more often than `loop_wait`. */
 const POLL_MS = 1000
 
 const STAYS_OUT = 'It neither votes nor leads until it has streamed from a primary'

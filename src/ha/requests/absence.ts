@@ -1,6 +1,6 @@
 /**
- * Commits stall while a synchronous standby is away. A member's key has `nosync` whenever `isLeaving` holds, so there is nothing to
- * set or to take back. The stop only waits for the leader to act on that tag; it is delayed, and never refused.
+ * Commits stall while a synchronous standby is away. A member's key has `nosync` whenever `isLeaving` holds, so there is nothing to set or
+ * to take back. The stop only waits for the leader to act on that tag. It may be delayed, but it is never refused.
  */
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'

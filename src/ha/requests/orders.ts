@@ -23,7 +23,7 @@ export type OrderVerdict =
   | { readonly kind: 'wait'; readonly because: string; readonly ms: number }
   | { readonly kind: 'drop' | 'expire'; readonly because: string }
 
-/** In units of `loop_wait`: more than one, so that a cycle falls into every window. */
+/** The length of an order's window, in units of `loop_wait`. It is more than one, so that a cycle falls into every window. */
 const WINDOW = 1.5
 
 export function judgeOrder(
@@ -44,7 +44,7 @@ export function judgeOrder(
   return unmet[0] === undefined ? { kind: 'run' } : { kind: 'drop', because: unmet[0] }
 }
 
-/** Wall-clock milliseconds of a planned moment; `null` without a time zone, or when it cannot be read. */
+/** Converts a scheduled time to wall-clock milliseconds; `null` if it has no time zone or cannot be parsed. */
 export function plannedTime(at: string): number | null {
   const parsed = parseTimestamp(at)
   return parsed && epochMs(parsed)
@@ -73,7 +73,7 @@ export function unmetConditions(
   ].filter((one) => one !== false)
 }
 
-/** `15.2` -> 150002, `9.6.24` -> 90624; 0 when it is not a version. */
+/** Converts `15.2` to 150002 and `9.6.24` to 90624, as in `server_version_num`. Any other text gives 0. */
 function versionNumber(text: string): number {
   const [major = 0, second = 0, third = 0] = /^\d+(\.\d+){1,2}$/.test(text) ? text.split('.').map(Number) : []
   return major * 10000 + (major >= 10 ? second : second * 100 + third)

@@ -10,7 +10,7 @@ import { reinitialize } from './reinitialize.ts'
 const never = new AbortController().signal
 const PLAIN = { force: false, fromLeader: false }
 
-/** Something long that runs until it is cancelled. */
+/** Begins a long action that runs until it is cancelled. */
 function busyWith(s: Scene, action: 'restart' | 'promote'): void {
   s.ha.actions.begin(
     longAction(action),
@@ -18,7 +18,7 @@ function busyWith(s: Scene, action: 'restart' | 'promote'): void {
   )
 }
 
-test('a replica throws its data away and copies them anew, from whom the order says', async () => {
+test('a replica discards its data and copies them anew, from the source that the request asks for', async () => {
   for (const [fromLeader, source] of [
     [false, "bootstrapped from replica 'c'"],
     [true, "bootstrapped from leader 'b'"],
@@ -40,7 +40,7 @@ test('a replica throws its data away and copies them anew, from whom the order s
   }
 })
 
-test('the leader is not reinitialized, nor anybody while there is none, and what runs there goes on, force or not', async () => {
+test('reinit is refused on the leader and without a leader, and cancels no action even with force', async () => {
   for (const force of [false, true]) {
     const leader = new Scene().primary()
     await leader.cycle()
@@ -58,7 +58,7 @@ test('the leader is not reinitialized, nor anybody while there is none, and what
   }
 })
 
-test('something long that runs is in the way, unless it is to be ended', async () => {
+test('a long action blocks reinit, unless force cancels it', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
   busyWith(s, 'restart')
@@ -81,7 +81,7 @@ test('force also ends an action that a cycle begins while the first one is being
   assert.equal((await reinitialize(s.ha, { ...PLAIN, force: true }, never)).text, 'reinitialize started')
 })
 
-test('the data stay as long as the source does not answer: they may be the last copy (seed 20051424)', async () => {
+test('the data stay as long as the source does not answer, because they may be the last copy (seed 20051424)', async () => {
   for (const force of [false, true]) {
     const s = new Scene().leader('b')
     await s.cycle()

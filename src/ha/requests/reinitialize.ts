@@ -10,10 +10,10 @@ import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Ha, holdsLock } from '../world.ts'
 
 export interface ReinitializeRequest {
-  /** End whatever long action runs. */
+  /** Cancels any long action that runs. */
   readonly force: boolean
   readonly fromLeader: boolean
-  /** Give up logical slots that the primary lacks. By default as `force`. */
+  /** Permits the loss of logical slots that the primary lacks. It defaults to `force`. */
   readonly allowSlotLoss?: boolean
 }
 
@@ -30,7 +30,7 @@ export async function reinitialize(
   if (request.force) {
     const plan = await ha.mutex.run(() => planCopy(ha, request, signal))
     if (plan.kind === 'refused') return plan.answer
-    // Not under the mutex: what is to end may be waiting for it.
+    // // This runs outside the mutex, because the action that is cancelled may be waiting for it.
     await ha.actions.cancel()
   }
   const answer = await ha.mutex.run(async (): Promise<RequestAnswer | null> => {

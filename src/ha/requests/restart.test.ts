@@ -9,7 +9,7 @@ import { beginRestart, restartObjections } from './restart.ts'
 const ALWAYS: RestartConditions = { role: null, postgresVersion: null, restartPending: false }
 const NONE = 'restart conditions are not satisfied'
 
-test('who asks for a restart of the primary hears which required router is not there; a replica needs none', async () => {
+test('a restart of the primary is refused with the name of the missing required router, and a replica needs no router', async () => {
   const config = { routing: { required: ['app2'] } }
   const primary = new Scene().primary().config(config)
   const replica = new Scene().leader('b').config(config)
@@ -22,7 +22,7 @@ test('who asks for a restart of the primary hears which required router is not t
   assert.equal(restartObjections(replica.ha, ALWAYS).answer, null)
 })
 
-test('a restart can be bound to a role, to an older version and to a change that waits for it; every reason is told', async () => {
+test('a restart can depend on the role, on an older version and on a pending setting, and every unmet condition is reported', async () => {
   const s = new Scene().leader('b')
   const cases: readonly (readonly [Partial<RestartConditions>, ...string[]])[] = [
     [{}],
@@ -72,7 +72,7 @@ test('a synchronous standby steps down before it restarts, and is a candidate ag
   assert.deepEqual(JSON.parse(s.keys.get('members/a') ?? '').tags, { clonefrom: true })
 })
 
-test('a standby waits to be released no longer than two loop_wait, and not at all without a store', async () => {
+test('a standby waits at most two loop_wait to be released, and not at all without the DCS', async () => {
   const s = new Scene().config({ synchronous_mode: true }).leader('b')
   s.keys.set('sync', printJson({ leader: 'b', sync_standby: 'a', quorum: 0 }))
   await s.cycle()
@@ -100,7 +100,7 @@ test('a standby that waits to be released does not go on confirming commits of a
   assert.equal(s.nowMs, startedMs, 'nobody is there who could release it')
 })
 
-test('only one long action at a time: a restart waits for nobody', () => {
+test('a restart is refused while another long action runs', () => {
   const s = new Scene().leader('b')
   s.ha.actions.begin(longAction('reinitialize'), () => new Promise(() => {}))
   assert.deepEqual(beginRestart(s.ha, null), { kind: 'busy', running: longAction('reinitialize') })

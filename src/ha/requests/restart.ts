@@ -22,7 +22,7 @@ export function restartObjections(
   return { unmet: missing ? [missing] : [], answer: missing && `restart is not possible: ${missing}` }
 }
 
-/** What a restart takes. */
+/** What a restart needs. */
 export type RestartScope = AbsenceScope & Pick<Ha, 'coordinator' | 'dataDirectory' | 'fence'>
 
 /** Begins a restart beside the loop; the loop keeps the lock meanwhile. Call it under the mutex. */

@@ -6,7 +6,7 @@ import type { Cycle } from '../world.ts'
 import { beginRestart, type RestartScope, restartObjections } from './restart.ts'
 import { scheduleOrder } from './schedule.ts'
 
-/** @param plan `null`: none any more */
+/** @param plan `null` removes the scheduled restart */
 export function planRestart(memory: Pick<Memory, 'scheduledRestart'>, plan: ScheduledRestart | null): void {
   memory.scheduledRestart = plan
 }

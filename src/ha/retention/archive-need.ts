@@ -22,7 +22,7 @@ function lacksPrimaryRecord({ name, memory, view }: Recorded): boolean {
   return leader === undefined || (leader.name === name && memory.primaryRecord.wasMissing)
 }
 
-/** For the owner of the lock, before it writes its own record. */
+/** The owner of the lock calls this before it writes its own record. */
 export function notePrimaryRecord(c: Recorded, isPrimary: boolean): void {
   c.memory.primaryRecord = { wasMissing: !isPrimary && lacksPrimaryRecord(c) }
 }

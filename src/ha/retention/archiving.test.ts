@@ -19,7 +19,7 @@ function primary(archiver: ArchiverFacts, segment: number): Scene {
   return s
 }
 
-test('a refused file is told in the very next cycle, and that it is over as soon as a file was archived', async () => {
+test('a failed archive_command is reported in the next cycle, and the report ends as soon as a file is archived', async () => {
   const s = primary(FAILING, 9)
   await s.cycle()
   const [problem] = s.problems.list
@@ -41,7 +41,7 @@ test('a refused file is told in the very next cycle, and that it is over as soon
 
 const told = (s: Scene): string => s.problems.list.map(({ text }) => text).join()
 
-test('an archive_command that hangs or is empty is told after half a minute, an idle server never', async () => {
+test('an archive_command that hangs or is empty is reported after half a minute, but never on an idle server', async () => {
   const s = primary(WELL, 6)
   await s.cycle()
   s.nowMs += 3_600_000
@@ -60,7 +60,7 @@ test('an archive_command that hangs or is empty is told after half a minute, an 
   assert.equal(s.ha.memory.report.archive?.now.state, 'standing still')
 })
 
-test('a server that does not archive has nothing to tell, whatever its statistics keep from earlier', async () => {
+test('a server that does not archive reports no problem, whatever its old statistics show', async () => {
   const s = primary({ ...FAILING, isOn: false }, 9)
   await s.cycle()
   assert.deepEqual(s.problems.list, [])

@@ -16,7 +16,7 @@ function patienceMs({ segmentBytes }: ArchiverFacts): number {
   return 30_000 * Math.min(10, Math.max(1, segmentBytes / 2 ** 24))
 }
 
-/** Tells of a server whose WAL does not reach the archive: nobody notices otherwise until the disk is full, or a restore is needed. */
+/** Reports a server whose WAL does not reach the archive. That would otherwise go unnoticed until the disk is full, or a restore is needed. */
 export function reportArchiving(
   ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'problems' | 'probes'>,
   seen: Observation,

@@ -6,7 +6,7 @@ import type { ClusterView } from '../../cluster/keys/view.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** @returns runs a cycle `ms` later, and says whether that cycle was allowed to drop slots */
+/** @returns a function that runs a cycle `ms` later, and says whether that cycle was allowed to drop slots */
 function cycles(s: Scene): (ms?: number) => Promise<boolean> {
   let mayDrop: boolean | null = null
   s.ha.slots.sync = async (_view, _settings, _signal, keepsAll) => {

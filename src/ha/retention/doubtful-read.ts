@@ -1,5 +1,5 @@
 /*
- * A dropped slot cannot be brought back, and a DCS that is restored, emptied or still applying its log does not say so.
+ * A dropped slot cannot be brought back, and a DCS gives no warning when it was restored or emptied, or is still applying its log.
  *
  * Invariant: a member drops no usable slot until `ttl` after a read that has lost something. By then the other members have written their keys
  * again, and the leader has published the slots that it retains. The doubt then ends, or the WAL of a lost member would fill the disk.

@@ -22,7 +22,7 @@ function slot(name: string): SlotFact {
   }
 }
 
-/** A primary with slots; what it publishes about them. */
+/** Sets up a primary with slots, and records the status that it publishes. */
 function primary(settings: JsonObject, names: readonly string[]): { readonly s: Scene; readonly status: () => Status } {
   const s = new Scene().config(settings).primary()
   const { sql, dcs } = s.ha
@@ -47,7 +47,7 @@ function primary(settings: JsonObject, names: readonly string[]): { readonly s: 
   return { s, status }
 }
 
-test('the slot of a member that is gone is retained for member_slots_ttl, and then told as expired', async () => {
+test('the slot of a member that is gone is retained for member_slots_ttl, and then logged as expired', async () => {
   const { s, status } = primary({ member_slots_ttl: '1min' }, ['b', 'c', 'foreign'])
   await s.cycle()
   assert.deepEqual(status().slots, { a: 1000, b: 900, c: 900, foreign: 900 })

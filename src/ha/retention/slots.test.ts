@@ -6,7 +6,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { receiveFailsafe } from '../lock/failsafe.ts'
 import { Scene } from '../testing/scene.ts'
 
-/** What the slots were set up from in the last cycle; `null`: they were left alone. */
+/** Records the view from which the last cycle reconciled the slots; `null`: it left them alone. */
 function watchSlots(s: Scene): () => ClusterView | null {
   let seen: ClusterView | null = null
   Object.assign(s.ha.slots, {
@@ -22,7 +22,7 @@ function watchSlots(s: Scene): () => ClusterView | null {
   }
 }
 
-test('postgres 7.4 without the store a replica moves its slots by what the leader told, and copies none', async () => {
+test('postgres 7.4 without the DCS a replica advances its slots to the positions that the leader sent, and copies none', async () => {
   const s = new Scene().config({ failsafe_mode: true }).leader('b')
   const slots = watchSlots(s)
   await s.cycle()
@@ -56,7 +56,7 @@ test('postgres 7.4 a primary that goes on by consent moves its slots by what the
   assert.deepEqual(view.status.slots, { b_1: 900 })
 })
 
-test('postgres 7.4 without the store and without failsafe mode the slots are left alone', async () => {
+test('postgres 7.4 without the DCS and without failsafe mode the slots are left alone', async () => {
   const s = new Scene().leader('b')
   const slots = watchSlots(s)
   await s.cycle()

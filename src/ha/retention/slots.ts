@@ -21,7 +21,7 @@ export async function copyMissingSlots(
   missing: readonly string[],
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
-  // A copy restarts the server.
+  // // Copying a slot restarts the server.
   if (settings.paused || actions.running) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
@@ -30,8 +30,8 @@ export async function copyMissingSlots(
 }
 
 /**
- * Keeps the slots moving while the store is away, so that no WAL piles up behind them (spec postgres.md 7.4).
- * Only in failsafe mode: else nobody knows who leads. What is missing is not copied now.
+ * Advances the slots during a DCS outage, so that no WAL piles up behind them (spec postgres.md 7.4). That is done only in failsafe mode,
+ * because otherwise the leader is unknown. Missing slots are not copied meanwhile.
  */
 export async function syncSlotsWithoutStore(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'actions' | 'postgres' | 'slots'>,
@@ -43,11 +43,11 @@ export async function syncSlotsWithoutStore(
   await syncSlots({ ...c, view: asTold(c, known) })
 }
 
-/** The cluster as it was last read, with the leader and the positions that questions for consent, or their answers, told. */
+/** The cluster as it was last read, updated with the leader and the positions from failsafe requests and their answers. */
 function asTold(ha: Pick<Ha, 'memory' | 'clock'>, view: ClusterView): ClusterView {
   const { leader, slots } = ha.memory.failsafe
   if (!isFailsafeActive(ha)) return view
-  // A leader tells positions by slot, members tell theirs by name.
+  // // A leader reports positions by slot name, and the members report theirs by member name.
   const told = slots && Object.fromEntries(Object.entries(slots).map(([name, lsn]) => [slotName(name), lsn]))
   return {
     ...view,

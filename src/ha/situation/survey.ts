@@ -102,7 +102,7 @@ async function examineFiles(c: Cycle): Promise<Found> {
   return { server: 'stopped' }
 }
 
-/** This is the only place where a cycle renews the lock or runs for it, so no duty can forget to. */
+/** This is the only place where a cycle renews the lock or runs for it, so no duty can forget to do that. */
 async function settleLock(c: Cycle, server: Facts['server']): Promise<Facts['lock']> {
   const isRunning = server === 'running'
   if (isRunning && !isLocked(c.view)) {

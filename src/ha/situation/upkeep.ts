@@ -18,7 +18,7 @@ import type { Cycle } from '../world.ts'
 import { type Facts, leads } from './situation.ts'
 
 interface Chore {
-  /** Asked just before the chore, because the duty or an earlier chore may have begun to stop the server. */
+  /** This is asked just before the chore, because the duty or an earlier chore may have begun to stop the server. */
   readonly needs: (
     c: Pick<Cycle, 'view' | 'memory' | 'clock' | 'actions' | 'postgres' | 'callbacks'>,
     facts: Facts,

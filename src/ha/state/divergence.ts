@@ -14,14 +14,14 @@ export interface Term {
 export interface Finding extends Term {
   /** Where the leader left the local timeline. */
   readonly fork: Lsn | null
-  /** The histories differ though their timelines have one number. */
+  /** The histories differ although their timelines have the same number. */
   readonly numberUsedTwice: boolean
   /** pg_rewind would leave changes behind, so only a new copy repairs the data. */
   readonly misleadsRewind?: boolean
   readonly loss: Loss | null
 }
 
-/** What this member knows of its own history beside that of its leader. Written only by recovery/divergence.ts. */
+/** What this member knows about how its history compares with its leader's. Written only by recovery/divergence.ts. */
 export interface Divergence {
   /** The data fit this leader's history, or no setting would allow a repair. */
   readonly clearedFor: Term | null
@@ -34,11 +34,11 @@ export interface Divergence {
   readonly judged: { readonly leader: string; readonly verdict: DataVerdict; readonly at: Instant } | null
   /** Why the histories could not be compared or repaired at the last attempt; `null`: nothing is known to stand in the way. */
   readonly obstacle: string | null
-  /** Failed attempts to repair, one after the other. */
+  /** The number of repairs that have failed in a row. */
   readonly failures: number
   /** The last rewind failed, and no setting allowed a new copy in its place. */
   readonly awaitsRemoval: boolean
-  /** No further attempt before that moment. */
+  /** No repair is attempted before this moment. */
   readonly retryAt: Instant
   /** When the timeline of a starting standby was last compared with the leader's. */
   readonly startCheckedAt: Instant

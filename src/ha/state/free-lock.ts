@@ -11,7 +11,7 @@ export interface FreeLock {
   readonly startSeenAt: Instant | null
   /** Since when a standby that will not lead has had more WAL than this member; `null`: none has. */
   readonly aheadSeenAt: Instant | null
-  /** When this member first found the DCS older than the data. The restore came before that; `since` may be earlier. */
+  /** When this member first found the DCS older than the data. The restore came before that, whereas `since` may predate the restore. */
   readonly outdatedSeenAt: Instant | null
   /** How this member last won the race; `null`: it has not. */
   readonly win: Win | null
@@ -25,7 +25,7 @@ export interface FreeLock {
   readonly suspect: Suspect | null
   /** A standby with more WAL, which this member streams from before it races. */
   readonly catchUpFrom: string | null
-  /** A member that answered, when a failover to us was ordered, that it still is a primary. */
+  /** A member that still answered as a primary during an election for the free lock. */
   readonly primarySeen: { readonly name: string; readonly at: Instant } | null
   /** When this member gave the lock back because its pre-promote script or its promotion had failed. */
   readonly promotionFailedAt: Instant | null

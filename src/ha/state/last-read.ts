@@ -4,11 +4,11 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { DcsTrust } from '../leadership/dcs-trust.ts'
 
-/** The cluster as the store showed it last, and what it is configured by. Written only by view-loading.ts. */
+/** The cluster and its configuration as the DCS last showed them. Written only by view-loading.ts. */
 export interface LastRead {
-  /** What the REST server answers from; dropped by a failed read. */
+  /** The view from which the REST server answers. A failed read drops it. */
   readonly view: ClusterView | null
-  /** Seconds since 1970. */
+  /** When the DCS last answered, in seconds since 1970. */
   readonly lastSeen: number
   /** The last view that had a leader: members whose keys have expired since still take part in the race. */
   readonly lockedView: ClusterView | null
@@ -17,7 +17,7 @@ export interface LastRead {
   /** The last valid dynamic configuration. */
   readonly dynamicConfig: JsonObject
   readonly timing: Timing
-  /** The cluster was paused, and is not any more; no cycle has seen to that yet. */
+  /** The cluster was resumed, and no cycle has handled that yet. */
   readonly isResumed: boolean
   readonly trust: DcsTrust
   readonly doubt: ReadDoubt

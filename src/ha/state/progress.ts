@@ -6,11 +6,11 @@ import type { OpenStall } from '../progress/stalls.ts'
 
 /** Whether the local server makes progress. Written only by progress/watch.ts. */
 export interface Progress {
-  /** Start of this cycle; `null`: it has taken its sample, or has no server to watch. */
+  /** When this cycle began; `null`: it has taken its sample, or has no server to watch. */
   readonly sampleDueSince: Instant | null
   readonly sampledAt: Instant | null
   readonly signals: Signals
-  /** As the running primary last showed it; a hung disk may keep it from answering. */
+  /** This is remembered from the primary's last answer, because a hung disk may keep it from answering. */
   readonly commitsAreSynchronous: boolean
   readonly crashes: Crashes
   readonly stalls: readonly OpenStall[]
@@ -27,6 +27,6 @@ export interface FailoverPlan {
   readonly blockedBy: FailoverBlocker | null
   /** When the candidates were last found stalled as well. */
   readonly sharedAt: Instant | null
-  /** What this member has written into the DCS for this stall: its own record does not bar a second attempt. */
+  /** The failover time that this member has written into the DCS for this stall. Its own record does not bar a second attempt. */
   readonly recordedAt: number | null
 }

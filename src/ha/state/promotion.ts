@@ -10,13 +10,13 @@ export interface Promotion {
   readonly isRequestedInPause: boolean
   /** The last promotion did not succeed. */
   readonly failed: boolean
-  /** The number that this agent reserved for it: a view of the store may not show it yet, or not any more. */
+  /** The timeline that this agent has reserved for the promotion. A view of the DCS may not show it yet, or no longer. */
   readonly reserved: Timeline | null
-  /** PostgreSQL was told to begin the reserved timeline: another promotion needs another number. */
+  /** PostgreSQL was told to begin the reserved timeline, so another promotion needs another number. */
   readonly begun: boolean
-  /** It began in the current pause, so on request. The standbys may then be rewound. */
+  /** The promotion began in the current pause, which happens only on request. The standbys may then be rewound. */
   readonly isOfThisPause: boolean
-  /** Of a promotion that outlasts the wait for it. */
+  /** This is set only for a promotion that outlasts the agent's wait for it. */
   readonly replay: PromotionReplay | null
   /** When this member last gave up a stuck promotion. */
   readonly handedOverAt: Instant | null

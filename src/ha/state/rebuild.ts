@@ -12,18 +12,18 @@ export type Proof = DataVerdict | 'inconsistent'
 
 /** What a standby knows of why it gets no WAL, and of its rebuild. Written only by rebuild/rebuild.ts. */
 export interface Rebuild {
-  /** `null`: it gets WAL, or need not. */
+  /** `null`: the standby gets WAL, or needs none. */
   readonly stuck: Stuck | null
   /** A search runs beside the cycle. */
   readonly isSearching: boolean
-  /** Of the last search since it is stuck. `data`: `null` until they are compared with the leader's. */
+  /** The result of the last search since the standby got stuck. `data` is `null` until the data are compared with the leader's. */
   readonly found: { readonly wal: WalSearch; readonly at: Instant; readonly data: Proof | null } | null
-  /** Where it stood when a source offered WAL that it did not take, or when it had more WAL than the leader. */
+  /** The standby's position when a source offered WAL that it did not take, or when it had more WAL than the leader. */
   readonly otherCauseAt: Lsn | null
-  /** See rebuild/turn.ts. It lasts until the new copy streams, or is stuck again. */
+  /** This member's claim to the next rebuild (rebuild/turn.ts). It lasts until the new copy streams, or is stuck again. */
   readonly claim: number | null
   readonly backoff: Backoff | null
-  /** For `status`; `null`: nothing was found out. */
+  /** The reason that `status` shows; `null`: none was found. */
   readonly text: string | null
 }
 
@@ -34,7 +34,7 @@ export interface Stuck {
   readonly since: Instant
 }
 
-/** After rebuilds that have not led to streaming. */
+/** The backoff after rebuilds that have not led to streaming. */
 export interface Backoff {
   readonly attempts: number
   /** One of them has kept the old data for good. */

@@ -3,7 +3,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 /** A restart that an operator has planned. */
 export interface ScheduledRestart extends RestartConditions {
   readonly at: string
-  /** As it was asked for. */
+  /** The request as the operator sent it. */
   readonly request: JsonObject
   readonly timeoutMs: number | null
   readonly postmasterStartTime: string | null

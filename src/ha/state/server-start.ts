@@ -2,8 +2,8 @@ import type { Instant } from '../../cluster/time.ts'
 import type { WalOnDisk } from '../../ports/control.ts'
 
 /**
- * Single-user crash recovery since the last good start. `declined`: the check of the WAL forbade it. That check is repeated if the start
- * as a standby fails.
+ * Whether a single-user crash recovery has run since the last good start. `declined`: the check of the WAL forbade it. That check is
+ * repeated if the start as a standby fails.
  */
 export type CrashRecovery = 'untried' | 'tried' | 'declined'
 
@@ -11,11 +11,11 @@ export type CrashRecovery = 'untried' | 'tried' | 'declined'
 export interface ServerStart {
   /** An order stays open until a cycle has seen its result. Only a requested restart is granted a time limit of its own. */
   readonly order: { readonly grantedMs: number | null } | null
-  /** The server could not be started with its data as they are: a rewind may have broken off in them. */
+  /** The server could not be started with its data as they are, perhaps because a rewind was interrupted. */
   readonly failed: boolean
   /** A standby that could not start is not started again before that moment. */
   readonly againAt: Instant
   readonly crashRecovery: CrashRecovery
-  /** How far the WAL of a server goes that is about to be started; `null`: none is, or nobody knows. */
+  /** Where the WAL of a server that is about to start ends; `null`: no start is due, or the end is unknown. */
   readonly walOnDisk: WalOnDisk | 'unread' | null
 }

@@ -22,14 +22,14 @@ export interface SyncReadiness {
   readonly isFinalStop: boolean
   /** The last sample of the standbys' positions, and which of them have stalled. */
   readonly progress: ReplicationProgress | null
-  /** By member name in lower case: who streams under it. */
+  /** The WAL senders that use each member's name, by that name in lower case. */
   readonly nameUses: ReadonlyMap<string, NameUse>
   /** When this member last began a promotion, or saw it unfinished. */
   readonly promotingAt: Instant | null
   readonly catchUp: CatchUp | null
   /** When this member began to open a primary to which no standby has connected yet. */
   readonly awaitedSince: Instant | null
-  /** During that wait: the primary that this member has replaced, unless it had shut down cleanly. */
+  /** The primary that this member has replaced, unless it had shut down cleanly. It is set only during that wait. */
   readonly crashedLeader: string | null
   /** Since when commits are not proven to wait for standbys, although they should now or after a promotion. */
   readonly unenforcedSince: Instant | null

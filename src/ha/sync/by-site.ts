@@ -12,7 +12,7 @@ export interface SitePolicy {
 
 export interface SitedStandby {
   readonly site: string | null
-  /** It has stalled, now or recently: no preference for its site puts it before a healthy standby. */
+  /** The standby has stalled, now or recently, so no preference for its site puts it before a healthy standby. */
   readonly isDoubtful: boolean
 }
 
@@ -23,8 +23,8 @@ export function isSiteExcluded(policy: SitePolicy, site: string | null): boolean
 }
 
 /**
- * The standbys that may be synchronous, the first choice first.
- * @param standbys the best first; that order is kept within a site
+ * The standbys that may be synchronous, in order of preference.
+ * @param standbys sorted with the best one first; that order is kept within a site
  */
 export function orderBySite<T extends SitedStandby>(policy: SitePolicy, standbys: readonly T[]): readonly T[] {
   const { mode, primarySite } = policy
@@ -52,7 +52,7 @@ export function votersBySite<T extends SitedStandby>(
   return ordered.filter(({ site }, index) => index < wanted || (spansZones ? isInOtherZone : isPreferred)(policy, site))
 }
 
-/** Only `prefer_remote` asks for zones, and an unknown zone is no other. */
+/** Only `prefer_remote` considers zones, and an unknown zone does not count as another one. */
 function isInOtherZone({ mode, primarySite, zones = {} }: SitePolicy, site: string | null): boolean {
   const [own, other] = [zones[primarySite ?? ''], zones[site ?? '']]
   return mode === 'prefer_remote' && typeof own === 'string' && typeof other === 'string' && own !== other
@@ -63,7 +63,10 @@ function isPreferred({ mode, primarySite }: SitePolicy, site: string | null): bo
   return site !== null && (site === primarySite) === wantsLocal
 }
 
-/** One standby of each site in turn, the primary's site last. Sites go by their best standby, so a site that returns displaces nobody. */
+/**
+ * Takes one standby of each site in turn, and the primary's site last. The sites are ordered by their best standby, so a site that returns
+ * displaces no standby.
+ */
 function inTurns<T extends SitedStandby>(standbys: readonly T[], primarySite: string): readonly T[] {
   const remote = new Set(standbys.map(({ site }) => site).filter((site) => site !== null && site !== primarySite))
   const queues = [...remote, primarySite].map((site) => standbys.filter((standby) => standby.site === site))

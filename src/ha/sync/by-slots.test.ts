@@ -14,7 +14,7 @@ test('only a standby with verified slots displaces a synchronous one, and only o
   assert.deepEqual(pairs, [[{ cdc: 'ready' }, {}]])
 })
 
-test('it takes every required slot, and others do not count', () => {
+test('a standby needs every required slot to displace another one, and other slots do not count', () => {
   assert.equal(displaces({ cdc: 'ready' }, {}, ['cdc', 'audit']), false)
   assert.equal(displaces({ cdc: 'ready' }, {}, []), false)
 })

@@ -1,15 +1,15 @@
 import { type SlotStates, slotShortfall } from '../../cluster/keys/logical-slots.ts'
 
 export interface SlottedStandby {
-  /** `null`: it does not say, as Patroni, or as an agent that has just started. */
+  /** `null`: the member publishes no slots, because it runs Patroni or its agent has just started. */
   readonly slots: SlotStates | null
   readonly isSynchronous: boolean
 }
 
 /**
- * Negative if `a` goes first for its logical slots: only a synchronous standby is promoted.
- * Taking a place needs verified copies, and keeping it only copies. Every restart of an agent makes its copies unverified for
- * a while, and must not move the place back and forth.
+ * The result is negative if `a` is preferred for its logical slots. That matters because only a synchronous standby is promoted.
+ * A standby needs verified copies of the slots to become synchronous, but any copies to stay so. Every restart of an agent makes its copies
+ * unverified for a while, and that must not swap the synchronous standby back and forth.
  */
 export function compareBySlots(required: readonly string[], a: SlottedStandby, b: SlottedStandby): number {
   return Number(hasSlots(required, b)) - Number(hasSlots(required, a))

@@ -8,7 +8,7 @@ import { Scene } from '../testing/scene.ts'
 /** The member `a`, to which connections stream under the name `b`. */
 class Streaming extends Scene {
   live = ''
-  /** Each by how it differs from the usual one. */
+  /** Each entry says how a connection differs from the usual one. */
   connections: Partial<WalSender>[] = [{}]
 
   constructor() {

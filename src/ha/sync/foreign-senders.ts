@@ -67,9 +67,9 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
 }
 
 /**
- * Whether the positions of this sender count as the member's. One that awaits its proof keeps the member's place and gains none.
- * One that has connected during this cycle is judged in the next, and counts until then if it holds the member's slot;
- * from a new address it gains no place either.
+ * Whether the positions of this sender count as the member's. A sender that awaits its proof keeps a synchronous member synchronous, but
+ * makes no other one so. A sender that has connected during this cycle is judged in the next. Until then it counts if it holds the member's
+ * slot, but from a new address it cannot make the member synchronous either.
  */
 export function speaksFor(
   { memory, settings, view }: Pick<Cycle, 'memory' | 'settings' | 'view'>,

@@ -18,8 +18,8 @@ export function isStored(c: KeyReader, key: Key): boolean {
 }
 
 /**
- * The key that says truly which standbys have this primary's commits. The DCS can show an older one, after a restore or a write
- * with an unknown outcome. The key of another leader says nothing about them.
+ * The key that truly says which standbys have this primary's commits. The DCS can show an older one, after a restore or a write with an
+ * unknown outcome. The key of another leader says nothing about them.
  */
 export function trustedKey(c: KeyReader): Key {
   return isSyncLeader(c.view.sync, c.name) ? (c.memory.sync.key ?? storedKey(c)) : NO_VOTERS
@@ -37,7 +37,7 @@ export async function revokeVoters(c: KeyWriter): Promise<'done' | 'failed'> {
   return isRevoked ? 'done' : writeSync(c, c.name, new NameSet(), 0)
 }
 
-/** Writes the key if it is still the one that is known. */
+/** Writes the key only if the DCS still has the version that this cycle knows. */
 export async function writeSync(
   c: KeyWriter,
   leader: string,

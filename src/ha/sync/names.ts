@@ -24,8 +24,8 @@ const BUSY_MS = 40
 type Writer = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
 
 /**
- * For a server on which no voter relies: a new or upgraded cluster, a standby, or a primary without a `sync` key.
- * What the planner knew of the server ends here.
+ * Sets the parameter on a server on which no voter relies: a new or upgraded cluster, a standby, or a primary without a `sync` key. The
+ * planner forgets what it knew about the server.
  */
 export async function resetNames(c: Writer, commits: 'hold commits' | 'release commits'): Promise<void> {
   noteSync(c.memory, { key: null, requested: null, names: null })
@@ -39,7 +39,7 @@ export async function requestNames(c: SyncScope, setting: Setting): Promise<void
   await c.configuration.setSynchronousStandbyNames(text, c.signal)
 }
 
-/** Whom PostgreSQL means by the application name of a standby; that name itself where no member has it. */
+/** Maps the `application_name` of a standby to its member's name. A name that belongs to no member is returned as it is. */
 export function memberNames({ view, sql }: Pick<Cycle, 'view' | 'sql'>): (application: string) => string {
   const version = sql.serverVersion
   const known = [...view.sync.voters, ...view.members.map(({ name }) => name)]

@@ -83,7 +83,7 @@ export function standbySamples(c: Observer, seen: Observation): readonly Standby
   return eligible(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
 }
 
-/** What the tags allow. The forecast of `status` asks this too. */
+/** Whether the member's tags allow it to be a synchronous standby. The forecast of `status` asks this too. */
 export function mayBeStandbyOf(primary: string, { name, data }: Member): boolean {
   return name !== primary && !isNosync(data.tags)
 }
@@ -116,7 +116,10 @@ function eligible(c: Observer, seen: Observation): readonly Candidate[] {
     .sort((a, b) => byMerit(a, b, slots))
 }
 
-/** A member that should stream from another one which streams from us is not waited for. A chain that runs in a circle ends nowhere. */
+/**
+ * Commits do not wait for a member that should cascade from another standby of this primary. A circular chain of `replicatefrom` tags does
+ * not count.
+ */
 function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, streaming: NameSet): boolean {
   const seen = new Set<string>()
   let current: Member | undefined = member
@@ -134,7 +137,7 @@ function byMerit(a: Candidate, b: Candidate, slots: readonly string[]): number {
   const last = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))
   return (
     last(({ condition }) => isStalled(condition)) ||
-    // Of two that have stalled, the one that has moved on since.
+    // // Of two standbys that have stalled, the one that has moved on since is preferred.
     (isStalled(a.condition) ? b.lsn - a.lsn : 0) ||
     last(({ member }) => isNofailover(member.data.tags)) ||
     last(({ condition }) => condition.kind === 'probation') ||

@@ -41,7 +41,7 @@ test('a sender without the slot is foreign at once, beside the member or in its 
   assert.deepEqual(found, ['proven', 'duplicate', 'unproven', 'proven'])
 })
 
-test("the slot from another address needs the member's word: new WAL, or a new conn_url", () => {
+test("a sender with the slot but another address is proven only by the member's key, with new WAL or a new conn_url", () => {
   const senders = [sender(2, 'b', 'elsewhere')]
   assert.deepEqual(verdicts(true, real, { senders }, { senders, member: newWal }), ['proven', 'pending', 'proven'])
   assert.deepEqual(verdicts(true, real, { senders }, { senders }, { senders }).slice(2), ['pending', 'unproven'])
@@ -65,7 +65,7 @@ test('WAL that the member received beside a foreign sender does not prove that o
   assert.deepEqual(verdicts(false, both, left, left), ['duplicate', 'unproven', 'unproven'])
 })
 
-test('the silent connection from before a reboot is no namesake', () => {
+test('a silent connection from before a reboot does not count as a duplicate', () => {
   const old = { senders: [sender(1, null)] }
   const back = { senders: [sender(1, null), sender(2, null, 'nat', 150)], walEnd: lsn(150) }
   const found = verdicts(false, old, { ...old, member: newWal }, back, {

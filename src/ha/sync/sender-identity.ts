@@ -20,7 +20,7 @@ export interface NameUse {
   /** `null`: no sender uses it now. */
   readonly verdict: SenderVerdict | null
   readonly senders: readonly SeenSender[]
-  /** The last sender that was tied to the member, and where the member said that it was then. */
+  /** The last sender that was tied to the member, and the `conn_url` that the member published then. */
   readonly proof: { readonly pid: number; readonly address: string | null; readonly connUrl: string | null } | null
   /** The only sender, as long as it is not proven, and the end of the WAL when it became the only one. `since` outlasts a reconnect. */
   readonly trial: { readonly pid: number; readonly since: Instant; readonly walEnd: Lsn } | null
@@ -30,10 +30,10 @@ interface SeenSender {
   readonly pid: number
   readonly address: string | null
   readonly firstSeenAt: Instant
-  /** Changes with each reply. */
+  /** This value changes with each reply. */
   readonly reply: string
   readonly repliedAt: Instant
-  /** It is behind a namesake and has stopped replying: the remains of a connection from before a reboot. */
+  /** The sender lags behind another one of the same name and has stopped replying, so it is left over from before a reboot. */
   readonly isStale: boolean
 }
 
@@ -45,7 +45,7 @@ export interface NameFacts {
   readonly cascades: boolean
   readonly senders: readonly WalSender[]
   readonly usesSlots: boolean
-  /** Just promoted: a standby that caught up from this member before the election still streams without a slot. */
+  /** This primary was just promoted, so a standby that caught up from it before the election still streams without a slot. */
   readonly isNewPrimary: boolean
   readonly walEnd: Lsn
   readonly now: Instant
@@ -119,7 +119,7 @@ function seenSender(sender: WalSender, before: NameUse | undefined, { senders, n
   return { pid, address, firstSeenAt: earlier?.firstSeenAt ?? now, reply, repliedAt, isStale }
 }
 
-/** For the leader's problem; `null`: nothing speaks against the senders of this name. */
+/** The text of the leader's problem; `null`: nothing speaks against the senders of this name. */
 export function foreignSenderText(name: string, use: NameUse): string | null {
   if (!isRefuted(use)) return null
   const live = use.senders.filter(({ isStale }) => !isStale)

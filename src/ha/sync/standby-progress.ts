@@ -5,14 +5,14 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 const PROBATION_MS = 60_000
 /** Two samples far apart may only mean that the agent did not run between them. */
 const SAMPLES_MIN = 3
-/** Of a standby whose agent has stopped answering the heartbeats of fast failover too. */
+/** The shorter stall limit for a standby whose agent has also stopped answering the heartbeats of fast failover. */
 const LOST_STALL_MS = 500
 
 export type StandbyCondition =
   | { readonly kind: 'healthy' }
-  /** Stalled: chosen only if there are too few others. */
+  /** The standby has stalled, and is chosen only if there are too few others. */
   | { readonly kind: 'replaced' }
-  /** Stalled for so long that it counts as disconnected. */
+  /** The standby has stalled for so long that it counts as disconnected. */
   | { readonly kind: 'removed' }
   | { readonly kind: 'probation'; readonly until: Instant }
 
@@ -45,7 +45,7 @@ export interface ProgressFacts {
   /** Members that have stopped answering the heartbeats of fast failover. */
   readonly lostVoters?: readonly string[]
   readonly replaceAfterMs: number
-  /** Without a replacement durability is at stake, so this is longer. */
+  /** This is longer than `replaceAfterMs`, because without a replacement durability is at stake. */
   readonly removeAfterMs: number
 }
 
@@ -92,7 +92,7 @@ function stall(
   return stalledMs >= facts.replaceAfterMs && facts.standbys.some(canReplace) ? { kind: 'replaced' } : null
 }
 
-/** Only a swap: just the agent of the standby may be gone. A removal takes a stall as well. */
+/** Lost heartbeats alone only replace a standby, because its agent may be all that is gone. A removal needs a stall as well. */
 function loss(sample: StandbySample, facts: ProgressFacts): StandbyCondition | null {
   const isLost = sample.isListed && facts.lostVoters?.includes(sample.name)
   return isLost && hasReplacement(sample, facts) ? { kind: 'replaced' } : null
@@ -108,7 +108,7 @@ function recovery(
   before: ReplicationProgress,
   { now }: ProgressFacts,
 ): StandbyCondition {
-  // Under load no standby is ever level with the primary: the previous sample's position is enough.
+  // // Under load no standby is ever level with the primary, so it only has to reach the primary's position of the previous sample.
   if (sample.lsn < before.primaryLsn) {
     // A slow standby may never catch up with a primary that does not wait for it, and is better than none.
     const hasMoved = sample.lsn > (before.standbys.get(sample.name)?.lsn ?? sample.lsn)

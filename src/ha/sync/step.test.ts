@@ -11,7 +11,9 @@ import { nameCaughtUpStandbys } from './handover.ts'
 import { noteAwaited } from './readiness.ts'
 import { prepareSyncForPromotion } from './step.ts'
 
-/** The primary `a` with standbys that do what synchronous_standby_names asks of them. Positions by name; 1000 is the end. */
+/**
+ * The primary `a` with standbys that do what synchronous_standby_names asks of them. Each standby has a WAL position, and the WAL ends at 1000.
+ */
 class Synchronous extends Scene {
   live = ''
   streaming: Record<string, number> = { b: 1000, c: 1000 }
@@ -74,7 +76,7 @@ class Synchronous extends Scene {
 
 const NEVER = new AbortController().signal
 
-test('a standby goes into PostgreSQL first and into the key when it is caught up; out of the key first', async () => {
+test('a standby enters the setting first and the key once it has caught up, and it leaves the key first', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b', 'sync a:b:0'])
   assert.ok(s.said('INFO Enabled synchronous replication'))
@@ -107,7 +109,7 @@ test('a former primary that confirms commits keeps its place while its member ke
   assert.deepEqual([s.live, s.did('sync ')], ['b', false])
 })
 
-test('a key of somebody else, and one that promises whom no commit waits for, are put right first', async () => {
+test('the key of another leader, and one that names a standby for which no commit waits, are corrected first', async () => {
   const foreign = new Synchronous({ synchronous_mode: true }).key('c', 'b')
   assert.equal((await foreign.step())[0], 'sync a::0')
   assert.ok(foreign.said('WARNING The sync key (leader c) is not what this primary last wrote'))
@@ -116,7 +118,7 @@ test('a key of somebody else, and one that promises whom no commit waits for, ar
   assert.ok(promised.said('WARNING The sync key allows a failover to (b) with quorum 0, which could lose commits'))
 })
 
-test('a write of the key that is refused ends the step: somebody else knows better', async () => {
+test('a refused write of the key ends the step, because another writer has changed it', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.ha.dcs, { writeSync: async () => ({ kind: 'refused', reason: 'version' }) })
   assert.deepEqual(await s.step(), [])
@@ -134,21 +136,21 @@ const CHOICES: readonly (readonly [title: string, (s: Synchronous) => void, chos
   ['the furthest', (s) => Object.assign(s.streaming, { b: 900 }), 'c'],
 ]
 for (const [title, scene, chosen] of CHOICES)
-  test(`who becomes synchronous: ${title}`, async () => {
+  test(`the choice of the synchronous standby: ${title}`, async () => {
     const s = new Synchronous({ synchronous_mode: true })
     scene(s)
     await s.step()
     assert.equal(s.live, chosen)
   })
 
-test('who is further behind than maximum_lag_on_syncnode is passed over, measured by the best', async () => {
+test('a standby that lags the best one by more than maximum_lag_on_syncnode is passed over', async () => {
   const s = new Synchronous({ synchronous_mode: true, maximum_lag_on_syncnode: 50, synchronous_node_count: 2 })
   Object.assign(s.streaming, { b: 900, c: 960 })
   await s.step()
   assert.equal(s.live, 'c')
 })
 
-test('who has not caught up with the moment of its listing does not stand in the key', async () => {
+test('a standby enters the key only when it has the WAL up to the moment of its listing', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   Object.assign(s.streaming, { b: 990, c: 980 })
   assert.deepEqual(await s.step(), ['sync a::0', 'names b'])
@@ -156,7 +158,7 @@ test('who has not caught up with the moment of its listing does not stand in the
   assert.deepEqual(await s.step(), ['sync a:b:0'])
 })
 
-test('strict: without standbys commits go on waiting for those who were promised, who stay electable', async () => {
+test('in strict mode without standbys, commits go on waiting for the voters of the key, which stay electable', async () => {
   const s = new Synchronous({ synchronous_mode: true, synchronous_mode_strict: true })
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0', 'names __patroni_strict_sync_replica_placeholder__'])
@@ -178,7 +180,7 @@ test('strict: without standbys commits go on waiting for those who were promised
   ])
 })
 
-test('switched off, the key goes before the parameter', async () => {
+test('when synchronous mode is switched off, the key is deleted before the setting is cleared', async () => {
   const s = new Synchronous({ synchronous_mode: true })
   await s.step()
   s.config({})
@@ -186,7 +188,7 @@ test('switched off, the key goes before the parameter', async () => {
   assert.ok(s.said('INFO Disabled synchronous replication'))
 })
 
-test('quorum: who is left alone in the key must have what those who left it had confirmed', async () => {
+test('in quorum mode the last voter of the key must have the commits that the departed voters had confirmed', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.streaming = { c: 900 }
@@ -197,7 +199,7 @@ test('quorum: who is left alone in the key must have what those who left it had 
   assert.deepEqual(await s.step(), ['sync a:c:0'])
 })
 
-test('quorum: a key from a backup of the store that promises what nobody keeps is put right at once (seed 21050398)', async () => {
+test('in quorum mode a restored key that the setting does not back is corrected at once (seed 21050398)', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('a', 'b')
   s.streaming = {}
   assert.deepEqual(await s.step(), ['sync a::0'], 'commits wait for nobody, so nobody may take over')
@@ -206,7 +208,7 @@ test('quorum: a key from a backup of the store that promises what nobody keeps i
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b)', 'sync a:b:0'])
 })
 
-test('quorum: a key that lets fewer elect than before is written whoever has what by now', async () => {
+test('in quorum mode a key that makes an election harder is written whatever WAL the standbys have', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   await s.step()
   s.key('a', 'b,c', 0)
@@ -215,7 +217,7 @@ test('quorum: a key that lets fewer elect than before is written whoever has wha
   assert.deepEqual(await s.step(), ['sync a:b,c:1'], 'with the key of the backup each of them could take over alone')
 })
 
-test('quorum: all may vote, the key follows within the cycle; a switch from priority only changes the form', async () => {
+test('in quorum mode all standbys vote and the key follows within the cycle, and a switch from mode on changes only the form', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' })
   assert.deepEqual(await s.step(), ['sync a::0', 'names ANY 1 (b,c)', 'sync a:b,c:1'])
   assert.ok(s.said('INFO Setting leader to a, quorum to 1 of (b, c)'))
@@ -228,7 +230,7 @@ test('quorum: all may vote, the key follows within the cycle; a switch from prio
   assert.equal(before.live, 'ANY 2 (b,c)')
 })
 
-test('the key names a standby at most 0.2 s after it has caught up: until then it may not take over', async () => {
+test('the key names a standby at most 0.2 s after it has caught up, because until then it may not take over', async () => {
   const short = { ttl: 5, loop_wait: 1, retry_timeout: 1 }
   for (const settings of [
     { synchronous_mode: 'quorum' },
@@ -443,7 +445,7 @@ test('where there is no key yet the new primary is named in one before its first
   }
 })
 
-test('a promotion waits where somebody else has just written the key', async () => {
+test('a promotion waits if another writer has just changed the sync key', async () => {
   for (const mode of [true, 'quorum']) {
     const s = new Scene().config({ synchronous_mode: mode }).leader('a')
     s.remembers('lease', { taken: true })
@@ -454,7 +456,7 @@ test('a promotion waits where somebody else has just written the key', async () 
   }
 })
 
-test('a promotion takes its timeline before it makes the sync key its own (seed 32000364)', async () => {
+test('a promotion reserves its timeline before it names itself in the sync key (seed 32000364)', async () => {
   const s = new Synchronous({ synchronous_mode: 'quorum' }).key('b', 'a,c', 1).leader(null)
   Object.assign(s.server, { role: 'replica', inRecovery: true })
   s.peer('c', { lsn: lsn(1000), timeline: timeline(1) })
@@ -463,7 +465,7 @@ test('a promotion takes its timeline before it makes the sync key its own (seed 
   assert.match(writes.join(' '), /^status \d+ sync a:b,c:1/)
 })
 
-test('a standby whose name PostgreSQL shortens is synchronous, and stands in the key by its whole name', async () => {
+test('a standby whose name PostgreSQL shortens is synchronous, and the key has its whole name', async () => {
   const long = 'postgresql-production-eu-central-1a-member-0.internal.example.org'
   for (const mode of [true, 'quorum']) {
     const s = new Synchronous({ synchronous_mode: mode }).member(long)

@@ -125,8 +125,8 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
 }
 
 /**
- * The leader of a standby cluster follows the remote primary: what the key promised of this cluster's own commits is over,
- * and were it left, it would bar every copy but those of that time from being promoted later.
+ * Deletes the `sync` key in a standby cluster. Its leader follows the remote primary, so the key's promise about this cluster's own commits
+ * is over. If the key stayed, only the members that it names could be promoted later.
  */
 export async function forgetPromises(c: KeyWriter & Pick<Cycle, 'log'>): Promise<void> {
   if (c.view.sync.leader === null || (await deleteSync(c)) !== 'done') return

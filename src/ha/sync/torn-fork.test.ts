@@ -8,7 +8,7 @@ import { mayEndInTornRecord } from './torn-fork.ts'
 
 const SEGMENT_END = lsn(2 ** 24)
 
-/** Of a standby that has received WAL up to the end of a segment, and has replayed less. */
+/** Judges a standby that has received WAL up to the end of a segment, and has replayed less. */
 async function mayBeTorn(shutdownLsn: number): Promise<boolean> {
   const s = new Scene()
   s.config({ synchronous_mode: true }).server.inRecovery = true

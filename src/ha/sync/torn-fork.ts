@@ -14,7 +14,7 @@ import type { SyncScope } from './scope.ts'
 
 const MEASURE_MS = 500
 
-/** Of a standby before its promotion. A wrong yes, as with replay lag, costs one cycle. */
+/** Judges a standby before its promotion. A false positive, as with replay lag, costs one cycle. */
 export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>): Promise<boolean> {
   const seen = await observation(c)
   // A clean shutdown can leave a standby behind, as under `wal_sender_shutdown_timeout`.

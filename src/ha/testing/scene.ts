@@ -52,13 +52,13 @@ export interface ServerFacts {
   bootstrapSection: boolean
   version: number
   rewindSource: RewindSource
-  /** Of any other server that is asked itself. */
+  /** The role that any other server reports when it is asked directly. */
   remoteRole: ServerRole
   copyObstacle: string | null
   walSearch: WalSearch
-  /** As a standby: WAL comes. */
+  /** Whether this server receives WAL as a standby. */
   streams: boolean
-  /** As a standby, with its data as they are. */
+  /** Whether this server can start as a standby with its data as they are. */
   starts: boolean
   prePromoteScript: 'passes' | 'fails' | null
   archiver: ArchiverFacts | null
@@ -69,13 +69,13 @@ export interface ServerFacts {
   doubt: WalDoubt | null
 }
 
-/** What the store answers to writes. */
+/** What the DCS answers to reads and writes. */
 export interface StoreAnswers {
   load: Kind
   acquire: Kind
   renew: Kind
   initialize: Kind
-  /** How long a lock lasts by the word of the store. */
+  /** How long a lease the DCS grants. */
   grantedMs: number
 }
 
@@ -84,7 +84,7 @@ export class Scene {
   readonly name = 'a'
   readonly log: string[] = []
   readonly problems = new MemberProblems()
-  /** What was asked of PostgreSQL and the store, in order. */
+  /** The calls to PostgreSQL and to the DCS, in order. */
   readonly calls: string[] = []
   readonly keys = new Map<string, string>()
   readonly peers = new Map<string, PeerStatus>()
@@ -134,9 +134,9 @@ export class Scene {
     doubt: null,
   }
   openTransactions: readonly OpenTransaction[] = []
-  /** What comes of letting clients wait. */
+  /** What the routers report when they are asked to hold their clients. */
   held: HoldReport = { routers: 1, held: 1, open: 0, tookMs: 5, unheld: [] }
-  /** What poolers answer, and what was asked of them. */
+  /** The fake poolers, which record what they are asked to do. */
   readonly routers: Routers = {
     present: ['app1'],
     hold: async (because) => {
@@ -145,7 +145,7 @@ export class Scene {
     },
     release: () => this.calls.push('end the handover'),
   }
-  /** Of a Citus formation, what was told it; this member belongs to none unless a test says so. */
+  /** The fake Citus coordinator, which records what it is told. This member belongs to no formation unless a test says so. */
   readonly coordinator = {
     isThere: false,
     hold: async (): Promise<void> => {
@@ -225,7 +225,7 @@ export class Scene {
     return this
   }
 
-  /** Nobody has any data yet, and the store knows nothing of the cluster. */
+  /** No member has data yet, and the DCS knows nothing of the cluster. */
   newCluster(): this {
     this.leader(null).keys.delete('initialize')
     for (const name of ['a', 'b', 'c']) this.member(name, { role: 'uninitialized', state: 'stopped' })
@@ -233,7 +233,7 @@ export class Scene {
     return this
   }
 
-  /** What the agent knows from cycles before. */
+  /** Sets what the agent remembers from earlier cycles. */
   remembers<P extends Exclude<keyof Memory, 'slotsSeen' | 'stoppedUpstream'>>(
     part: P,
     changes: Partial<Memory[P]>,
@@ -256,7 +256,7 @@ export class Scene {
     return this
   }
 
-  /** The server is not there. */
+  /** The server is not running. */
   stopped(clusterState: string): this {
     Object.assign(this.server, { alive: false, clusterState })
     return this
