@@ -142,7 +142,7 @@ async function takeUp(session: Session, cluster: string, own: LocalMember, asked
   return null
 }
 
-/** The data are exchanged on this host, so this host has to have those of the leader. */
+/** The data directories are swapped on this host, so it must be the leader's. */
 function localLeader({ config }: Session, cluster: string, group: Group): Leader {
   if (group.settings.standbyCluster)
     throw new CtlError(
@@ -257,7 +257,7 @@ async function pauseUnder(session: Session, cluster: string, { name, group }: Ta
   throw new CtlError(`Nothing was changed: ${name} is not the leader any more. Run this on the host of the new leader`)
 }
 
-/** The cluster is paused, so nobody takes over from a leader whose server is down. */
+/** The cluster is paused, so no member takes over while the leader's server is down. */
 async function exchange(
   session: Session,
   cluster: string,
@@ -284,7 +284,7 @@ async function exchange(
   }
 }
 
-/** By its agent, with all that belongs to it. */
+/** Has the agent start the server, so that all steps of an ordinary start are taken. */
 async function start(session: Session, target: Target, purpose: RestartPurpose): Promise<void> {
   const request = { method: 'POST', endpoint: `restart?for=${purpose}`, body: {}, limitMs: START_LIMIT_MS } as const
   const answer = await callMember(session, target, request)
@@ -307,7 +307,7 @@ async function awaitLock(session: Session, cluster: string, target: Target): Pro
   if (!isLeader) throw new CtlError(`${name} did not become the leader again`)
 }
 
-/** Backups that were finished after the moment lead to data that the cluster no longer has. */
+/** A new backup is needed, because those that ended after the recovery target contain data that the cluster no longer has. */
 async function backUp(session: Session, leader: Target): Promise<void> {
   const body = { work: 'incremental' }
   const answer = await callMember(session, leader, { method: 'POST', endpoint: 'backups', body, limitMs: QUICK_MS })

@@ -1,4 +1,4 @@
-/** What follows when a command has replaced the leader's data: at first no standby can confirm its commits. */
+/** The last steps of a command that has replaced the leader's data. At first no standby can confirm that leader's commits. */
 import type { Member } from '../../cluster/keys/member.ts'
 import { isNostream, isNosync } from '../../cluster/keys/tags.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
@@ -25,7 +25,7 @@ export const SUSPEND_OPTION = flag(
   'Suspend synchronous_mode_strict until a standby streams, so that commits have one copy instead of waiting',
 )
 
-/** For the confirmation. */
+/** The sentence about strict mode in the confirmation prompt. */
 export function strictModeText(settings: ClusterSettings, suspends: boolean): string {
   if (settings.isStrictModeSuspended || (suspends && isStrict(settings)))
     return 'synchronous_mode_strict is suspended: commits have only one copy until a standby streams. Then it is in force again.\n'
@@ -46,8 +46,8 @@ function hasFutureStandby(members: readonly Member[], leader: string | null): bo
 }
 
 /**
- * The leader ends a suspension as soon as the `sync` key has a voter, and it writes back voters that it remembers
- * into a key that names it. So the key is deleted first: its voters have the data of before.
+ * The leader ends a suspension as soon as the `sync` key has a voter, and it writes back voters that it remembers into a key that names it.
+ * So the key is deleted first, because its voters still have the old data.
  */
 export async function suspendStrictMode(session: Session, cluster: string, group: number | null): Promise<void> {
   const { view, settings } = (await readSnapshot(session, cluster, group)).groups[0]

@@ -50,7 +50,7 @@ interface Request {
   readonly cluster: string
   readonly member: LocalMember
   readonly force: boolean
-  /** What `origin.command` reads. */
+  /** The repository settings that `origin.command` reads. */
   readonly storage: Storage | null
   readonly origin: Omit<Given, 'binDir'>
 }
@@ -139,7 +139,7 @@ async function deadCluster(session: Session, cluster: string): Promise<ClusterVi
   )
 }
 
-/** The file of a host that `member add` wrote knows the backup tool. */
+/** If the DCS has no configuration, `bootstrap.dcs` is used, because in a file that `member add` wrote it names the backup tool. */
 function withSomeConfig({ config }: Session, view: ClusterView): ClusterView {
   const document = at(config.document, ['bootstrap', 'dcs'])
   return view.config?.valid || !isObject(document)
@@ -179,7 +179,7 @@ async function withStorageOfHost(
     await writeStorage(file, storage, { stanza: plan.stanza ?? cluster, dataDir, retention: plan.retention })
     return mergePatch(document, { backup: { storage_id: storageId(storage) } })
   } catch (error) {
-    // The data may have taken hours, and are good without it.
+    // The restore may have taken hours, and its data are usable without these settings.
     log.warning(`WAL is not archived until you run matriarchctl backups --setup again: ${messageOf(error)}`)
     return document
   }
@@ -233,7 +233,7 @@ function restore(
   })
 }
 
-/** Before the restore, which may take hours. On a new host systemd has not made the parent yet. */
+/** This comes before the restore, which may take hours. On a new host systemd has not created the parent directory yet. */
 async function makeRaftDirectory(dataDir: string): Promise<void> {
   await makeFolder(dataDir).catch((error: Error) => {
     throw new CtlError(

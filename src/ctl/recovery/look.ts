@@ -77,7 +77,7 @@ export async function lookAround(
   }
 }
 
-/** @returns a text: why it cannot be reached. @throws {CtlError} for one that answers, but not usefully */
+/** @returns a text if the peer cannot be reached @throws {CtlError} if it answers, but its answer is of no use */
 export async function askPeer({ raft, clock, signal }: Session, address: string): Promise<Peer | string> {
   const end = clock.now() + MEASURE_MS
   const refuse = (why: string): CtlError =>
@@ -114,7 +114,7 @@ interface ServerPlace {
   readonly raftAddress: string | undefined
 }
 
-/** A host whose member key has expired is tried at the port of this one. */
+/** For a host whose member key has expired, this host's own PostgreSQL port is tried. */
 function serverPlaces(
   { config }: Session,
   view: ClusterView,

@@ -1,4 +1,4 @@
-/** What the group that a recovery founds begins with. Pure. */
+/** Computes the initial state of the Raft group that a recovery founds. The module is pure. */
 import { printFailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { printStatus } from '../../cluster/keys/status.ts'
 import { printSyncState } from '../../cluster/keys/sync-state.ts'
@@ -16,7 +16,7 @@ export function recoveredConfig(document: JsonObject, wallMs: number, timeline: 
   const settings = settingsOf(document)
   return mergePatch(document, {
     pause: null,
-    // It must grow, whatever this host's clock says.
+    // The value must grow with each recovery, whatever this host's clock says.
     recovered_at: Math.max(Math.floor(wallMs / 1000), settings.recoveredAt + 1),
     recovered_timeline: timeline,
     ...(isStrict(settings) ? { strict_mode_suspended: true } : {}),
@@ -46,7 +46,7 @@ export function newGroup(
 ): Refounding {
   const { name, systemIdentifier, dynamic, walEnd } = own.host
   const surveys = [own, ...peers].map(({ survey }) => survey)
-  // These name the lost hosts as the ones that have the commits, or whose consent is needed.
+  // These keys would name the lost hosts as those that have the commits, or whose consent is needed.
   const outdated = [KEYS.sync, KEYS.failsafe, KEYS.legacyOptime].map((key) => prefix + key)
   const kept = own.survey.keys.filter(({ key, isLeased }) => !isLeased && !outdated.includes(key))
   // The reserved timeline and the slots stay. A position beyond this member's would count as its lag.

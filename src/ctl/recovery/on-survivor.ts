@@ -11,7 +11,7 @@ import { clusterPrefix, lookAround, ownRaft } from './look.ts'
 import { newGroup } from './new-group.ts'
 import { consequences, judgeRecovery, type RecoveryFacts } from './verdict.ts'
 
-/** Crash recovery and the replay of received WAL come first. */
+/** The limit is long because crash recovery and the replay of received WAL come before the promotion. */
 const PROMOTION_MS = 600_000
 const POLL_MS = 500
 /** A Raft leader that comes and goes starts the wait anew. */

@@ -23,7 +23,8 @@ export function withPrivatePlace<T>(
 }
 
 /**
- * Gives the agents' roles in a running copy the passwords of this host's file. With those of the backup, no agent or standby might log in.
+ * Gives the agents' roles in a running copy the passwords of this host's file. With those of the backup, agents and standbys might be
+ * unable to log in.
  * @returns the system identifier
  */
 export async function setPasswords(

@@ -5,7 +5,8 @@ import { ask } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 
 /**
- * Recovered data begin a timeline that the partner does not know, so their agent finds no proof of a takeover, and opens.
+ * Recovered data begin a timeline that the partner site does not know, so their agent would find no proof of a takeover, and would open for
+ * writes.
  * A partner that cannot be asked must not hold up a disaster recovery.
  * @param document the dynamic configuration
  * @throws {CtlError} if the partner site has a primary of that database

@@ -17,7 +17,7 @@ const RETRY_MS = 2000
 /** The copy of a small database takes less than a second, and must not fall between two polls. */
 const COPY_POLL_MS = 100
 const COPY_ATTEMPTS = 3
-/** A running replica that neither moves nor says why has had so long, and three cycles, to begin a rewind. */
+/** A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. */
 const PATIENCE_MS = 60_000
 /** The first release whose agent knows when a PITR would mislead pg_rewind. */
 const CHECKS_REWINDS = [5, 3]
@@ -112,7 +112,7 @@ export async function awaitReplicas(
   }
   const copyIfNeeded = async (target: Target, status: JsonObject): Promise<void> => {
     const cannotRewind = parseProblems(status['problems']).some(({ code }) => code === 'cannot_rewind')
-    // It would reach the new timeline only after its delay, which may be hours.
+    // A delayed replica would reach the new timeline only after its delay, which may be hours.
     const isDelayed = parseVote(status['vote'])?.replayWaits === true
     if (copied.has(target.name) || !(isStuck(target.name, status) || cannotRewind || isDelayed)) return
     const refusal = await askForCopy(session, target, false)

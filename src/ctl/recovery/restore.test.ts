@@ -29,7 +29,7 @@ function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; r
   return { world, dataDir }
 }
 
-/** As a run leaves it that was interrupted after it had swapped the data. */
+/** Sets up the state that a run leaves if it is interrupted after it has swapped the data. */
 function afterSwap(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
   const host = onLeader(t, changes)
   mkdirSync(replacedBy(host.dataDir))
@@ -74,13 +74,13 @@ test('restore fails if the cluster stays paused, and neither copies a replica no
 interface OlderReplica {
   readonly version?: string
   readonly isPaused?: boolean
-  /** Its answer to the request for a copy with this number; `null`: it accepts. */
+  /** The replica's answer to the nth request for a copy; `null`: it accepts. */
   readonly refusal?: (request: number) => string | null
-  /** What differs in its status with this number, counted from the request that it accepted. */
+  /** The changed fields of its nth status, counted from the request that it accepted. */
   readonly status: (look: number) => JsonObject
 }
 
-/** db2 has an older agent, and the pause ends when that is asked for. `looksInPause` counts as `status` does. */
+/** db2 has an older agent, and the pause ends on request. `looksInPause` counts status requests as `status` does. */
 function withOlder(
   t: TestContext,
   { version = '5.2.0', isPaused = true, refusal = () => null, status }: OlderReplica,
@@ -107,7 +107,7 @@ function withOlder(
   return { world, looksInPause: () => looksInPause }
 }
 
-/** The old server runs until that look, at which the copy is being made. */
+/** The old server runs until status request number `begin`, which shows the copy under way. */
 const copiesAt =
   (begin: number) =>
   (look: number): JsonObject =>

@@ -158,7 +158,7 @@ test('a second recovery neither defers to a host that the first left out, nor ta
   assert.doesNotMatch(consequences(second).join('\n'), /followed by/)
 })
 
-test('it waits out the lease of a primary that it cannot reach', () => {
+test('recover waits out the lease of a primary that it cannot reach', () => {
   const verdict = judgeRecovery(facts({ own: member(3, {}, { leaderlessMs: 12_000 }) }))
   assert.deepEqual([verdict.kind, 'ms' in verdict && verdict.ms], ['wait', 18_000])
 })
@@ -172,7 +172,7 @@ test('a second run only waits for the promotion, and is refused once the cluster
   assert.equal(judgeRecovery(facts(both, { leader: 'db3' })).kind, 'refuse')
 })
 
-test('the question names the WAL that is known to be missing, strict mode and the pause', () => {
+test('the confirmation names the WAL that is known to be missing, strict mode and the pause', () => {
   const text = consequences(facts()).join('\n')
   for (const wanted of [
     /db1 sent only to other hosts, although/,
@@ -230,7 +230,7 @@ test('on another DCS recover changes nothing and says what helps', async () => {
 })
 
 test('recover --from-backup names --repository where a host without repository settings finds no backup', async () => {
-  // Stands for a pgBackRest whose repository is empty.
+  // This command imitates a pgBackRest whose repository is empty.
   const info = JSON.stringify([{ name: 'orders', status: { code: 1 }, backup: [], db: [], archive: [] }])
   const backup = { full: 'sunday 02:00', command: `awk BEGIN{print${JSON.stringify(info)}}` }
   const world = testWorld({ orders: { config: { backup } } })

@@ -1,4 +1,4 @@
-/** Whether this host may found a new Raft group and lead, and what that may lose. Pure. */
+/** Decides whether this host may found a new Raft group and lead, and what may be lost by that. The module is pure. */
 
 import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
 import type { HostReport, WalPlace } from '../../cluster/reports/host-report.ts'
@@ -18,7 +18,7 @@ export interface Peer {
 /** A PostgreSQL server that answers on a host whose agent does not. */
 export interface StrayServer {
   readonly address: string
-  /** Or why it does not tell. */
+  /** `unknown` holds the reason why the server does not report its role. */
   readonly role: 'primary' | 'standby' | { readonly unknown: string }
 }
 
@@ -29,7 +29,7 @@ export interface RecoveryFacts {
   /** Raft addresses that do not answer. */
   readonly silent: readonly string[]
   readonly strays: readonly StrayServer[]
-  /** From this member's copy of the keys, which may be behind. */
+  /** The view comes from this member's copy of the keys, which may be outdated. */
   readonly view: ClusterView
   readonly settings: ClusterSettings
 }
@@ -72,7 +72,7 @@ function livingCluster({ own, peers }: RecoveryFacts): string | null {
   const voting = [own, ...peers].filter(({ survey }) => voters.includes(survey.id) && !isDismissed(survey))
   if (voting.length >= majority(voters.length))
     return `${voting.length} of ${voters.length} Raft voters answer (${namesText(voting.map(nameOf))}), which is a majority. See matriarchctl status; without a primary, matriarchctl failover promotes a member`
-  // Rebuilt hosts may have founded a group of their own. Without data it is no cluster.
+  // Rebuilt hosts may have founded a Raft group of their own. Such a group does not count as a cluster unless it has data.
   const counts = ({ survey }: Peer): boolean =>
     survey.group === group || peers.some((peer) => peer.survey.group === survey.group && hasData(peer))
   const led = [own, ...peers].find((peer) => peer.survey.hasLeader && counts(peer))
