@@ -19,7 +19,7 @@ const WRITE_MS = 10_000
 const user = serverUser()
 const CLIENT = { user: 'app', password: 'of the application' }
 
-/** Each has an address of its own, and the same ports, as two machines would. */
+/** Each host has its own address and the same ports, as two machines would. */
 interface AdoptedHost {
   readonly name: string
   readonly address: string
@@ -64,7 +64,7 @@ const asServer = (program: string, ...args: readonly string[]): Promise<{ stdout
     ...(user ? { uid: user.uid, gid: user.gid } : {}),
   })
 
-/** As Debian does it: the configuration lies elsewhere than the data. */
+/** The configuration files are outside the data directory, as on Debian. */
 async function makePrimary(host: AdoptedHost): Promise<void> {
   const data = join(host.folder, 'data')
   await asServer('initdb', '-D', data, '-U', user?.name ?? userInfo().username, '-A', 'trust', '--no-sync')
@@ -89,7 +89,7 @@ shared_buffers = 16MB\nfsync = off\ndynamic_shared_memory_type = mmap\ncluster_n
   await asServer('pg_ctl', '-w', '-D', data, '-l', join(host.folder, 'log'), '-o', `-c config_file=${file}`, 'start')
 }
 
-/** By the socket, as the servers' user. */
+/** Runs SQL over the Unix socket, as the operating system user of the servers. */
 const local = async (host: AdoptedHost, sql: string): Promise<string> =>
   (
     await asServer(
@@ -231,10 +231,10 @@ test('a running primary and its standby come under agents while a client writes;
     assert.match(await adopt(db1, '--cluster', 'orders', '--yes'), /Standbys go on as they are/)
     const { mode, uid } = statSync(file(db1))
     assert.deepEqual([mode & 0o777, uid], [0o600, user?.uid ?? process.getuid?.()])
-    // A test has no time for the pauses of the default.
+    // The default `loop_wait` would make the test too slow.
     const text = readFileSync(file(db1), 'utf8').replace('loop_wait: 10', 'loop_wait: 1')
     asUser(user, () => writeFileSync(file(db1), text))
-    // It was interrupted, and is given again.
+    // The command is repeated, as it would be after an interruption.
     assert.match(await adopt(db1, '--cluster', 'orders', '--yes'), /give PostgreSQL the roles/)
     await startAgent(db1)
     await until('db1 leads', LIMIT_MS, () => isReady(db1, '/primary'))
@@ -245,7 +245,7 @@ test('a running primary and its standby come under agents while a client writes;
     assert.deepEqual([postmaster(db1), postmaster(db2)], servers, 'no server was restarted')
     assert.deepEqual(application.failures, [])
 
-    // It votes some moments after it has joined.
+    // db2 becomes a Raft voter only a moment after it has joined.
     await until('db1 names db2', LIMIT_MS, async () =>
       /name the other hosts in .*: 127\.0\.0\.3:\d+/.test(await adopt(db1, '--yes')),
     )

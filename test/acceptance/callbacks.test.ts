@@ -50,14 +50,14 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('postgres 9.1 a new primary and a new replica have started, and are told apart', async () => {
+told('postgres 9.1 on_start gets the role of a new primary and of a new replica', async () => {
   await cluster.healthy(LIMIT_MS)
   assert.deepEqual(await eventually('n1', 1), ['on_start primary'])
   assert.deepEqual((await eventually('n2', 1))[0], 'on_start replica')
   assert.deepEqual(callbacks.get(cluster.member('n1'))?.calls()[0], ['first word', 'on_start', 'primary', 'calls'])
 })
 
-told('postgres 9.1 a reload and a restart are told as such, with the role', async () => {
+told('postgres 9.1 a reload and a restart each run their own callback, with the role', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const seen = count(leader)
   const change = { postgresql: { parameters: { log_min_duration_statement: 4711 } } }
@@ -87,24 +87,27 @@ told(
   },
 )
 
-told('postgres 9.1 a primary that crashed and cannot be started again is told as demoted', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const next = other(leader)
-  const seen = count(leader)
-  writeFileSync(broken(leader), '')
-  leader.killPostmaster()
-  await until('the other one leads', LIMIT_MS, async () => (await cluster.leader()) === next)
-  // The next call comes when it is told to follow the new leader: perhaps by now.
-  const [first] = withoutReload(await eventually(leader.name, seen + 1, seen))
-  assert.equal(first, 'on_role_change demoted')
-  await until('it is told', LIMIT_MS, () =>
-    /removed leader key after trying and failing to start postgres/.test(leader.logSince()),
-  )
-  await leader.stop(LIMIT_MS)
-  rmSync(broken(leader))
-  await leader.start()
-  assert.equal(await cluster.healthy(LIMIT_MS), next)
-})
+told(
+  'postgres 9.1 a primary that crashed and cannot be started again runs on_role_change with the role demoted',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const next = other(leader)
+    const seen = count(leader)
+    writeFileSync(broken(leader), '')
+    leader.killPostmaster()
+    await until('the other one leads', LIMIT_MS, async () => (await cluster.leader()) === next)
+    // The next callback runs when the member starts to follow the new leader, which may already have happened.
+    const [first] = withoutReload(await eventually(leader.name, seen + 1, seen))
+    assert.equal(first, 'on_role_change demoted')
+    await until('it is told', LIMIT_MS, () =>
+      /removed leader key after trying and failing to start postgres/.test(leader.logSince()),
+    )
+    await leader.stop(LIMIT_MS)
+    rmSync(broken(leader))
+    await leader.start()
+    assert.equal(await cluster.healthy(LIMIT_MS), next)
+  },
+)
 
 told('postgres 9.2 a callback that still runs, and all it started, is ended when the next one is due', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
@@ -147,14 +150,14 @@ function count(member: Member): number {
   return calledWith(member).length
 }
 
-/** What a member's callbacks were told, from `from` on, once there are `least` calls. */
+/** Waits for `least` callbacks of a member, and returns their arguments from the position `from` on. */
 async function eventually(name: string, least: number, from = 0): Promise<readonly string[]> {
   const member = cluster.member(name)
   await until(`${name} was called ${least} times`, LIMIT_MS, () => count(member) >= least)
   return calledWith(member).slice(from)
 }
 
-/** Reloads come on top, where configuration is written anew. */
+/** Drops the `on_reload` calls, which are added whenever the configuration is rewritten. */
 function withoutReload(calls: readonly string[]): readonly string[] {
   return calls.filter((call) => !call.startsWith('on_reload'))
 }

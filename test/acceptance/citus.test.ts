@@ -5,7 +5,7 @@ import { formationStory, LIMIT_MS, open, order, seconds, switchOver, withClients
 import { testStore } from '../support/store.ts'
 
 const skip = hasCitus() ? false : 'Citus is not installed'
-/** How often a worker is moved; more of them tell more of how long clients wait. */
+/** How often a worker is moved. More rounds give a better measure of how long clients wait. */
 const ROUNDS = Number(process.env['ROUNDS'] ?? 2)
 
 let formation: Formation

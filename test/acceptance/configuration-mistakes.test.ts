@@ -26,7 +26,7 @@ before(async () => {
     timing: TIMING,
     purpose: 'mistakes',
   })
-  // The rules are those of the cluster: a member's own would hide them.
+  // The pg_hba rules move to the dynamic configuration, because a member's local rules would override it.
   for (const { config } of cluster.members) {
     const { pg_hba: own, ...postgresql } = config['postgresql'] as { readonly pg_hba: readonly string[] }
     const bootstrap = config['bootstrap'] as { readonly dcs: ConfigDocument }
@@ -57,7 +57,7 @@ async function problems(member: Member): Promise<readonly string[]> {
 const other = (member: Member): Member =>
   cluster.members.find((one) => one !== member) ?? assert.fail('there are two members')
 
-told('a rule that is only a comment is none: all members restart with the others', async () => {
+told('a pg_hba entry that is only a comment is no rule, and all members restart with the other rules', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   assert.equal((await edit({ postgresql: { pg_hba: [null, '# ours', ...rules] } })).code, 0)
   for (const member of cluster.members) {
@@ -69,7 +69,7 @@ told('a rule that is only a comment is none: all members restart with the others
   await assertLeads(cluster, leader)
 })
 
-told('a mistyped rule is told by every member, and a switchover works all the same', async () => {
+told('every member reports a mistyped rule, and a switchover still works', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = other(leader)
   assert.equal((await edit({ postgresql: { pg_hba: [...rules, 'hostsll all all 127.0.0.1/32 md5'] } })).code, 0)
@@ -117,7 +117,7 @@ told('one bad value is refused; forced, it hides no other, also from an agent th
   assertNoBug(cluster)
 })
 
-// Each DCS has a limit and words of its own. etcd's is 1.5 MiB.
+// Each DCS has its own size limit and error message. The limit of etcd is 1.5 MiB.
 if (testStore() === 'etcd3')
   told('a configuration that is too large for etcd is rejected with its reason, not as a conflict', async () => {
     const leader = await cluster.healthy(LIMIT_MS)

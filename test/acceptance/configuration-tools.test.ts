@@ -42,7 +42,7 @@ after(async () => {
   await cluster?.destroy()
 })
 
-/** As somebody set it up who knew of no agent. */
+/** Starts PostgreSQL as an administrator would have set it up without an agent. */
 async function startServerByHand(): Promise<void> {
   mkdirSync(member.folder, { recursive: true })
   giveTo(serverUser(), member.folder)
@@ -91,7 +91,7 @@ told('a configuration is made from a running server', async () => {
     },
   })
   assert.deepEqual(generated, { code: 0, stdout: '', stderr: '' })
-  // It holds passwords.
+  // The file holds passwords.
   assert.equal(statSync(file).mode & 0o777, 0o600)
   const document = read(file)
   const expected: Readonly<Record<string, unknown>> = {
@@ -111,7 +111,7 @@ told('a configuration is made from a running server', async () => {
   assert.ok((at(document, 'postgresql.pg_hba') as string[]).some((line) => line.startsWith('host ')))
 })
 
-told('what can not be found out is told in one line', async () => {
+told('--generate-config reports each failure in one line', async () => {
   const failures: readonly (readonly [args: readonly string[], line: RegExp])[] = [
     [['--dsn', 'no dsn at all'], /^--dsn is not a valid connection string\n$/],
     [
@@ -155,7 +155,7 @@ told('the operator names the store and the addresses, and the result is valid', 
   asUser(serverUser(), () =>
     writeFileSync(file, stringify(completed, { version: '1.1', lineWidth: 0 }), { mode: 0o600 }),
   )
-  // The server runs. That its own port is in use is nothing wrong.
+  // The server is running, so it is no error that its own port is in use.
   for (const words of [['-i'], []])
     assert.deepEqual(await agentCommand(cluster, ['--validate-config', ...words, file]), {
       code: 0,
@@ -183,7 +183,7 @@ told('a member started with it adopts the server as it runs', async () => {
   assert.deepEqual(await member.sql('SELECT answer, current_setting($1) AS work_mem FROM kept', ['work_mem']), [
     { answer: 42, work_mem: '7MB' },
   ])
-  // The name of the cluster is new to the server; nothing else of it changes.
+  // Only `cluster_name` changes for the server.
   const list = JSON.parse((await ctl(cluster, ['list', '-f', 'json'])).stdout) as readonly JsonObject[]
   assert.deepEqual(
     list.map((row) => row['Pending restart reason']),

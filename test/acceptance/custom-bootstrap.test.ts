@@ -15,7 +15,7 @@ import { story, withLogs } from '../support/story.ts'
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
 
-/** The cluster whose backup and archive the others begin with. */
+/** The other clusters are bootstrapped from this cluster's backup and archive. */
 let origin: Cluster
 let postBootstrap: Script
 let archive: string
@@ -151,7 +151,7 @@ told('a custom method that fails leaves neither a key nor a server, and the agen
   }))
 })
 
-told('a post_bootstrap that fails does so as well, and moves the data directory aside', async () => {
+told('a post_bootstrap that fails ends the bootstrap too, and the data directory is moved aside', async () => {
   await failingBootstrap(
     'post-failing',
     (cluster) => ({ bootstrap: { post_bootstrap: script(cluster, 'post', 'exit 3').path } }),
@@ -183,7 +183,7 @@ function restoreInto(dataDir: string): string {
   return `cp -a ${backup} ${dataDir}`
 }
 
-/** The data directory is what the agent says. */
+/** A script that restores into the directory that the agent passes as `--datadir`. */
 function restoreBody(): string {
   return `for arg in "$@"; do case "$arg" in --datadir=*) cp -a ${backup} "\${arg#--datadir=}";; esac; done`
 }

@@ -45,7 +45,7 @@ async function opened(changes: object, width = 1280): Promise<Page> {
   }
   const page = await browser.newPage({ viewport: { width, height: 900 } })
   page.setDefaultTimeout(60_000)
-  // The page counts the silence of its member by this clock, which a slow machine must not let run.
+  // The page measures its member's silence with this clock. It is stopped, so that a slow machine does not look like silence.
   await page.addInitScript('performance.now = () => 0')
   const html = gunzipSync(readFileSync('dist/dashboard.html.gz')).toString()
   await page.route('**/*', (route) => {

@@ -42,7 +42,7 @@ after(async () => {
   await cluster?.destroy()
 })
 
-/** A page on which everything that went wrong is written down. */
+/** Opens a page, and records its errors in `mistakes`. */
 async function opened(url: string, mistakes: string[]): Promise<Page> {
   const page = await browser.newPage({ viewport: PHONE, colorScheme: 'dark' })
   page.setDefaultTimeout(LIMIT_MS)
@@ -110,7 +110,7 @@ shown('names and texts with markup in them are text', async () => {
   await page.close()
 })
 
-shown('a switchover with the keyboard alone, on a phone', async () => {
+shown('a switchover works with the keyboard alone, on a phone', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = cluster.members.find((member) => member !== leader) as Member
   const mistakes: string[] = []
@@ -140,7 +140,7 @@ shown('a switchover with the keyboard alone, on a phone', async () => {
   await page.close()
 })
 
-shown('who waits for whom is shown to those who know the password, and queries stay text', async () => {
+shown('a user who knows the password sees which session blocks which, and queries stay text', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   await leader.sql('CREATE TABLE wanted (id int)')
   const bad = '<img src=x onerror=alert(1)>'
@@ -187,7 +187,7 @@ shown('the diagram and the plots show a replica that falls behind', async () => 
   await cluster.healthy(LIMIT_MS)
 })
 
-shown('whoever watches sees the failover, though the host that showed the page is the one that is lost', async () => {
+shown('an open page shows the failover, even if the lost host is the one that served the page', async () => {
   const lost = await cluster.healthy(LIMIT_MS)
   const mistakes: string[] = []
   const page = await opened(`${lost.apiUrl}/dashboard`, mistakes)
@@ -216,7 +216,7 @@ shown('whoever watches sees the failover, though the host that showed the page i
   await lost.start()
 })
 
-/** Presses Tab until this has the focus. */
+/** Presses Tab until the element with this name has the focus. */
 async function tabTo(page: Page, name: string): Promise<void> {
   for (let presses = 0; presses < 100; presses += 1) {
     const focused = await page.evaluate(

@@ -14,7 +14,7 @@ const PROGRAM = '.build/tools/demo.cjs'
 const folder = mkdtempSync(join(tmpdir(), 'demo-test-'))
 const started: ChildProcess[] = []
 after(async () => {
-  // Where a test failed its demo still runs, and would keep this file from ending.
+  // The demo of a failed test is still running, and would keep this process from exiting.
   await Promise.all(started.filter((child) => child.exitCode === null && child.signalCode === null).map(interrupted))
   rmSync(folder, { recursive: true, force: true })
 })
@@ -25,7 +25,7 @@ async function interrupted(child: ChildProcess): Promise<void> {
   await end
 }
 
-/** There is no etcd. */
+/** Starts the demo, which has no etcd here. */
 function demo(...words: readonly string[]): { readonly child: ChildProcess; readonly said: () => string } {
   return start(process.execPath, [PROGRAM, ...words])
 }
@@ -47,7 +47,7 @@ function ended(child: ChildProcess): Promise<number | null> {
   return new Promise((resolve) => child.once('close', (code) => resolve(code)))
 }
 
-/** Processes that work below this folder. */
+/** The processes whose working directory is below this folder. */
 function workersIn(path: string): readonly string[] {
   return readdirSync('/proc').filter((pid) => {
     try {

@@ -185,7 +185,7 @@ async function loseCommits(count: number): Promise<Member> {
   cutReplication(cluster, old)
   for (let id = 1; id <= count; id++) await old.sql('INSERT INTO orders VALUES ($1)', [id])
   await old.killHost()
-  // Spares the wait for the lease.
+  // Deleting the leader key saves the wait for its lease to expire.
   await cluster.store.delete(cluster.key('leader'))
   await cluster.writable(LIMIT_MS, { otherThan: old })
   return old

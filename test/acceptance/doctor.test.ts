@@ -70,7 +70,7 @@ story(
     const leader = await cluster.healthy(LIMIT_MS)
     const replica = cluster.member(leader.name === 'n1' ? 'n2' : 'n1')
     assert.equal((await replica.stop(LIMIT_MS))?.code, 0)
-    // As its lease would after ttl.
+    // The key is deleted here as the expiry of its lease would delete it after `ttl`.
     await cluster.store.delete(cluster.key(`members/${replica.name}`))
     const named = cluster.store.kind === 'raft' ? 'status cluster: .* Raft voter' : `member_absent ${replica.name}`
     await until('doctor names it', LIMIT_MS, async () => {

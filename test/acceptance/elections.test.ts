@@ -64,7 +64,7 @@ async function freezeWhenLevel(primary: Member): Promise<void> {
   })
 }
 
-/** As if its lease had run out. */
+/** Deletes the leader key, as if its lease had expired. */
 function expireLock(): Promise<void> {
   return cluster.store.delete(cluster.key('leader'))
 }
@@ -72,7 +72,7 @@ function expireLock(): Promise<void> {
 told('a restarted standby that has not replayed its WAL does not vote for a member without the commits', async () => {
   const [a, b] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
   assert.ok(a && b)
-  // It stands in for a long replay after the start.
+  // The apply delay simulates a long replay after the start.
   Object.assign(b.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
   await start('b,c')
   a.signalAgent('SIGSTOP')

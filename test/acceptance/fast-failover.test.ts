@@ -32,7 +32,7 @@ const replicasOf = (primary: Member): readonly Member[] => cluster.members.filte
 const isSuspended = (pid: number | null): boolean => readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') T ')
 const said = async (command: string): Promise<string> => (await ctl(cluster, [command])).stdout.replace(/\s+/g, ' ')
 
-/** With libpq, and the timeouts that `matriarch init` recommends. */
+/** Connects with libpq and the timeouts that `matriarch init` recommends. */
 function connects(members: readonly Member[]): boolean {
   const servers = members.map(({ server }) => server)
   const list = (key: 'host' | 'port'): string => `${key}=${servers.map((server) => server[key]).join()}`

@@ -14,7 +14,7 @@ import { withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 60_000
 const EVERY_MS = 50
-/** What HAProxy may add to the time for which a client that looks for the primary itself cannot write. */
+/** How much longer writes may be down through HAProxy than for a client that looks for the primary itself. */
 const ADDED_MS = 1500
 const EXAMPLE = process.env['MATRIARCH_TEST_HAPROXY_CFG'] ?? 'examples/haproxy.cfg'
 const skip = spawnSync('haproxy', ['-v']).status === 0 ? false : 'haproxy is not installed'
@@ -61,7 +61,7 @@ interface Interruption {
   readonly errors: number
 }
 
-/** Meanwhile a row is written every 50 ms, each by a new connection. */
+/** While `happens` runs, a row is written every 50 ms, each over a new connection. */
 async function writing(happens: () => Promise<unknown>): Promise<Interruption> {
   const done: number[] = []
   let errors = 0

@@ -12,10 +12,10 @@ import { writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** Every member has run a cycle or two on each value. */
+/** In this time every member runs a cycle or two on each value. */
 const EACH_MS = 1300
 
-/** What no program of ours would write, into whichever key. */
+/** Values that no agent would write. They are tried in every key. */
 const ANYWHERE: readonly (string | Uint8Array)[] = [
   'not JSON at all',
   '{"half": ',
@@ -29,7 +29,7 @@ const ANYWHERE: readonly (string | Uint8Array)[] = [
   Uint8Array.from([0xff, 0xfe, 0x00, 0x80, 0x7b, 0x7d]),
 ]
 
-/** What looks right and is not, by key. */
+/** Values that look valid but are not, by key. */
 const CUNNING: Readonly<Record<string, readonly unknown[]>> = {
   config: [
     { ttl: 'soon', loop_wait: [], retry_timeout: {} },
@@ -111,7 +111,7 @@ beforeEach(async () => {
 
 after(() => cluster?.destroy())
 
-/** The primary and its clients have not noticed anything. */
+/** Asserts that the primary and its clients were not disturbed. */
 async function assertUnharmed(): Promise<void> {
   await sleep(700)
   await writesGoOn(writer, LIMIT_MS)
@@ -143,7 +143,7 @@ for (const [key, cunning] of Object.entries(CUNNING)) {
   )
 }
 
-/** What stands in the key some cycles later. */
+/** What each key must contain a few cycles later. */
 const HEALED: Readonly<Record<string, (before: string | null) => Promise<void>>> = {
   initialize: (before) => becomes('initialize', (text) => text === before),
   status: () => becomes('status', (text) => Number((JSON.parse(text) as { optime: unknown }).optime) < 1e12),

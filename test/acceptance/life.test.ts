@@ -16,12 +16,12 @@ import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 import { backElsewhere, replicated, type Written, writesGoOn, whileWriting as written } from '../support/writing.ts'
 
-/** The shortest that a patroni.yml may ask for. */
+/** These are the shortest times that a patroni.yml may set. */
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const HEAL_MS = 60_000
 /** pg_rewind syncs the whole data directory, whatever `fsync` says: on a saturated disk it has taken more than 22 s. */
 const REWIND_MS = 100_000
-/** Writes are acknowledged before they are sent on; what is younger than this when the primary dies may be lost. */
+/** Replication is asynchronous, so writes that are younger than this when the primary dies may be lost. */
 const ASYNC_WINDOW_MS = 500
 
 let cluster: Cluster
@@ -44,14 +44,14 @@ before(async () => {
   }
 })
 
-/** A case that failed must not take the next ones with it. */
+/** A failed case must not make the following ones fail. */
 beforeEach(() => cluster.revive())
 
 after(() => cluster?.destroy())
 
 told('three members bootstrap: one primary, two streaming replicas, and the store says so', async () => {
   const leader = await cluster.healthy(HEAL_MS)
-  // Where the members are the store themselves, it takes several to begin.
+  // With the embedded Raft store, several members must run before any of them can bootstrap.
   if (cluster.store.membersNeeded === 1) assert.equal(leader.name, 'n1', 'the first one started')
   const others = ['n1', 'n2', 'n3'].filter((name) => name !== leader.name)
   await assertLeads(cluster, leader)
@@ -202,7 +202,7 @@ if (testStore() === 'consul' || testStore() === 'zookeeper')
       const last = writer.acknowledged.findLast(({ node }) => node === leader.name)
       assert.ok(last && last.at > since)
       const account = await writer.account()
-      // Seconds of writes would be lost, had the standbys left it when its lock was gone.
+      // Seconds of writes would be lost if the standbys had stopped streaming when the leader key disappeared.
       const death = { node: leader.name, at: last.at, windowMs: ASYNC_WINDOW_MS }
       assert.ok(isLostTail(account, writer.acknowledged, death), `${account.lost.length} rows are lost`)
       assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
@@ -215,7 +215,7 @@ told('an old primary with rows that nobody else has is rewound, and only those r
   await until('the writer writes', HEAL_MS, () => writer.acknowledged.length > 20)
   await writer.stop()
   await replicated(cluster, leader, HEAL_MS)
-  // The senders stand still: what is written now does not leave this primary.
+  // The WAL senders are suspended, so what is written now stays on this primary.
   const senders = walSenders(leader)
   assert.equal(senders.length, cluster.members.length - 1)
   signalAll(senders, 'SIGSTOP')
@@ -337,7 +337,7 @@ async function leaderAndOther(): Promise<readonly [leader: Member, other: Member
   return [leader, other]
 }
 
-/** Lets the writer write, does something, and waits until it is `over`. */
+/** Runs `happens` while the writer writes, and waits until `over` resolves. */
 function whileWriting<T>(
   happens: () => Promise<T>,
   over: (writer: Writer, since: number) => Promise<unknown> = (writer, since) =>
@@ -346,7 +346,7 @@ function whileWriting<T>(
   return written(cluster, happens, over)
 }
 
-/** The same member takes writes again after a time without. */
+/** Waits until the same member takes writes again after a gap. */
 function backOn(member: Member) {
   return (writer: Writer, since: number): Promise<unknown> =>
     until(`${member.name} takes writes again`, HEAL_MS, () => {

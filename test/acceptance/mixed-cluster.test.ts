@@ -14,7 +14,7 @@ import { replicated } from '../support/writing.ts'
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
 
-/** The REST server of a Patroni 4.1 member, as far as others talk to it, and its key in the store. */
+/** A fake Patroni 4.1 member: the part of its REST API that other members use, and its key in the DCS. */
 class PatroniMember {
   readonly asked: { readonly method: string; readonly path: string; readonly body: string }[] = []
   accepts = true
@@ -56,7 +56,7 @@ class PatroniMember {
     return `http://127.0.0.1:${this.#port}/patroni`
   }
 
-  /** Its member key, with a field that no version known to us has. */
+  /** Its member key, with a field that no known Patroni version has. */
   get key(): string {
     const at = this.position
     return `{"conn_url":"postgres://127.0.0.1:1/postgres","api_url":"${this.apiUrl}","state":"running","role":"replica","version":"4.1.4","tags":{"clonefrom":true,"of_later":[1]},"xlog_location":${at},"replay_lsn":${at},"receive_lsn":${at},"replication_state":"streaming","timeline":${this.timeline},"of_later":{"a":null}}`
@@ -94,7 +94,7 @@ after(async () => {
   patroni.close()
 })
 
-/** The position that the leader last published, and the key with it. */
+/** Gives the fake member the position that the leader last published, plus `aheadBytes`, and writes its key. */
 async function publish(aheadBytes = 0): Promise<void> {
   const status = JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{"optime":0}') as { optime: number }
   patroni.position = status.optime + aheadBytes

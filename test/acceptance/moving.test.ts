@@ -11,7 +11,9 @@ import { story, withLogs } from '../support/story.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** There and back; `./check` keeps the pair that differs most. Another one: `MATRIARCH_TEST_MOVE=consul:zookeeper`. */
+/**
+ * The cluster moves there and back. `./check` uses the two stores that differ most. For another pair, set `MATRIARCH_TEST_MOVE=consul:zookeeper`.
+ */
 const [FIRST, SECOND] = pairNamed(process.env['MATRIARCH_TEST_MOVE'] ?? 'raft:etcd3')
 
 let cluster: Cluster
@@ -45,7 +47,7 @@ for (const [from, to] of [
       const runbook = new Runbook(cluster, 'docs/raft.md')
       await runbook.do('1. Pause', primary)
       for (const member of replicasOf(cluster, primary)) await runbook.do('2. Stop', member)
-      // Who does this by hand takes his time: without its store and in pause a primary goes on.
+      // An administrator who does this by hand may take longer than `ttl`. A paused primary keeps running without its DCS.
       await sleep((TIMING.ttl + 3) * 1000)
       await writes()
       await runbook.do('2. Stop', primary)

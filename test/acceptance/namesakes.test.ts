@@ -30,7 +30,7 @@ beforeEach(async () => {
 
 afterEach(() => cluster?.destroy())
 
-/** As a disk snapshot of its running host, with other addresses. */
+/** Copies the original as a disk snapshot of its running host would, and gives the copy other addresses. */
 async function cloneOfOriginal(): Promise<Member> {
   const clone = await cluster.addMember('n1', 'clone')
   clone.writeConfig()
@@ -65,7 +65,7 @@ told('in pause, status shows two primaries of one name; after it, one of them st
   original.signalAgent('SIGSTOP')
   await clone.start()
   await until('the clone has read the key', LIMIT_MS, async () => /Waiting for the key|PAUSE/.test(clone.logSince()))
-  // Sooner than its expiry, and the lock stays in the name of both.
+  // Deleting the member key saves the wait for its expiry. The leader key stays, with the name that both members have.
   await cluster.store.delete(cluster.key('members/n1'))
   await until(
     'the clone has the name',

@@ -60,7 +60,7 @@ told(
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const others = cluster.members.filter((member) => member !== leader)
-    // As in a rolling update. With this ttl, a member that waits cannot pass the test.
+    // The leader stops as in a rolling update. With this ttl, a member that waits for a lease cannot pass the test.
     await configure({ ttl: 120 })
     await until('the failsafe record names all', STEP_MS, async () => {
       const record = (await cluster.store.get(cluster.key('failsafe'))) ?? ''
@@ -191,7 +191,7 @@ told('a primary whose agent ended in pause stays the only one when the cluster i
     until(`the others log "${text}"`, limitMs, () => others.every((other) => other.logSince(0).includes(text)))
   await sleep(3 * TIMING.loopWait * 1000)
   await allSay(`Primary (${leader.name}) is still alive without an agent: it was left in pause`, STEP_MS)
-  // Nor does anybody when it does not answer for a while.
+  // Nobody takes over either while the primary does not answer for a short time.
   process.kill(postmaster, 'SIGSTOP')
   try {
     await sleep(4 * TIMING.loopWait * 1000)
@@ -243,7 +243,7 @@ told('a planned switchover that is cancelled does not happen', async () => {
   assert.equal(await cluster.healthy(HEAL_MS), leader)
 })
 
-told('a planned restart happens once, and the member key tells of it until then', async () => {
+told('a scheduled restart happens once, and the member key shows it until then', async () => {
   await configure({ loop_wait: SCHEDULING_LOOP_WAIT })
   const leader = await cluster.healthy(HEAL_MS)
   const replica = cluster.members.find((member) => member !== leader)
@@ -281,7 +281,7 @@ told('a replica is made anew from the leader on request', async () => {
   await assertLeads(cluster, await cluster.healthy(HEAL_MS))
 })
 
-told('a parameter that needs a restart is told as pending, and a restart applies it', async () => {
+told('a parameter that needs a restart is reported as pending, and a restart applies it', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   await configure({ postgresql: { parameters: { max_connections: 120 } } })
   for (const member of cluster.members) {
@@ -290,7 +290,7 @@ told('a parameter that needs a restart is told as pending, and a restart applies
       return report?.pending_restart_reason?.['max_connections'] !== undefined
     })
   }
-  // The primary last: a standby that has less than its primary would have to stop.
+  // The primary restarts last, because a standby with a lower setting than its primary would have to stop.
   const order = [...cluster.members.filter((member) => member !== leader), leader]
   for (const member of order) {
     const answer = await member.rest('POST', '/restart', { restart_pending: true }, 60_000)

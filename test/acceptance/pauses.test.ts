@@ -12,7 +12,7 @@ import { story, withLogs } from '../support/story.ts'
 const TIMING = { ttl: 20, loopWait: 10, retryTimeout: 3 }
 const LIMIT_MS = 60_000
 const WATCHED_MS = 15_000
-/** After pauses of 1, 2, 4 and 8 s no more are begun in that time. */
+/** With pauses of 1, 2, 4 and 8 s, no more attempts than these fit into `WATCHED_MS`. */
 const MOST = 5
 
 let cluster: Cluster
@@ -42,7 +42,7 @@ function count(text: string, part: string): number {
 told('a standby that ends as soon as it is started is started less and less often, and at last runs', async () => {
   const replica = cluster.member('n2')
   const parameters = (replica.config['postgresql'] as { parameters: ConfigDocument }).parameters
-  // Installed now and gone at the next start: one that is missing from the beginning would be left out.
+  // The library exists now and is gone at the next start. The agent would leave out one that is missing from the beginning.
   const library = join(replica.folder, 'library.so')
   const [folder] = await replica.sql("SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'")
   copyFileSync(join(String(folder?.['setting']), 'auto_explain.so'), library)

@@ -17,16 +17,16 @@ const LIMIT_MS = 60_000
 const NOBODY = { name: 'nobody', uid: 65534, gid: 65534 }
 
 let cluster: Cluster
-/** As `/tmp` is. */
+/** A directory that every user can write to, like `/tmp`. */
 let shared = ''
-/** Of the servers' user, in `/dev/shm`. */
+/** The directory in `/dev/shm` for the lease files of the servers' user. */
 let leases = ''
 const pgpass = (member: Member): string => join(shared, `pgpass-${member.name}`)
 
-/** Before the first start: who makes a file first decides what is in it. */
+/** The files are planted before the first start, because whoever creates a file first controls its contents. */
 before(async () => {
   if (needsRoot !== false) return
-  // A user whom no other test's servers have: in his name the folder of the lease files can be taken.
+  // No other test runs servers as this user, so this test can occupy that user's directory of lease files.
   process.env['MATRIARCH_SERVER_USER'] = 'daemon'
   cluster = await Cluster.create({
     checkout: process.cwd(),

@@ -40,7 +40,7 @@ before(async () => {
   }
 })
 
-/** A case that failed must not take the next ones with it. */
+/** A failed case must not make the following ones fail. */
 beforeEach(async () => {
   for (const member of cluster.members) member.config['tags'] = {}
   await cluster.revive()
@@ -78,7 +78,7 @@ told('of members with the same position the one with the higher failover_priorit
   await leader.stop(LIMIT_MS)
   assert.equal(await newLeader(), high)
   const said = low.logSince(from)
-  // The other one may be so quick that this one never raced.
+  // The other member may be so quick that this one never entered the race.
   const raced = said.includes('following a different leader because i am not the healthiest node')
   const reason = `${high.name} has equally tolerable WAL position and priority 2, while this node has priority 1`
   if (raced) assert.ok(said.includes(reason), said)
@@ -216,7 +216,7 @@ told('a primary that starts too slowly keeps its lock until primary_start_timeou
   assertNoBug(cluster)
 })
 
-/** The leader first. */
+/** Returns the members, with the leader first. */
 async function members(): Promise<readonly [leader: Member, ...others: [Member, Member]]> {
   const leader = await cluster.healthy(LIMIT_MS)
   const [first, second] = cluster.members.filter((member) => member !== leader)
@@ -250,7 +250,7 @@ async function untag(): Promise<void> {
   for (const member of cluster.members) if (member.isRunning) await tag(member, {})
 }
 
-/** Another line in the section of PostgreSQL, in force after the reload. */
+/** Adds entries to the member's `postgresql` section, and makes the agent reload. */
 function change(member: Member, entries: ConfigDocument): void {
   Object.assign(member.config['postgresql'] as ConfigDocument, entries)
   member.writeConfig()

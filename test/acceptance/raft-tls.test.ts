@@ -17,7 +17,7 @@ let ours: Authority
 let strangers: Authority
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
-/** Readable for the user of the servers: these keys protect nothing. */
+/** Makes the files readable for the servers' user. These keys protect nothing. */
 function readable(
   { certfile, keyfile }: Certificate,
   authority: Authority,

@@ -204,7 +204,7 @@ function postgresql(member: Member): PostgresqlSection {
   return own
 }
 
-/** Names, sizes and the control file: what must not have changed. */
+/** The file names and the control file of a data directory, which must not change. */
 function contents(directory: string): unknown {
   const names = readdirSync(directory).filter((name) => name !== 'postmaster.pid')
   return { names, control: readFileSync(join(directory, 'global', 'pg_control')).toString('hex') }

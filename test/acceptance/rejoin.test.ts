@@ -36,7 +36,7 @@ before(async () => {
     interceptProgram(cluster, member, 'pg_rewind', [
       'if [ "$1" = --help ]; then exec "$real" "$@"; fi',
       'data=; for word in "$@"; do [ "$last" = -D ] && data="$word"; last="$word"; done',
-      // Half of its work, as far as anybody can see from outside, and then it stands still.
+      // The fake pg_rewind changes some files, as if it were half done, and then hangs.
       `if [ -e ${order(member, 'hang')} ]; then rm ${order(member, 'hang')}; for f in "$data"/base/*/pg_filenode.map; do printf x >> "$f"; done; exec sleep 600; fi`,
       `if [ -e ${order(member, 'fail')} ]; then rm ${order(member, 'fail')}; echo 'pg_rewind: error: no' >&2; exit 1; fi`,
     ])
@@ -56,12 +56,12 @@ before(async () => {
   }
 })
 
-/** A case that failed must not take the next ones with it. */
+/** A failed case must not make the following ones fail. */
 beforeEach(() => cluster.revive())
 
 after(() => cluster?.destroy())
 
-told('what a rewind will throw away is said, with its place and its size, before it is gone', async () => {
+told('the position and the size of the WAL that a rewind will discard are logged before the rewind', async () => {
   const { old, next, from } = await diverged()
   await old.start()
   assert.equal(await cluster.healthy(LIMIT_MS), next)
@@ -102,24 +102,27 @@ told(
   },
 )
 
-told('an agent and its pg_rewind killed together, as by a power loss: the same', async () => {
-  const { old, next } = await diverged()
-  give(old, 'hang')
-  await old.start()
-  await until('pg_rewind stands still', LIMIT_MS, () => !existsSync(order(old, 'hang')) && sleeper(old) !== null)
-  await old.killHost()
-  const again = old.logSize()
-  await old.start()
-  assert.equal(await cluster.healthy(LIMIT_MS), next)
-  const log = old.logSince(again)
-  const started = log.indexOf('starting PostgreSQL')
-  const repaired = Math.max(
-    log.indexOf('pg_rewind exit code=0'),
-    log.indexOf('replica has been created using basebackup'),
-  )
-  assert.ok(repaired >= 0 && repaired < started, log)
-  await assertOneHistory(next)
-})
+told(
+  'an agent and its pg_rewind are killed together, as by a power loss: the next agent repairs the server',
+  async () => {
+    const { old, next } = await diverged()
+    give(old, 'hang')
+    await old.start()
+    await until('pg_rewind stands still', LIMIT_MS, () => !existsSync(order(old, 'hang')) && sleeper(old) !== null)
+    await old.killHost()
+    const again = old.logSize()
+    await old.start()
+    assert.equal(await cluster.healthy(LIMIT_MS), next)
+    const log = old.logSince(again)
+    const started = log.indexOf('starting PostgreSQL')
+    const repaired = Math.max(
+      log.indexOf('pg_rewind exit code=0'),
+      log.indexOf('replica has been created using basebackup'),
+    )
+    assert.ok(repaired >= 0 && repaired < started, log)
+    await assertOneHistory(next)
+  },
+)
 
 told(
   'an agent killed in the middle of pg_basebackup: the half-made copy never starts, the next agent makes another',
@@ -151,12 +154,12 @@ told(
 
 told('postgres 6.5 a rewind that needs WAL which only the archive has gets it from there', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
-  // The last checkpoint that both will have, in a segment of its own.
+  // This is the last checkpoint that both members will have. It gets a segment of its own.
   await leader.sql('CHECKPOINT')
   const [row] = await leader.sql('SELECT pg_walfile_name(pg_switch_wal()) AS file')
   const segment = String(row?.['file'])
   await until('it is archived', LIMIT_MS, () => existsSync(join(archive, segment)))
-  // Otherwise the other one would get all the rest of this timeline from the archive, and nothing would diverge.
+  // Otherwise the other member would get the rest of this timeline from the archive, and nothing would diverge.
   const closed = join(archive, 'closed')
   writeFileSync(closed, '')
   const { old, next, from } = await diverged({ checkpointAfter: true })
@@ -231,7 +234,7 @@ told(
     await until('the store forgets it', LIMIT_MS, async () =>
       (await keysOf(next, old)).every((value) => value === null),
     )
-    // A backup from before the first promotion knows of none, and no archive tells the number.
+    // A backup from before the first promotion knows of no promotion, and no archive reveals the timeline number.
     for (const file of readdirSync(archive)) rmSync(join(archive, file))
     for (const key of ['status', 'history', 'sync', 'failsafe']) await cluster.store.delete(cluster.key(key))
     await old.start()
@@ -287,7 +290,7 @@ function keysOf(...members: readonly Member[]): Promise<readonly (string | null)
   return Promise.all(keys.map((key) => cluster.store.get(cluster.key(key))))
 }
 
-/** His own file: he takes it away when he has followed it. */
+/** The file belongs to the servers' user, because the fake pg_rewind deletes it when it follows the order. */
 function give(member: Member, what: string): void {
   asUser(serverUser(), () => writeFileSync(order(member, what), ''))
 }
@@ -296,18 +299,18 @@ function order(member: Member, what: string): string {
   return join(cluster.folder, `${what}-${member.name}`)
 }
 
-/** The pg_rewind of this member that stands still. */
+/** The PID of this member's hanging pg_rewind. */
 function sleeper(member: Member): number | null {
   const agent = member.agentPid
   const tree = agent === null ? [] : processTree(agent)
   return tree.find((pid) => processTitle(pid).includes('sleep 600')) ?? null
 }
 
-/** A primary that was lost with rows that nobody else has, and the one that leads now. */
+/** Returns a primary that was lost with rows that no other member has, and the new leader. */
 async function diverged({ checkpointAfter = false } = {}): Promise<{
   readonly old: Member
   readonly next: Member
-  /** Where the old one's log was. */
+  /** The offset in the old primary's log from which to read. */
   readonly from: number
 }> {
   const old = await cluster.healthy(LIMIT_MS)
@@ -337,7 +340,7 @@ async function diverged({ checkpointAfter = false } = {}): Promise<{
   return { old, next, from }
 }
 
-/** Both have what the leader has, and nothing else. */
+/** Asserts that both members have the leader's data and nothing else. */
 async function assertOneHistory(
   leader: Member,
   { gone, there } = { gone: 'only_here', there: 'after_failover' },

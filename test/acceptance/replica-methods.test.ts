@@ -103,7 +103,7 @@ told(
   async () => {
     const leader = cluster.member('n1')
     const from = folder('tablespace-of-n1')
-    // On one machine they would make the tablespace in the very same folder.
+    // All members run on one machine, so the replicas would create the tablespace in the same directory as the leader.
     for (const name of ['n2', 'n3']) await leave(cluster.member(name))
     await leader.sql(`CREATE TABLESPACE extra LOCATION '${from}'`)
     await leader.sql('CREATE TABLE far_away TABLESPACE extra AS SELECT 1 AS id')
@@ -162,7 +162,7 @@ told('a method with no_leader makes a replica while nobody leads, and it follows
   assertNoBug(cluster)
 })
 
-/** It will not come back, and does not count any more where the members are the store. */
+/** Stops the member for good, and removes it from the Raft group if the members are the DCS. */
 async function leave(member: Member): Promise<void> {
   await member.stop(LIMIT_MS)
   await cluster.store.forget(member.config)
@@ -179,7 +179,7 @@ function folder(name: string): string {
   return path
 }
 
-/** As a method would do it: the connection is the last argument. */
+/** A pg_basebackup command for a custom replica method, which gets the connection string as its last argument. */
 function basebackupInto(member: Member): string {
   return `${cluster.programs.postgresBin}/pg_basebackup -c fast -D ${member.dataDir} -X stream -d "$(printf '%s' "\${@: -1}" | sed 's/^--connstring=//')"`
 }

@@ -86,7 +86,10 @@ test('clients of a pooler see no error when the primary moves as planned', {
   t.diagnostic(`${SWITCHOVERS} switchovers, 0 errors, 0 rows lost; ${told(longest)}`)
 })
 
-test('nor when it is restarted in place', { skip, timeout: 30 * RESTARTS * 1000 + LIMIT_MS }, async (t) => {
+test('clients of a pooler see no error when the primary is restarted in place', {
+  skip,
+  timeout: 30 * RESTARTS * 1000 + LIMIT_MS,
+}, async (t) => {
   const longest = await withoutErrors(RESTARTS, async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const { code, stdout, stderr } = await ctl(cluster, ['restart', 'pooled', leader.name, '--force'])
@@ -95,7 +98,10 @@ test('nor when it is restarted in place', { skip, timeout: 30 * RESTARTS * 1000 
   t.diagnostic(`${RESTARTS} restarts, 0 errors, 0 rows lost; ${told(longest)}`)
 })
 
-test('nor when the agent of the primary is stopped in good order', { skip, timeout: 2 * LIMIT_MS }, async () => {
+test('clients of a pooler see no error when the agent of the primary is stopped cleanly', {
+  skip,
+  timeout: 2 * LIMIT_MS,
+}, async () => {
   await withoutErrors(1, async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     assert.equal((await leader.stop(LIMIT_MS))?.code, 0)
@@ -185,7 +191,7 @@ test('status reports a router that has gone, and one that does not reach its PgB
   await says('list', /Clients wait when the primary moves: .*\n$/)
 })
 
-// The last test: it leaves two primaries behind.
+// This test must be the last, because it leaves two primaries behind.
 test('a standby that was promoted by hand beside the leader gets no clients', {
   skip,
   timeout: 3 * LIMIT_MS,
@@ -197,7 +203,7 @@ test('a standby that was promoted by hand beside the leader gets no clients', {
   const [known, logged] = [routerLog().length, other.logSize()]
   await other.sql('SELECT pg_promote()')
   await until('its agent has seen it', LIMIT_MS, () => other.logSince(logged).includes('primary without lock'))
-  // A new agent looks at its server anew.
+  // A restarted agent examines its server afresh.
   await other.stop(LIMIT_MS)
   await other.start()
   const server = await until('it tells routers of its server', LIMIT_MS, async () => {

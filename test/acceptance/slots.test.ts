@@ -181,7 +181,7 @@ told('nostream: a member that must not stream has no upstream and no slot anywhe
   await tag(quiet, {})
   await cluster.healthy(LIMIT_MS)
   await until('its slot is back', LIMIT_MS, async () => (await slots(leader)).has(quiet.name))
-  // The copy restarts its server, which the next case must not meet.
+  // Copying the slot restarts the replica's server, which must be over before the next case begins.
   await until('it has the logical slot again', LIMIT_MS, async () => (await slots(quiet)).has('changes'))
 })
 
@@ -217,7 +217,7 @@ function others(leader: Member): readonly Member[] {
 
 interface Slot {
   readonly active: boolean
-  /** Bytes: confirmed by the consumer, else what is kept. */
+  /** The position in bytes: `confirmed_flush_lsn`, or `restart_lsn` if the slot has none. */
   readonly position: number
 }
 

@@ -106,7 +106,7 @@ told('the host of the standby leader is lost: the other one follows the remote p
   await until('the old one copies from it', STEP_MS, () => sees(leader, 'after_loss'))
 })
 
-told('a switchover inside the standby cluster', async () => {
+told('a switchover works inside the standby cluster', async () => {
   const leader = await standbyLeader()
   const other = site.members.find((member) => member !== leader)
   assert.ok(other)

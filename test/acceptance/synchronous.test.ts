@@ -38,7 +38,7 @@ async function configure(change: Record<string, unknown>): Promise<Member> {
   return leader
 }
 
-/** The key names so many standbys with so many votes, and PostgreSQL waits for them. */
+/** Waits until the sync key lists this number of standbys and has this quorum. */
 async function settled(standbys: number, quorum: number): Promise<SyncKey> {
   return until(`${standbys} synchronous standbys, quorum ${quorum}`, STEP_MS, async () => {
     const key = await syncKey()
@@ -47,7 +47,7 @@ async function settled(standbys: number, quorum: number): Promise<SyncKey> {
   })
 }
 
-/** A member answers from what it read last: it hears of a new key a moment after the leader has written it. */
+/** A member answers from its last read of the DCS, so it learns of a new key a moment after the leader has written it. */
 async function answers(member: Member, wanted: Readonly<Record<string, number>>): Promise<void> {
   await until(`${member.name} answers ${JSON.stringify(wanted)}`, STEP_MS, async () => {
     const paths = Object.keys(wanted)
@@ -131,7 +131,7 @@ told(
     const before = await settled(1, 0)
     const others = cluster.members.filter((member) => member !== leader)
     const from = leader.logSize()
-    // The synchronous one last: as long as another one streams, the leader takes that one instead.
+    // The synchronous standby is killed last, because the leader replaces it as long as another standby streams.
     others.sort((one, two) => Number(one.name === before.sync_standby) - Number(two.name === before.sync_standby))
     for (const member of others) {
       await member.killHost()
@@ -157,7 +157,7 @@ told(
 told('quorum commit: both replicas vote, one confirms each commit', async () => {
   const leader = await configure({ synchronous_mode: 'quorum' })
   const key = await settled(2, 1)
-  // The key goes before the names where more may vote.
+  // When voters are added, the sync key changes before `synchronous_standby_names` does.
   const wanted = `ANY 1 (${key.sync_standby})`
   await until('commits wait for any of the voters', STEP_MS, async () => (await names(leader)) === wanted)
   for (const member of cluster.members.filter((one) => one !== leader)) {

@@ -17,7 +17,7 @@ const LIMIT_MS = 60_000
 let cluster: Cluster
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
-/** What stands in for the device of a member. */
+/** A plain file stands in for the member's watchdog device. */
 const device = (member: Member): string => join(cluster.folder, `${member.name}.watchdog`)
 const heard = (member: Member): string => readFileSync(device(member), 'latin1')
 
@@ -55,7 +55,7 @@ told('the primary feeds its watchdog at each renewal, the replica leaves its own
   )
 })
 
-told('another ttl is another timeout, at the next renewal', async () => {
+told('a change of ttl changes the watchdog timeout at the next renewal', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   assert.equal((await leader.rest('PATCH', '/config', { ttl: 25 }))?.status, 200)
   await until('the timeout is longer', LIMIT_MS, () => heard(leader).includes('Ctimeout=20\n1'))
@@ -74,7 +74,7 @@ told('pause switches the watchdog off, resume on again', async () => {
   await until('it is fed again', LIMIT_MS, () => /VCtimeout=20\n1{3,}$/.test(heard(leader)))
 })
 
-told('in a switchover the old primary says farewell to its watchdog before the new one begins', async () => {
+told('in a switchover the old primary disarms its watchdog before the new one arms its own', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = other(leader)
   const body = { leader: leader.name, candidate: next.name }
@@ -134,7 +134,7 @@ told('a frozen agent and a watchdog that does not reset the host: the lease guar
   assert.equal(await cluster.healthy(LIMIT_MS), next)
 })
 
-told('an agent that is killed says no farewell: the machine would be reset', async () => {
+told('an agent that is killed does not disarm the watchdog, so the machine would be reset', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   leader.signalAgent('SIGKILL')
   await leader.agentEnd()

@@ -90,7 +90,7 @@ told('after a killed host why names the rule, the considered members and the dur
   assert.deepEqual([story.kind, story.leader_before], ['failover', from.name])
   assert.ok(others.some(({ name }) => name === story.leader_after))
   assert.equal(story.rule?.rule, 'promote-by-acquiring')
-  // Its own journal went with the host, so nobody knows more.
+  // The old leader's journal was lost with its host, so no member knows more.
   assert.match(story.why, new RegExp(`^The leader key of ${from.name} was gone. .* may .* journal cannot be read`))
   const verdicts = new Map(story.considered.map(({ member, verdict }) => [member, verdict]))
   assert.equal(verdicts.get(from.name), 'unreachable')
@@ -115,7 +115,7 @@ told('the story is still there after the agents were restarted', async () => {
   assert.ok(stories.some(({ kind }) => kind === 'failover'))
 })
 
-told('a strike of the lease guard is told by the next agent, where and when it happened', async () => {
+told('the next agent reports where and when the lease guard stopped PostgreSQL', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   leader.signalAgent('SIGKILL')
   await cluster.writable(HEAL_MS, { otherThan: leader })

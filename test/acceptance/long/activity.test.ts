@@ -19,7 +19,7 @@ import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 60_000
 const SAMPLES = 12
-/** It computes, and now and then writes WAL. Its table stays small. */
+/** A workload that uses the CPU and writes some WAL. Its table stays small. */
 const WORK = `DO $$BEGIN LOOP
   PERFORM count(*) FROM generate_series(1, 20000); UPDATE counted SET n = n + 1; COMMIT;
 END LOOP; END$$`
@@ -66,7 +66,7 @@ async function activity(): Promise<Activity> {
   return readActivity(parseJson(answer?.text ?? '')) ?? assert.fail(`GET /activity: ${answer?.text}`)
 }
 
-/** Runs pidstat or iostat, with a report each second. @returns what ends it, and gives the mean of a column by its name */
+/** Runs pidstat or iostat with one report per second. @returns a function that stops it and gives the mean of a column by name */
 function measure(program: string, options: readonly string[]): () => (column: string) => number {
   const tool = spawn(program, [...options, '1', '300'], { env: { ...process.env, LC_ALL: 'C' } })
   let output = ''

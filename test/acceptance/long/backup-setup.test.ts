@@ -26,7 +26,7 @@ const SECRETS = {
 }
 const SUCCESS = /Success: .* has the backup \S+F, and it has passed a restore test/
 const FILE = 'pgbackrest-orders.conf'
-/** The last line of the quick start's step, without the place. */
+/** The last line of the quick start's step, without the repository location. */
 const [, SETUP = ''] =
   /^matriarchctl (backups --setup) \S+$/m.exec(stepOf('docs/quick-start.md', '8. Set up')[0] ?? '') ?? []
 const skip =
@@ -41,10 +41,10 @@ function folder(...names: readonly string[]): string {
   return path
 }
 
-/** What that member sees as `host`, which stands for its own disk. matriarchctl runs on the host of n1. */
+/** The directory that this member sees as `host`, which simulates its local disk. matriarchctl runs on the host of n1. */
 const diskOf = (name: string): string => folder(name === 'n1' ? 'host' : `host-${name}`)
 
-/** n1 and n2 run, with a table. n3 is a host that comes later. */
+/** Starts n1 and n2, and creates a table. The host n3 joins later. */
 async function startCluster(members = ['n1', 'n2', 'n3']): Promise<void> {
   cluster = await Cluster.create({
     checkout: process.cwd(),
@@ -266,7 +266,7 @@ describe('backups --setup for S3', { skip: skip || withoutS3 }, () => {
     await n3.sql('INSERT INTO kept VALUES (3)')
     const [port] = await freePorts(1)
     const copy = join(folder('copies'), 'one')
-    // It also has the leader archive the last rows.
+    // The clone also makes the leader archive the last rows.
     assert.match(await ctl(`clone --into ${copy} --port ${port}`), /Success/)
     await run(cluster, join(cluster.programs.postgresBin, 'pg_ctl'), ['-D', copy, '-m', 'immediate', 'stop'])
     await Promise.all(cluster.members.map((member) => member.killHost()))

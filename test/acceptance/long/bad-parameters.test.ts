@@ -12,7 +12,7 @@ const LIMIT_MS = 60_000
 
 type Change = Readonly<Record<string, string | number | null>>
 
-/** Each with a part of PostgreSQL's reason. */
+/** Each change is paired with a part of PostgreSQL's error message. */
 const CHANGES: readonly (readonly [Change, RegExp])[] = [
   [{ huge_pages: 'on', shared_buffers: '4000GB' }, /shared memory/],
   [{ shared_buffers: '8000GB' }, /shared memory/],

@@ -212,7 +212,7 @@ told('a gap that the new primary cannot close is reported until the former one h
   for (const { dataDir } of standbys) {
     const mark = (name?: string): string => join(dataDir, 'pg_wal', 'archive_status', `${name}.done`)
     await until('the standby has all', LIMIT_MS, () => existsSync(mark(names.at(-1))))
-    // As a restartpoint does.
+    // The segment is removed, as a restartpoint would remove it.
     for (const path of [mark(oldest), join(dataDir, 'pg_wal', oldest)]) rmSync(path)
   }
   const next = await loseHost(old)

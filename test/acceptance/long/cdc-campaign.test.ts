@@ -3,7 +3,7 @@ import { assertNothingMissed, Capture, CDC_LIMIT_MS, decodingCluster } from '../
 import { testStore } from '../../support/store.ts'
 import { withLogs } from '../../support/story.ts'
 
-/** In parts of a few minutes, each on a new cluster: 50 switchovers and 20 failovers in all. */
+/** The campaign has 50 switchovers and 20 failovers in all. It runs in parts of a few minutes, each on a new cluster. */
 function part(title: string, steps: (capture: Capture) => Promise<void>): void {
   test(title, { timeout: 900_000 }, async (t) => {
     const dcs = { synchronous_mode: true, synchronous_node_count: 2 }

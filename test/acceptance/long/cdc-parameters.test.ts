@@ -45,7 +45,7 @@ told('synchronized_standby_slots', 'a primary never waits for its own slot', asy
   await shows(first, 'synchronized_standby_slots', second.name)
   await first.sql("SELECT pg_create_logical_replication_slot('own', 'test_decoding', false, false, true)")
   await until('the standby has a copy', CDC_LIMIT_MS, async () => {
-    // PostgreSQL keeps a copy only once the consumer has moved.
+    // PostgreSQL keeps a synchronized copy of the slot only once the consumer has advanced.
     await first.sql('SELECT txid_current(), pg_log_standby_snapshot()')
     await first.sql("SELECT pg_replication_slot_advance('own', pg_current_wal_lsn())")
     return (await second.sql('SELECT FROM pg_replication_slots WHERE synced AND NOT temporary')).length === 1

@@ -18,7 +18,7 @@ let site: BackupSite
 let primary: Member
 let marks = 0
 
-/** Commits a row in a segment of its own, in a second of its own. */
+/** Commits a row that has a WAL segment and a second of time to itself. */
 async function mark(): Promise<{ readonly id: number; readonly atMs: number; readonly segment: string }> {
   marks += 1
   await sleep(1100)
@@ -117,7 +117,7 @@ function missing(): void {
   })
 }
 
-/** Nothing is called restorable, restored or written. */
+/** Asserts that nothing is reported as restorable, and that nothing is restored or written. */
 async function refused(folder: string, words: RegExp): Promise<void> {
   const before = digests(files(folder))
   await mark()

@@ -14,7 +14,7 @@ import { leaveRoot } from '../../support/postgres.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
-/** It has crashed with a prepared transaction. */
+/** This member has crashed with a prepared transaction. */
 let member: TestMember
 
 before(async () => {

@@ -88,7 +88,7 @@ async function useOtherPostgres(member: Member): Promise<void> {
   Object.assign(member.config['postgresql'] as ConfigDocument, { bin_dir: root + bin })
 }
 
-/** Its ICU reports another collator version, and its kernel 1 GB of memory. */
+/** Makes the member's ICU report another collator version, and its kernel report 1 GB of memory. */
 async function useOtherSystem(member: Member): Promise<void> {
   const at = (name: string): string => join(member.folder, name)
   const functions = Array.from(
@@ -115,7 +115,7 @@ function useExpiredCertificate(member: Member): void {
   Object.assign(parametersOf(member), { ssl: 'on', ssl_cert_file: file, ssl_key_file: file })
 }
 
-/** The member is stopped, and clones itself anew. */
+/** The member must be stopped. At its next start it makes a new base backup. */
 async function useSmallDisk({ dataDir }: Member): Promise<void> {
   rmSync(dataDir, { recursive: true })
   mkdirSync(dataDir)

@@ -19,7 +19,7 @@ async function timelineOf(primary: Member): Promise<number> {
   return Number.parseInt(String(row?.['id']), 16)
 }
 
-/** As a restored copy does at its promotion. */
+/** Archives the history file of the next timeline, as a restored copy does when it is promoted. */
 async function archiveNextTimeline(primary: Member): Promise<{ readonly id: number; readonly name: string }> {
   const id = (await timelineOf(primary)) + 1
   const name = `${id.toString(16).toUpperCase().padStart(8, '0')}.history`

@@ -41,7 +41,7 @@ test('ten disks of WAL are written past a lost quorum standby, which is rebuilt 
     await primary.sql('CREATE TABLE later AS SELECT 1 AS id')
     await lost.start()
     const failures: unknown[] = []
-    // It asks for the removed WAL again and again, and is then copied, while the writes go on.
+    // The standby keeps asking for the removed WAL and is then rebuilt, while the writes go on.
     await until(`${lost.name} streams`, 3 * DISK_LIMIT_MS, async () => {
       await writeWal(cluster, primary, STEP_MB).catch((error: unknown) => failures.push(error))
       return /Rebuilding this replica/.test(lost.logSince()) && (await lost.report())?.replication_state === 'streaming'
@@ -77,7 +77,7 @@ test('ten disks of WAL are written past expendable slots, whose gaps are reporte
 
 const ARCHIVING = { archive_mode: 'on', archive_command: 'true' }
 
-/** One step, if that member takes it. */
+/** Tries one step of writes. @returns whether the member accepted it */
 async function writes(primary: Member | null): Promise<boolean> {
   if (primary === null) return false
   return writeStep(primary, 300).then(
@@ -117,7 +117,7 @@ async function fillThroughArchive(cluster: Cluster, t: TestContext): Promise<{ a
   return { archive, repair: () => rmSync(broken) }
 }
 
-/** Without any manual step, and without a gap in the archive. @returns the primary */
+/** Checks that the cluster recovers without a manual step and without a gap in the archive. @returns the primary */
 async function recovers(cluster: Cluster, archive: string): Promise<Member> {
   await until('the cluster takes writes again', 2 * DISK_LIMIT_MS, async () => writes(await cluster.leader()))
   const primary = await cluster.healthy(2 * DISK_LIMIT_MS)
@@ -161,7 +161,7 @@ test('in a cluster of three the standbys follow the successor of a full primary,
   }),
 )
 
-/** Steps 1 and 4 of the runbook, around its remedy. */
+/** Follows steps 1 and 4 of the runbook, with `remedy` in between. */
 async function byRunbook(
   cluster: Cluster,
   cause: RegExp,

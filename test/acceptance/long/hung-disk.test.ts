@@ -16,7 +16,7 @@ test('with primary_stall_timeout 5 a slow disk keeps its primary, and a hung one
     const postmaster = primary.postmasterPid()
     const writer = await Writer.start(cluster)
     try {
-      // Each write waits for up to 2 s, for five times the timeout.
+      // Each write waits for up to 2 s, and this goes on for five times the timeout.
       for (let i = 0; i < 12; i++) {
         const thaw = await diskOf(primary).freeze()
         await sleep(2000)

@@ -85,7 +85,7 @@ told('a site that returns after the promotion of its partner neither starts nor 
 
 told('a returning site waits for a partner that accepts connections but answers late', async ({ east, west }) => {
   await lose(east)
-  // The keys of the closed members would be proof enough.
+  // While they exist, the keys of the closed members would be enough proof by themselves.
   await until('the member keys have expired', LIMIT_MS, async () => {
     const { code, stdout } = await ctl(east, ['list', '--format', 'json'])
     return code === 0 && JSON.parse(stdout).length === 0

@@ -46,7 +46,7 @@ function install({ folder }: Member, binDir: string): void {
   renameSync(join(folder, 'bin.new'), join(folder, 'bin'))
 }
 
-/** A machine has one minor release. This is a copy of its `postgres` with another version text, in a tree of the same shape. */
+/** A machine has only one minor release, so this copies its `postgres` with another version string into a tree of the same shape. */
 async function laterRelease(member: Member): Promise<typeof update> {
   const root = join(cluster.folder, 'update')
   const rows = await member.sql(

@@ -18,7 +18,7 @@ const CYCLES = 6
 let cluster: Cluster
 
 type Repair = () => unknown
-/** Made while the replica is stopped. */
+/** A fault is introduced while the replica is stopped. */
 type Fault = (primary: Member, replica: Member) => Promise<Repair> | Repair
 
 async function startCluster(postgresql: ConfigDocument): Promise<void> {
@@ -34,7 +34,7 @@ async function startCluster(postgresql: ConfigDocument): Promise<void> {
   await cluster.member('n1').sql('CREATE TABLE faults (title text)')
 }
 
-/** That the replica catches up after the repair, with the data directory that it had, shows that no WAL was missing. */
+/** After the repair the replica catches up with its old data directory, which proves that no WAL was missing. */
 function keepsItsData(title: string, told: RegExp, fault: Fault): void {
   const tell = async (): Promise<void> => {
     const [primary, replica] = [await cluster.healthy(LIMIT_MS), cluster.member('n2')]
@@ -60,7 +60,7 @@ function keepsItsData(title: string, told: RegExp, fault: Fault): void {
   story(title, () => cluster, tell, 400_000)
 }
 
-/** Changes the member's file, and returns what changes it back. */
+/** Changes the member's configuration file, and returns a function that undoes the change. */
 function rewrite(member: Member, change: (postgresql: ConfigDocument) => ConfigDocument): Repair {
   const before = member.config['postgresql'] as ConfigDocument
   const write = (postgresql: ConfigDocument): void => {

@@ -11,11 +11,11 @@ import { assertNothingLost } from '../../support/looks.ts'
 import { testStore } from '../../support/store.ts'
 import { story, withLogs } from '../../support/story.ts'
 
-// A member that may not take over waits half a `loop_wait` for a leader: what is left must do for the work of a cycle in
+// A member that may not take over waits half a `loop_wait` for a leader. The other half must be enough for a cycle in
 // which the leader changes, with four servers on two processors.
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** As many cycles as show what a member says again and again. */
+/** This covers enough cycles to reveal a message that a member repeats. */
 const A_WHILE_MS = 8000
 
 const theft = watchTheft()
@@ -60,8 +60,8 @@ after(async () => {
 })
 
 /**
- * Lines of an agent that are louder than INFO, and of PostgreSQL about a failure that an agent caused: its own sessions
- * alone come by the socket. That they end with their server is no failure.
+ * The agent's log lines above INFO, and PostgreSQL's lines about a failure that an agent caused. Only the agent's sessions
+ * use the Unix socket. It is no failure that they end when their server stops.
  */
 function loudLines(member: Member): readonly string[] {
   return member
@@ -74,7 +74,7 @@ function loudLines(member: Member): readonly string[] {
     .map((line) => `${member.name}: ${line}`)
 }
 
-/** On a machine with far too much to do, or whose processors others use, a cycle of more than a second is no news, and true. */
+/** On an overloaded machine, or one whose CPU time is stolen, a warning about a late cycle is correct and means nothing. */
 function overloaded(): boolean {
   const [lastMinute = 0] = loadavg()
   const isOverloaded = lastMinute > 4 * availableParallelism() || isRobbed()
@@ -83,21 +83,21 @@ function overloaded(): boolean {
   return isOverloaded
 }
 
-/** Not only the agents are late then, the servers of the store are as well. */
+/** Stolen CPU time delays the DCS servers as well as the agents. */
 function isRobbed(): boolean {
   return theft.worst > 0.2
 }
 
-/** What is true, and told, where servers are stopped and started on purpose. */
+/** Messages that are correct and expected when servers are stopped and started on purpose. */
 const OF_PLANNED_STOPS: readonly RegExp[] = [
   /WARNING: Postgresql is not running\.$/,
   /WARNING: failover: candidates list is empty$/,
   /WARNING: Request failed to \S+ GET \S+ \(connect ECONNREFUSED/,
-  // The agent that stops does not wait for the answer to its last question.
+  // An agent that stops does not wait for the result of its last query.
   /FATAL: {2}connection to client lost$/,
-  // So PostgreSQL calls it when it stops while somebody is about to log in.
+  // PostgreSQL logs this when it stops while a client is logging in.
   /FATAL: {2}canceling authentication due to timeout$/,
-  // The members are the store: without two of them there is none.
+  // The members are the DCS, so it is unavailable while two of them are down.
   ...(testStore() === 'raft'
     ? [/ERROR: Error communicating with DCS$/, /WARNING: This standby may still be synchronous/]
     : []),
@@ -124,7 +124,7 @@ async function synchronous(leader: Member): Promise<Member> {
   })
 }
 
-/** Somebody whom a synchronous commit has waited for can take over. */
+/** Waits for a synchronous standby that may take over. */
 async function electable(leader: Member): Promise<void> {
   await until('a synchronous standby that may take over', LIMIT_MS, async () => {
     const sync = JSON.parse((await cluster.store.get(cluster.key('sync'))) ?? '{}') as { sync_standby?: string | null }
@@ -132,7 +132,7 @@ async function electable(leader: Member): Promise<void> {
   })
 }
 
-/** To get the logical slot, a replica asks the leader and restarts: a stop of either in between is rightly an error. */
+/** To get the logical slot, a replica asks the leader and restarts. If either stops in between, an error is rightly logged. */
 async function settled(): Promise<Member> {
   await cluster.healthy(LIMIT_MS)
   for (const { name } of cluster.members.filter((member) => member.name !== 'nofailover'))
@@ -149,7 +149,7 @@ told('a cluster that is made and runs says nothing louder than INFO', async () =
   assertQuiet()
 })
 
-told('nor does one that is switched over', async () => {
+told('a switchover logs nothing above INFO', async () => {
   const writer = await Writer.start(cluster)
   for (let turn = 0; turn < 2; turn += 1) {
     const from = await settled()
@@ -164,7 +164,7 @@ told('nor does one that is switched over', async () => {
   assertQuiet()
 })
 
-told('nor one that is reloaded, configured anew and restarted', async () => {
+told('a reload, a configuration change and a restart log nothing above INFO', async () => {
   const leader = await settled()
   for (const member of cluster.members) member.signalAgent('SIGHUP')
   const change = { postgresql: { parameters: { work_mem: '5MB', max_connections: 110 } }, synchronous_mode: 'quorum' }
@@ -183,7 +183,7 @@ told('nor one that is reloaded, configured anew and restarted', async () => {
   assertQuiet()
 })
 
-told('nor one that is paused, resumed, and of which a replica is made anew', async () => {
+told('a pause, a resume and the reinitialization of a replica log nothing above INFO', async () => {
   assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
   await sleep(A_WHILE_MS)
   assert.equal((await ctl(cluster, ['resume', cluster.scope, '--wait'])).code, 0)
@@ -198,7 +198,7 @@ told('nor one that is paused, resumed, and of which a replica is made anew', asy
   assertQuiet()
 })
 
-told('one that is stopped and started, member by member, says only that servers are not there', async () => {
+told('a cluster that is stopped and started member by member warns only about the stopped servers', async () => {
   for (const member of cluster.members) {
     await electable(await settled())
     assert.deepEqual(await member.stop(LIMIT_MS), { code: 0, signal: null }, member.name)

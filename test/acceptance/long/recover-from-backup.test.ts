@@ -34,7 +34,7 @@ for (const store of ['raft', 'etcd3'] as const)
       await until('the row is archived', LIMIT_MS, async () => (await primary.sql(isThere, [name])).length === 1)
     }
 
-    /** As on new hosts with new files. */
+    /** Leaves the members as they would be on new hosts with new configuration files. */
     async function loseAll(password: string): Promise<void> {
       await Promise.all(cluster.members.map((member) => member.killHost()))
       for (const member of cluster.members) {

@@ -48,7 +48,7 @@ async function write(primary: Member): Promise<void> {
   await primary.sql('INSERT INTO kept VALUES ($1)', [rows])
 }
 
-/** Strict mode is in force, and each member has every row. @returns the primary */
+/** Waits until strict mode is in force and each member has every row. @returns the primary */
 async function whole(): Promise<Member> {
   const primary = await cluster.healthy(LIMIT_MS)
   await until('strict mode is in force, and all standbys vote', LIMIT_MS, async () => {
@@ -144,7 +144,7 @@ describe('two of three hosts are lost', () => {
       await fenced(lost, sizes)
       await shows(survivor, 'status', /stays out with its Raft log from before matriarchctl recover/)
       await refused(lost[0] as Member, /already recovered/)
-      // They remember it while the survivor is away.
+      // The two hosts remember that they were replaced, even while the survivor is down.
       await kill(cluster.members)
       await start(lost)
       for (const member of lost) await shows(member, 'status', REPLACED)
@@ -162,7 +162,7 @@ describe('two of three hosts are lost', () => {
     await primary.killHost()
     other.signalAgent('SIGKILL')
     await shows(survivor, 'status', /matriarchctl recover/)
-    // It believes in its Raft leader for an election timeout, which is a reason to refuse too.
+    // For one election timeout the survivor still believes in its Raft leader, which is another reason to refuse.
     await shows(survivor, 'raft status', /No member leads the group/)
     await refused(survivor, /PostgreSQL at .* runs as a standby, so that host is not lost/)
     await other.killHost()

@@ -87,7 +87,7 @@ told('a PITR to before a password change rewinds the replica, and no commit has 
   const roles = await leader.sql('SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL')
   const each = (password: (role: Record<string, unknown>) => unknown): string =>
     roles.map((role) => `ALTER ROLE ${String(role['rolname'])} PASSWORD '${String(password(role))}';`).join('')
-  // In one session, because no other could log in meanwhile.
+  // All of this runs in one session, because no other session could log in while the passwords are changed.
   await leader.sql(`DO $$ BEGIN ${each(() => 'leaked')} COMMIT;
     CREATE TEMP TABLE moment AS SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS at;
     PERFORM pg_sleep(0.1); CREATE TABLE later AS SELECT at FROM moment;
@@ -122,7 +122,7 @@ told(
     await replica.start()
     await until('the replica runs', LIMIT_MS, async () => (await cluster.rows()).length === 2)
 
-    // As a run leaves it that is killed between its two renames.
+    // This builds the state that a restore leaves when it is killed between its two renames.
     await ctl('pause', '--wait')
     await run(cluster, `${cluster.programs.postgresBin}/pg_ctl`, ['-D', leader.dataDir, '-m', 'fast', 'stop'])
     renameSync(leader.dataDir, `${leader.dataDir}.restored`)

@@ -69,7 +69,7 @@ told('the standby that has the logical slot becomes synchronous, and serves it a
   const [primary, east, west] = [await slotsReady(cluster, ['cdc']), cluster.member('east2'), cluster.member('west1')]
   await configure(cluster, { synchronous_cross_site: 'any', synchronous_mode_strict: false })
   await synchronousAre(cluster, ['west1'])
-  // So that the slot cannot be copied again.
+  // Without this privilege the slot cannot be copied again.
   await primary.sql('REVOKE EXECUTE ON FUNCTION pg_read_binary_file(text) FROM rewind_user')
   await until('the copy is dropped', LIMIT_MS, () => west.sql("SELECT pg_drop_replication_slot('cdc')"))
   await synchronousAre(cluster, ['east2'])

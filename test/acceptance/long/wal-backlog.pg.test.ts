@@ -24,7 +24,7 @@ const COMMANDS = {
   restore_command: `${first('restore.sh')} && cp ROOT/archive/%f %p`,
 }
 
-/** The first has crashed with segments that its archive refused; the second has taken over. */
+/** The first member has crashed with segments that its archive refused, and the second has taken over. */
 async function crashedWithBacklog() {
   const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
   const archive = join(old.root, 'archive')
@@ -80,7 +80,7 @@ test('a backlog whose copying does not end holds up no start, and none of it is 
   const system = await old.dataDirectory.systemIdentifier(never)
   const folder = join(old.config().divergedWal.dir, `unarchived-${system}`)
   await mkdir(folder, { recursive: true, mode: 0o700 })
-  // Writing into it waits for a reader, as on a disk that hangs.
+  // A write to this pipe waits for a reader, which simulates a disk that hangs.
   const pipe = join(folder, `${backlog[0]}.new.tmp`)
   execFileSync('mkfifo', [pipe])
   let mayStart = false
