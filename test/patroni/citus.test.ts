@@ -31,7 +31,7 @@ before(async () => {
 
 after(() => formation?.cluster.destroy())
 
-/** The first of a group leads it at first; then they take turns. */
+/** The first member of a group leads it at the start, and then the members take turns. */
 const told = skip
   ? (): void => {}
   : (title: string, coordinator: string): void =>
@@ -58,4 +58,4 @@ const told = skip
       )
 
 told('10.5 a coordinator of Patroni lets queries wait for workers of both kinds', 'c1')
-told('10.5 so does ours', 'c2')
+told('10.5 a coordinator of Matriarch lets queries wait for workers of both kinds', 'c2')

@@ -21,7 +21,7 @@ async function storeStops(): Promise<void> {
     HEAL_MS,
     async () => Object.keys(await both.document('failsafe')).length === 3,
   )
-  // Each member has to read it.
+  // Each member needs time to read the failsafe key.
   await sleep(2 * SHORT_LEASE.loopWait * 1000)
   await both.cluster.store.stop()
 }

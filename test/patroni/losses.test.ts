@@ -14,11 +14,11 @@ before(async () => {
 
 after(() => both?.cluster.destroy())
 
-/** Writes are acknowledged before they are sent on; what is younger than this when the primary dies may be lost. */
+/** Replication is asynchronous, so writes that are younger than this when the primary dies may be lost. */
 const ASYNC_WINDOW_MS = 500
 const LEASE_MS = SHORT_LEASE.ttl * 1000
 
-/** Kinds of the leader and its replicas, and what that is in words. */
+/** Each row has the agents of the leader and its replicas (m for Matriarch, p for Patroni), and a description. */
 const LEADERS = [
   ['mpp', 'a primary of Matriarch among members of Patroni'],
   ['pmm', 'a primary of Patroni among members of Matriarch'],

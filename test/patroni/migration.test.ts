@@ -17,13 +17,13 @@ const LIMIT_MS = 400_000
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, LIMIT_MS)
 
 before(async () => {
-  // Nothing here waits for a lease to end, and none shall end because the machine is busy.
+  // No test here waits for a lease to expire, and none must expire because the machine is busy.
   both = await SideBySide.start('ppp', { timing: { ttl: 90, loopWait: 2, retryTimeout: 10 } })
 })
 
 after(() => both?.cluster.destroy())
 
-/** As `matriarchctl migrate` says, step by step: no server is restarted, nobody else leads, every row is there. */
+/** Follows the steps that `matriarchctl migrate` prints. No server may restart, no other member may lead, and no row may be lost. */
 async function migrate(kind: Kind): Promise<void> {
   const { cluster } = both
   let leader = await cluster.healthy(HEAL_MS)
@@ -33,14 +33,14 @@ async function migrate(kind: Kind): Promise<void> {
   const words = ['migrate', cluster.scope, '--to', kind]
   const order: string[] = []
   for (;;) {
-    // A member that has just come back says in its next cycle that it streams.
+    // A member that has just come back reports only in its next cycle that it streams.
     const stdout = await until('nothing speaks against the next step', HEAL_MS, async () => {
       const told = (await ctl(cluster, words)).stdout
       return told.includes('Not now.') ? null : told
     })
     const moves = /^Next: \S+ (switchover .*)$/m.exec(stdout)?.[1]
     if (moves !== undefined) {
-      // On Kubernetes only.
+      // `migrate` asks for a switchover only on Kubernetes.
       assert.equal((await ctl(cluster, [...moves.split(' '), '--force'])).code, 0)
       leader = await cluster.healthy(HEAL_MS)
       reign.push(leader.name)
@@ -74,7 +74,7 @@ async function migrate(kind: Kind): Promise<void> {
   process.stdout.write(`    to ${kind}: ${writer.acknowledged.length} rows, longest gap ${gap.toFixed(2)} s\n`)
 }
 
-/** As its key says: then its agent may end, and leaves PostgreSQL alone. */
+/** Whether the member's key shows the pause. Only then can its agent stop without stopping PostgreSQL. */
 async function isPaused(member: Member): Promise<boolean> {
   const { cluster } = both
   const key = JSON.parse((await cluster.store.get(cluster.key(`members/${member.name}`))) ?? '{}') as {
@@ -85,7 +85,7 @@ async function isPaused(member: Member): Promise<boolean> {
 
 told('a cluster of Patroni becomes one of Matriarch while clients write', () => migrate('matriarch'))
 
-told('and one of Patroni again', () => migrate('patroni'))
+told('the cluster becomes one of Patroni again while clients write', () => migrate('patroni'))
 
 told('both tools show the same members, and a switchover goes from each kind to the other', async () => {
   const { cluster, patroni } = both

@@ -26,7 +26,7 @@ for (const [version, advice] of [
       await both.keepsLead(leader, async () => {
         const from = other.logSize()
         leader.signalAgent('SIGKILL')
-        // The last word of that agent is nonsense, too.
+        // The member key that the killed agent leaves behind is malformed, too.
         if (testStore() === 'etcd3')
           await cluster.stores[0]?.put(cluster.key('members/n1'), '{"conn_url":[],"version":{},"role":7}')
         await until('its server is left alone', HEAL_MS, () =>

@@ -18,7 +18,7 @@ before(async () => {
 
 after(() => both?.cluster.destroy())
 
-/** Positions move while the two are asked, so they are asked until they agree. */
+/** WAL positions move between the two commands, so both are repeated until their outputs agree. */
 async function bothPrint(command: string, ...args: readonly string[]): Promise<string> {
   return until(`both tools print the same for ${command} ${args.join(' ')}`, HEAL_MS, async () => {
     const [ours, theirs] = await Promise.all(BOTH_KINDS.map((tool) => both.order(tool, command, ...args)))

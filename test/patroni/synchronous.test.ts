@@ -15,7 +15,7 @@ before(async () => {
 
 after(() => both?.cluster.destroy())
 
-/** The `sync` key and PostgreSQL name the same standbys: these, or else all. */
+/** Waits until the `sync` key and PostgreSQL name the same standbys: `only` if it is given, and otherwise all. */
 async function synchronous(state: 'sync' | 'quorum', only?: Member): Promise<void> {
   const leader = await both.cluster.healthy(HEAL_MS)
   const names = (only ? [only] : both.cluster.members.filter((one) => one !== leader)).map(({ name }) => name)
