@@ -34,6 +34,12 @@ for (const { title, rows, answer, expected } of [
     expected: { shared_buffers: { old_value: '8MB', new_value: '16MB' } },
   },
   {
+    title: 'a flag that outlives its change is ignored',
+    rows: [BUFFERS],
+    answer: { code: 0, stdout: '1024\n' },
+    expected: {},
+  },
+  {
     title: 'the next value is a question mark if that program fails',
     rows: [BUFFERS],
     answer: { code: 1, stdout: '' },

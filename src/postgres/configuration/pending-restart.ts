@@ -6,7 +6,7 @@ import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import { nullableText, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import { changesAtNextStart, type RunningParameter } from '../core/next-start.ts'
-import { humanForm } from '../core/setting-values.ts'
+import { humanForm, isEquivalent } from '../core/setting-values.ts'
 import { isSameFile } from '../files.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { configuredValue } from './binary-facts.ts'
@@ -63,8 +63,10 @@ export async function askPendingRestart(
 
   const pending: Record<string, PendingRestart[string]> = {}
   const changes = changesAtNextStart({ running, commandLine, version: sql.serverVersion })
-  for (const { name, vartype, unit, shown, next } of changes) {
+  for (const { name, vartype, unit, setting, shown, next } of changes) {
     const value = next ?? (await configuredValue(name, config, commands, signal))
+    // PostgreSQL does not lower the flag when the line that raised it is removed from the files.
+    if (value !== null && isEquivalent(vartype, unit, setting, value)) continue
     pending[name] = { old_value: shown, new_value: value === null ? '?' : humanForm(vartype, unit, value) }
   }
   return pending
