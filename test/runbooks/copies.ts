@@ -7,7 +7,7 @@ import { Session } from '../harness/sql.ts'
 import { archiveWal, assertWritableWith, commit, type Database, rowsArrive, STEP_MS, sql } from './rows.ts'
 import { append, type Runbook, requestRecovery, type Site } from './site.ts'
 
-/** The server and its agent stand still during the copy, which is therefore of one moment, like a disk snapshot. */
+/** The server and its agent are suspended during the copy, so it shows one moment, like a disk snapshot. */
 async function snapshot(site: Site, member: Member, into: string): Promise<void> {
   const writers = [member.agentPid, member.postmasterPid()].filter((pid) => pid !== null).flatMap(processTree)
   signalAll(writers, 'SIGSTOP')

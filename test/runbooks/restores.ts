@@ -43,7 +43,7 @@ export async function prepareSlowRestore(site: Site, primary: Member): Promise<S
   }
 }
 
-/** Restores under the eyes of the paused agent. */
+/** Restores while the member's agent is running and paused. */
 async function restoreWhilePaused(
   site: Site,
   { primary, standby }: Roles,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { query, type Row, type ServerAddress } from '../harness/sql.ts'
 import { sleep, until } from '../harness/wait.ts'
 
-/** For each step. Only a step that fails takes this long. */
+/** The time limit of each step. Only a step that fails takes this long. */
 export const STEP_MS = 60_000
 const STATEMENT_MS = 30_000
 const POLL_MS = 200

@@ -21,10 +21,10 @@ export interface Roles {
 }
 
 export interface Runbook {
-  /** Begins the test's title, for `--test-name-pattern`. */
+  /** The test's title begins with this name, so that `--test-name-pattern` can select it. */
   readonly name: string
   readonly title: string
-  /** It needs no preparation and leaves the cluster intact, so it runs on one cluster with the others of this kind. */
+  /** The runbook needs no preparation and leaves the cluster intact, so all such runbooks share one cluster. */
   readonly sharesCluster?: true
   readonly layout?: 'debian'
   /** Changes the members' configuration before their first start. */

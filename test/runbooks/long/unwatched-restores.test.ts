@@ -20,7 +20,7 @@ const betweenTwoCycles: Runbook = {
     primary.signalAgent('SIGSTOP')
     await site.pgCtl(standby, 'stop')
     await site.setAside(standby)
-    // As before it is consistent, the server cannot tell the agent that it is in recovery.
+    // Without hot standby the server cannot tell the agent that it is in recovery, just as before it reaches consistency.
     await restore.begin({ hot_standby: 'off' })
     assert.equal(await site.lockOwner(), primary.name)
     primary.signalAgent('SIGCONT')
