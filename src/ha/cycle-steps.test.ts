@@ -125,7 +125,7 @@ async function during(
 
 test('a primary that is started in place is guarded as soon as there is a process, not in the next cycle', async () => {
   const s = new Scene().primary().stopped('in production')
-  // // Before the process exists, the fence has nothing to guard.
+  // Before the process exists, the fence has nothing to guard.
   Object.assign(s.ha.fence, { activate: async () => s.calls.push(s.server.alive ? 'guarded' : 'nothing to guard') > 0 })
   await s.cycle()
   assert.ok(s.did('start as primary') && s.did('guarded'), s.calls.join())

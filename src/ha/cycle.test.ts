@@ -25,7 +25,7 @@ function promoting(scene: Scene): Scene {
 }
 
 const CASES: readonly Case[] = [
-  // // -- the DCS
+  // -- the DCS
   {
     title: 'a replica waits when the store does not answer',
     scene: (s) => {

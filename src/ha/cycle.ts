@@ -58,7 +58,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   }
   // The member key is published even after an exception. If it expired, this member would lose its slots and its vote.
   const outcome = await guarded(ha, async () => {
-    // // A running promotion has already decided whether standbys are expected.
+    // A running promotion has already decided whether standbys are expected.
     if (ha.actions.running?.kind !== 'promote') ha.configuration.expectStandbys(hasOtherStandbys(c))
     const facts = await survey(c)
     const done = await doDuty(c, facts)

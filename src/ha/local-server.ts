@@ -46,7 +46,7 @@ export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<bo
   if (!postgres.isAlive() || isStarting(postgres.state)) return false
   const outcome = await sql.observe(c.signal)
   if (outcome.kind === 'observed') return !remembered(c.memory, outcome.observation).inRecovery
-  // // An aborted query needs no warning: the agent is exiting, or the action was cancelled.
+  // An aborted query needs no warning: the agent is exiting, or the action was cancelled.
   if (!c.signal.aborted)
     log.warning('PostgreSQL did not answer whether it is in recovery, so the agent assumes its last known role')
   return postgres.isAlive() && postgres.role === 'primary'

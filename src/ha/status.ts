@@ -45,7 +45,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
     ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
     ...lastFailovers(c.view.status),
-    // // A winner that fails before its promotion ends has not moved the cluster to its site.
+    // A winner that fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
     ...lastLeader(c, seen),
   }

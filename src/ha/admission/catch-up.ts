@@ -46,7 +46,7 @@ export async function letStandbysCatchUp(c: Scope, heard: readonly PeerStatus[] 
   if (verdict?.kind === 'wait') {
     const text = `PostgreSQL stays read-only: ${verdict.because}`
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
-    // // No polling is needed while no standby is listed, because the key of a member that returns wakes the loop.
+    // No polling is needed while no standby is listed, because the key of a member that returns wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     return verdict.because
   }

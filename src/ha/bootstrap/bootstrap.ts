@@ -55,7 +55,7 @@ export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
   if (view.initialize !== null) change(c.memory, { missingSince: null })
-  // // Without a leader, data that were set aside may be the last copy. The other members must learn that before the DCS is lost too.
+  // Without a leader, data that were set aside may be the last copy. The other members must learn that before the DCS is lost too.
   if (!isLocked(view)) await c.copies.reportOldData?.()
   if (isPromotionAhead(c)) return result('wait-for-leader')
   // The old data of a site that rejoins will never lead, so a member that still has them is not waited for.

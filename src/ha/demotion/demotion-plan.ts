@@ -65,11 +65,11 @@ export function demotionPlan(facts: DemotionFacts): DemotionPlan {
 }
 
 function clusterPlan(isArchiving: boolean, isSwap: boolean, stallLimitMs: number | null): DemotionPlan {
-  // // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts.
+  // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts.
   const withoutSwap = isArchiving ? 'nothing' : 'release lock'
   return {
     mode: 'demote-cluster',
-    // // A cluster that follows through the archive alone needs all WAL archived, so the stop has no time limit.
+    // A cluster that follows through the archive alone needs all WAL archived, so the stop has no time limit.
     stop: { mode: 'fast', checkpoint: isSwap, limitMs: null, stallLimitMs },
     holdsClients: false,
     // In a swap the lock stays with the one member that certainly has all WAL, for a rollback.

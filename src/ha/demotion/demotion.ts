@@ -107,7 +107,7 @@ async function stopPrimary(
   const begun = clock.now()
   const outcome = await (plan.holdsClients ? whileClientsWait(c, 'switchover', stop) : stop({}))
   did(c, 'stop PostgreSQL', { mode: plan.stop.mode, outcome, tookMs: Math.round(elapsedMs(begun, clock.now())) })
-  // // The server may still take writes, so the lock and the fence stay, and commits go on waiting for their standbys.
+  // The server may still take writes, so the lock and the fence stay, and commits go on waiting for their standbys.
   if (outcome !== 'stopped') c.log.error('PostgreSQL could not be stopped for the demotion')
   return outcome === 'stopped'
 }

@@ -43,10 +43,10 @@ export async function objectionToStop(
   if (missing !== null) return missing
   const unended = async (sinceMs: number): Promise<readonly OpenTransaction[]> =>
     stop.isGentle ? ((await sql.openTransactions(signal)) ?? []).filter(({ ageMs }) => ageMs >= sinceMs) : []
-  // // With such a long transaction open, all other clients would wait in vain for the whole limit.
+  // With such a long transaction open, all other clients would wait in vain for the whole limit.
   const long = await unended(limitMs)
   if (long.length > 0) return unendedWords(long)
-  // // A checkpoint now leaves little to write for the shutdown checkpoint, during which clients wait.
+  // A checkpoint now leaves little to write for the shutdown checkpoint, during which clients wait.
   await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
   const report = await letClientsWait(ha, stop.because, limitMs, signal)
   const objection = objectionTo(report, routingRequired, stop.isGentle) ?? unendedWords(await unended(PASSING_MS))

@@ -51,6 +51,6 @@ export async function release(c: Releaser, demotion: Demotion, end: ShutdownPosi
     c.postgres.becomes('demoted')
     await releaseLock(c, signal)
   }
-  // // A caller that cancels the action holds the mutex, so this must not wait for it then. That caller decides what becomes of the lock.
+  // A caller that cancels the action holds the mutex, so this must not wait for it then. That caller decides what becomes of the lock.
   await (plan.isLongAction ? c.mutex.runUnlessAborted(publishAndRelease, signal) : publishAndRelease())
 }

@@ -50,7 +50,7 @@ export async function shutdown(ha: Ending, signal: AbortSignal): Promise<void> {
   const stays = leader && memory.settings.failsafeMode
   if (!leader && postgres.isAlive()) noteFinalStop(memory)
   await awaitRelease(ha, signal)
-  // // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
+  // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
   await stopServer(ha, leader, signal)
   if (stays) await waitForSuccessor(ha, signal)
 }

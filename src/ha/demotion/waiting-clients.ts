@@ -56,7 +56,7 @@ export async function letClientsWaitForShutdown(
   if (!isLockInForce(ha)) return
   const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await whileLocked(ha, signal, async (locked) => {
-    // // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
+    // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
     await withBudget(ha.clock, leftMs() / 4, locked, (budget) =>
       repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
     )
@@ -113,7 +113,7 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
 function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
   const { view } = memory.store
   if (!view || (lockOwner(view) ?? self) !== self) return false
-  // // Every agent exits if the `initialize` key has a foreign system identifier.
+  // Every agent exits if the `initialize` key has a foreign system identifier.
   const { systemIdentifier } = memory.bootstrap
   return (
     !isSystemIdentifier(view.initialize) ||

@@ -44,7 +44,7 @@ export class Acknowledgements {
     const oldest = enough.at(-1)
     if (oldest === undefined || oldest.sentAt <= this.#heardByEnough.sentAt) return null
     this.#noteSilence(this.#heardByEnough.sentAt, now)
-    // // The shortest timeout bounds the lease, and the primary has to disarm before the lease ends.
+    // The shortest timeout bounds the lease, and the primary has to disarm before the lease ends.
     this.#heardByEnough = { sentAt: oldest.sentAt, timeoutMs: Math.min(...enough.map((one) => one.timeoutMs)) }
     return Math.min(...enough.map(({ sentAt, timeoutMs }) => later(sentAt, peerTiming(timeoutMs).leaseMs))) as Instant
   }

@@ -20,7 +20,7 @@ export function prefersFailover(facts: ClusterFacts & { readonly name: string })
   if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
   // A manual failover may promote an asynchronous member.
   if (pending(view.failover)?.leader === null) return false
-  // // In strict mode the successor takes no commit until it has a standby of its own, and this member would rejoin too late for that.
+  // In strict mode the successor takes no commit until it has a standby of its own, and this member would rejoin too late for that.
   const standbys = view.members.filter(
     (member) => member.name !== name && member.data.state === 'running' && !isNosync(member.data.tags),
   )

@@ -75,7 +75,7 @@ async function enrollOne(c: Enrolling, { name, url }: Candidate, timeoutMs: numb
   if (answer.kind === 'refused') return `${name}: ${answer.reason}`
   const tookMs = elapsedMs(sentAt, c.clock.now())
   if (tookMs > roundTripMs) {
-    // // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
+    // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
     const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
     const limit = `the ${roundTripMs} ms that fast_failover_timeout ${judgedMs / 1000} allows`
     return `${name}: the round trip exceeds ${limit}; it takes up to ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`

@@ -133,7 +133,7 @@ export class FastFailover implements FastFailoverHooks {
   async gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>> {
     if (this.#isUninvolved) return write()
     if (!(await this.#primary.disarm('the leader key is gone', budget.deadline))) return STILL_BOUND
-    // // The facts of this cycle still describe the server that was killed.
+    // The facts of this cycle still describe the server that was killed.
     if (this.#lost === 'in this cycle') return REVOKED
     const outcome = await write()
     if (outcome.kind === 'done') this.#lost = null

@@ -234,7 +234,7 @@ export class PrimarySide {
     this.#noteHeard(voters)
     if (!others.some((member) => canTakeOver(member) && voters.some(({ name }) => name === member.name)))
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
-    // // Only a version that a rewrite has made can be revoked in every DCS. The rewrite also shows that a disarm will be possible.
+    // Only a version that a rewrite has made can be revoked in every DCS. The rewrite also shows that a disarm will be possible.
     const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#obstacle()
@@ -271,7 +271,7 @@ export class PrimarySide {
     // Each cycle makes the full check, in `lapse`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
-    // // The lease can expire without a silence only if the host was suspended.
+    // The lease can expire without a silence only if the host was suspended.
     const hasExpired = (isReviewed || !hearsAll) && guard.hasExpired()
     if ((hearsAll || isExcused) && !hasExpired) return null
     const isUnheard = epoch.isUnheard || hasExpired

@@ -164,7 +164,7 @@ export class ReplicaSide {
     const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
     if (others.length < needed) return
-    // // This voter consents last, because a consent is final. If it alone has lost the primary for a moment, it can go on acknowledging.
+    // This voter consents last, because a consent is final. If it alone has lost the primary for a moment, it can go on acknowledging.
     if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
       void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
   }

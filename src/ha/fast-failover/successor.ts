@@ -22,7 +22,7 @@ type Scope = Pick<
  */
 export async function mayHaveSuccessor(c: Scope, epoch: Epoch): Promise<boolean> {
   const { guard, postgres, clock, signal, log } = c
-  // // While no agent runs, every kind of DCS can be restored.
+  // While no agent runs, every kind of DCS can be restored.
   const mayBeRestored = c.isDcsRestorable || epoch.isInherited
   const needsProof = mayBeRestored && guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
   const since = clock.now()
@@ -65,7 +65,7 @@ async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Ep
   const unlisted = ofEpoch.filter((member) => !listed.some((one) => one.name === member.name))
   const others: readonly PeerAddress[] = [...listed, ...unlisted.map(({ name, url }) => ({ name, apiUrl: url }))]
   const answers = await withBudget(clock, timing.silenceMs, signal, (budget) => c.peers.statuses(others, budget))
-  // // Without these timelines the cycle, which asks only the members that the DCS lists, would promote the killed server again.
+  // Without these timelines the cycle, which asks only the members that the DCS lists, would promote the killed server again.
   noteTimelines(c.memory, answers)
   const isSuccessor = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted' || (peer.timeline ?? 0) > timeline)

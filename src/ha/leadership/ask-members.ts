@@ -45,7 +45,7 @@ export async function askMembersUntil(
   const answers: PeerStatus[] = []
   await withBudget(c.clock, Math.min(ANSWER_MS, c.settings.retryTimeoutMs), c.signal, async ({ deadline, signal }) => {
     const given = new AbortController()
-    // // The abort passes its reason on, so that a member that is late is reported, and one whose answer is not needed is not.
+    // The abort passes its reason on, so that a member that is late is reported, and one whose answer is not needed is not.
     const end = (): void => given.abort(signal.reason)
     signal.addEventListener('abort', end, { once: true })
     let isDecided = false

@@ -18,14 +18,14 @@ export const bestCopy: RaceRule = {
 
 export const betterCopyStarts: RaceRule = {
   name: 'a better copy that is about to start is waited for',
-  // // Example: the last primary was shut down cleanly at 0/5000. Its agent has restarted, and reports that the server is still down.
+  // Example: the last primary was shut down cleanly at 0/5000. Its agent has restarted, and reports that the server is still down.
   // Member B, whose WAL ends at 0/4F60, is up already.
   prevents: 'A member takes over with less WAL, a second before the member that has all of it is up.',
   judge(facts) {
     const { answers, position, startSeenAt, now, settings } = facts
     // With synchronous replication a member that may race has every commit.
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
-    // // A server that has not come up within `ttl` may never do so.
+    // A server that has not come up within `ttl` may never do so.
     if (elapsedMs(startSeenAt, now) >= settings.ttlMs) return null
     const better = answers.find(
       (peer) =>
@@ -47,7 +47,7 @@ export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], fo
   const { result, considered } = found
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
   const { notes, because } = result
-  // // Nothing in the DCS changes when a member has proven its position, so this member has to poll.
+  // Nothing in the DCS changes when a member has proven its position, so this member has to poll.
   const isProofDue = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
   return { ...(isProofDue ? lookAgain(facts.now, because) : standBack(because)), notes, considered }
 }

@@ -32,7 +32,7 @@ export function standbyToCatchUpFrom(
 
 export const catchUpFirst: RaceRule = {
   name: 'a member first streams the WAL of a standby that is ahead and will not lead',
-  // // Example: member C has the tag nofailover and every commit, and B lacks the last ones.
+  // Example: member C has the tag nofailover and every commit, and B lacks the last ones.
   prevents: 'Commits are lost although a running member has them, or no member can ever collect its vote.',
   judge(facts) {
     const { aheadSeenAt, now, settings } = facts

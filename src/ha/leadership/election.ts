@@ -37,7 +37,7 @@ export async function runForLock(
   // A promotion would hang on this disk, so an equally good member goes first.
   if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, STALLED_DISK_MS, c.signal)
   if (!(await judgeCandidacy(c))) {
-    // // In a standby cluster this member would turn to the remote primary, and take the slot that the winner needs there.
+    // In a standby cluster this member would turn to the remote primary, and take the slot that the winner needs there.
     const isAboutToTurn = c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // A rule that has set the alarm expects this member to run again soon.
     if (isAboutToTurn && c.alarm.at === null) await awaitNextLeader(c, WINNER_MS, c.signal)

@@ -23,7 +23,7 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
   const { candidate } = request
   const answerOf = (member: string) => answers.find((answer) => answer.name === member)
   if (candidate !== null && candidate !== name) {
-    // // A member that may still take the lock has to hear from the old leader, because the DCS may have ended that leader's lock early.
+    // A member that may still take the lock has to hear from the old leader, because the DCS may have ended that leader's lock early.
     return answerOf(candidate) !== undefined && leaveToCandidate.judge(facts)?.verdict === 'stand-back'
   }
   const oldLeader = answerOf(request.leader)

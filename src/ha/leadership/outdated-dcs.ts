@@ -145,7 +145,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
 
 export const unconfirmedSyncKey: Rule<RaceFacts> = {
   name: 'a synchronous standby that cannot vouch for the sync key first fetches the WAL that other members have',
-  // // Example: the snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
+  // Example: the snapshot names B as synchronous. C has replaced B since, on the same timeline, and all agents were restarted.
   prevents: 'A sync key from a snapshot elects a former synchronous standby that lacks commits.',
   judge(facts) {
     const { trust, settings, freeSince, now } = facts

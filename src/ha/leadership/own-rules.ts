@@ -52,7 +52,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   },
   {
     name: 'a primary on an older timeline than the cluster does not lead',
-    // // Example: old leader A is on timeline 1. B was promoted to timeline 2 and is lost, and A lacks the commits that B acknowledged.
+    // Example: old leader A is on timeline 1. B was promoted to timeline 2 and is lost, and A lacks the commits that B acknowledged.
     prevents: 'A former leader that comes back takes the lock over the commits of its successor.',
     judge({ server, settings, view }) {
       if (server.kind !== 'primary' || settings.paused || server.timeline === null) return null

@@ -15,7 +15,7 @@ export type RaceRule = Rule<RaceFacts>
 
 export const consentFromBeforeTheStart: RaceRule = {
   name: 'an agent that was just started waits for a primary that it may have consented to',
-  // // Example: leader A has lost the DCS and goes on with the consent of B. B's agent is restarted, forgets its consent, reaches the DCS,
+  // Example: leader A has lost the DCS and goes on with the consent of B. B's agent is restarted, forgets its consent, reaches the DCS,
   // and finds the lock free.
   prevents: 'It takes the lock beside a primary that goes on without the DCS, on the consent of this very member.',
   judge(facts) {
@@ -33,7 +33,7 @@ export const consentFromBeforeTheStart: RaceRule = {
 
 export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings' | 'now' | 'request' | 'answers'>> = {
   name: 'a primary that runs on without its agent is left alone',
-  // // Example: the agent of leader A was stopped in a pause, and the cluster was resumed. A's key expires, and A goes on taking writes.
+  // Example: the agent of leader A was stopped in a pause, and the cluster was resumed. A's key expires, and A goes on taking writes.
   prevents: 'Two servers take writes: no guard stops the old one, and only the server itself can say that it is there.',
   judge({ unattended, settings, now, request, answers }) {
     if (!unattended || unattended.sign === 'lease-may-run') return null
@@ -49,7 +49,7 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
     )
     const restore = `${name} is in a recovery by hand without an agent, and will open for writes. Start its agent, or stop it`
     if (role === 'restoring' && !hasAgent && !request) return standBack(restore, warning(restore))
-    // // A busy server may be late with its answer. A refused connection counts as an answer.
+    // A busy server may be late with its answer. A refused connection counts as an answer.
     if (role !== 'unknown' || silentMs >= settings.ttlMs) return null
     if (isSlow) {
       const text = `Primary (${name}) has no agent and does not answer, but was alive less than ttl ago. Start its agent, or stop it`
@@ -80,7 +80,7 @@ export const primaryWithLease: RaceRule = {
     // A leader that is cut off has not heard that its session has ended.
     const isSlow = unattended.isSlow || (role === 'unknown' && hasLeaseLeft)
     if (role !== 'primary' && !isSlow) return null
-    // // An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent.
+    // An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent.
     const agent = answers.find((peer) => peer.name === name)
     if (agent?.kind === 'reachable' || suspectedMs >= settings.ttlMs) return null
     if (isSlow && (agent?.stopped || agent?.startsFrom !== undefined)) return null
@@ -163,13 +163,13 @@ export const synchronousStandbyOrVotes: RaceRule = {
 
 export const failsafeRecord: RaceRule = {
   name: 'a member that the failsafe record leaves out waits for the members in it',
-  // // Example: leader A has lost the DCS and asks B, which the record names. B consents. Member C joined a moment ago, so it is not in the
+  // Example: leader A has lost the DCS and asks B, which the record names. B consents. Member C joined a moment ago, so it is not in the
   // record and is not asked.
   prevents: 'It takes the lock beside a primary that goes on without the DCS and did not have to ask it.',
   judge(facts) {
     const { name, answers } = facts
     if (!isLeftOut(facts, name)) return null
-    // // The record may come from a leader that was lost before its promotion, and then only this member may have the data.
+    // The record may come from a leader that was lost before its promotion, and then only this member may have the data.
     const unsure = possiblePrimaryWithoutStore(facts, name, answers)
     if (unsure === null) return null
     const because = `the failsafe record of the last leader does not name it, and ${unsure} may be a primary without a DCS`

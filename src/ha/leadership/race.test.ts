@@ -413,7 +413,7 @@ function hang(s: Scene, silent: string): { readonly waitedFor: () => boolean } {
       statuses: async (members: readonly PeerAddress[], budget: Budget) => {
         const answers = await peers.statuses(members, budget)
         if (!members.some(({ name }) => name === silent)) return answers
-        // // This yields long enough for the other members to answer, and then uses up the rest of the time limit.
+        // This yields long enough for the other members to answer, and then uses up the rest of the time limit.
         for (let i = 0; i < 20 && !budget.signal.aborted; i++) await Promise.resolve()
         isWaitedFor ||= !budget.signal.aborted
         return answers
@@ -490,7 +490,7 @@ async function endedEarly(): Promise<Scene> {
   await s.cycle()
   s.peers.set('b', { kind: 'unreachable', name: 'b' })
   s.server.remoteRole = 'primary'
-  // // Its settings are those of a standby without an upstream.
+  // Its settings are those of a standby without an upstream.
   s.server.difference = 'reload'
   s.calls.length = 0
   return s.leader(null)

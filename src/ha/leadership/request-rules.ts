@@ -33,7 +33,7 @@ export function orGivesRequestBack(rule: RaceRule): RaceRule {
 
 export const candidateHasLastWal: RaceRule = {
   name: 'the candidate of a switchover has what the old leader wrote last',
-  // // Example: the candidate had little lag when the old leader began to stop, and was cut off before it received the rest.
+  // Example: the candidate had little lag when the old leader began to stop, and was cut off before it received the rest.
   prevents: 'WAL is lost that the stopped old leader has, more than maximum_lag_on_failover.',
   judge({ position, view, settings }) {
     const objection = position && tooFarBehind.objection({ view, settings, position, isRequested: true })
@@ -110,7 +110,7 @@ export const bestCopyForRequest: RaceRule = {
 
 export const noSecondPrimary: RaceRule = {
   name: 'not even an order makes a second primary',
-  // // Example: leader A has lost its lock, and may go on without the DCS on the consent of the others. If its agent has just been lost,
+  // Example: leader A has lost its lock, and may go on without the DCS on the consent of the others. If its agent has just been lost,
   // its server still runs for the rest of its last lease.
   prevents: 'An operator who does not know that the old primary still runs gets two primaries.',
   judge(facts) {

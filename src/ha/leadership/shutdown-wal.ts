@@ -16,7 +16,7 @@ export function bytesShortOfShutdown(facts: ClusterFacts, at: WalPosition): numb
 
 export const hasShutdownWal: Rule<RaceFacts> = {
   name: 'after a clean shutdown of the primary only a member with all of its WAL leads',
-  // // Example: leader A releases the lock for B, which has all WAL. B dies. C lags, and is up before A.
+  // Example: leader A releases the lock for B, which has all WAL. B dies. C lags, and is up before A.
   prevents: 'A switchover, a restart or the shutdown of an agent loses acknowledged commits.',
   judge(facts) {
     const bytes = facts.position === null ? 0 : bytesShortOfShutdown(facts, facts.position)

@@ -31,7 +31,7 @@ export async function unattendedServer(
   >,
   handedOver: Promise<string | null> = Promise.resolve(null),
 ): Promise<UnattendedServer | null> {
-  // // The suspect is remembered, because a member that stands back stops streaming, and then the sign is gone.
+  // The suspect is remembered, because a member that stands back stops streaming, and then the sign is gone.
   const seen = await observation(c)
   const asked = await Promise.all(
     suspects(c, seen).map(async (one) => ({

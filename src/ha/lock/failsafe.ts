@@ -52,7 +52,7 @@ export async function allMembersConsent(
   c: ServerScope & Pick<Cycle, 'name' | 'clock' | 'identity' | 'peers' | 'fence' | 'journal'>,
 ): Promise<boolean> {
   const { memory, clock, identity, peers } = c
-  // // The members go by the record in the DCS, which may be the one last read or the one last written. So the members of both are asked.
+  // The members go by the record in the DCS, which may be the one last read or the one last written. So the members of both are asked.
   const read = memory.store.lockedView && failsafeMembers(memory.store.lockedView)
   const known = { ...read, ...memory.failsafe.written }
   if (!(c.name in known)) return false
@@ -120,7 +120,7 @@ export function receiveFailsafe(
 ): { readonly status: number; readonly body: string; readonly lsn: Lsn | null } {
   const { memory, postgres, clock } = ha
   if (!memory.settings.failsafeMode) return { status: 502, body: 'Failsafe mode is disabled', lsn: null }
-  // // A member that is about to be promoted refuses too: it has the lock, so the sender has lost it.
+  // A member that is about to be promoted refuses too: it has the lock, so the sender has lost it.
   if (isLeader(ha) || (postgres.state === 'running' && roleClass(postgres.role) === 'primary'))
     return { status: 500, body: 'Running as a leader', lsn: null }
   const { name, conn_url: connUrl, api_url: apiUrl, slots, outage } = body

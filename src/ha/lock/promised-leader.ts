@@ -20,7 +20,7 @@ type Known = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
 /** The view of a member whose promise holds. */
 export function withPromisedLeader(known: Known, read: ClusterView): ClusterView {
   const { leader: sender, slots } = known.failsafe
-  // // If the sender still has the lock and a member key, that key is current.
+  // If the sender still has the lock and a member key, that key is current.
   if (!sender || (isLocked(read) && (lockOwner(read) !== sender.name || memberNamed(read, sender.name)))) return read
   const primary = memberOf(sender, known, read)
   const others = read.members.filter(({ name }) => name !== sender.name)

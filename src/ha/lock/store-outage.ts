@@ -25,7 +25,7 @@ export function reportOutage(
   // A request that was cancelled because the agent ends says nothing about the DCS.
   if (!c.signal.aborted) {
     c.log.error('Error communicating with DCS')
-    // // The problems are normally journaled with the member key, which is not written now. One of them may be the cause, such as a full
+    // The problems are normally journaled with the member key, which is not written now. One of them may be the cause, such as a full
     // disk under the Raft log.
     tellProblems(c)
     void testDiskDuringOutage(c)
@@ -57,7 +57,7 @@ export async function leadWithinLease(
 ): Promise<CycleResult | null> {
   const { postgres, actions } = c
   if (isFailsafeActive(c) || postgres.role !== 'primary' || postgres.state !== 'running' || actions.running) return null
-  // // An agent that is exiting needs no demotion, because its shutdown stops the server cleanly.
+  // An agent that is exiting needs no demotion, because its shutdown stops the server cleanly.
   if (!(await renewWithinLease(c))) return c.signal.aborted ? result('store-inaccessible') : null
   c.log.info('The DCS answers again: renewed the leader lock')
   return result('leader-with-lock', c.name)

@@ -107,7 +107,7 @@ function noResponse({ silence }: Signals, { at, connection, process }: Sample, p
       stopped: 'its process is stopped (state T)',
       blocked: 'its process is blocked in the kernel (state D)',
       sleeping: peersFail ? 'the other members get no answer either' : null,
-      // // A running postmaster is working through a flood of connections, which would follow a failover to the next primary.
+      // A running postmaster is working through a flood of connections, which would follow a failover to the next primary.
       running: null,
     }[process]
     const detail = `the postmaster does not answer new connections${witness ? `, and ${witness}` : ''}`

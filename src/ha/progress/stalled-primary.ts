@@ -93,7 +93,7 @@ async function planFailover(
   const candidates = await judgeCandidates(c, deadline.stall)
   if (candidates === 'none') return { ...waiting, blockedBy: 'no_candidate' }
   if (candidates === 'stalled') return { ...waiting, blockedBy: 'candidate_stalled', sharedAt: now }
-  // // With a quick timeout, a candidate's test write needs that whole timeout to count as hung, so a pending one counts as a shared stall.
+  // With a quick timeout, a candidate's test write needs that whole timeout to count as hung, so a pending one counts as a shared stall.
   if (candidates === 'pending' && deadline.quickMs !== null) return { ...waiting, at, sharedAt: now }
   const uncheckedAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
   if (candidates === 'unchecked' && uncheckedAt > Math.max(at, now)) return { ...waiting, at: uncheckedAt }

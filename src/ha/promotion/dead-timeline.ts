@@ -78,7 +78,7 @@ function unrepairedText(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'
         : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
     return `its data${where} are not in the leader's history, and were not repaired: ${because}. ${advice}`
   }
-  // // A failed start alone proves no divergence, least of all if it is known to have another cause.
+  // A failed start alone proves no divergence, least of all if it is known to have another cause.
   const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
   if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
   return `PostgreSQL does not start, and cannot be rewound: ${because}. ${advice}`

@@ -20,7 +20,7 @@ export async function reserveTimeline(
 ): Promise<Timeline | null> {
   const { view, memory, sql, dcs } = c
   const { reserved, begun } = memory.promotion
-  // // An earlier cycle has reserved it, for a promotion that was postponed.
+  // An earlier cycle has reserved it, for a promotion that was postponed.
   if (reserved !== null && !begun && view.status.timeline === reserved) return reserved
   const own = await sql.identifyTimeline(c.signal)
   if (own === null) return null

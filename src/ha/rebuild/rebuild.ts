@@ -138,7 +138,7 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
   } finally {
     const { backoff, claim } = memory.rebuild
     const isCopied = outcome.kind === 'copied'
-    // // This reason is reported only if the replica still lacks WAL afterwards.
+    // This reason is reported only if the replica still lacks WAL afterwards.
     const reason =
       'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
     const keptData = keepsOldData && !('reason' in outcome)

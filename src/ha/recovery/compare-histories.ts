@@ -63,7 +63,7 @@ function compareOnOneNumber(
   const history = asWritten(leader.history)
   const isSame = (own: TimelineSwitch, i: number): boolean =>
     own.timeline === history[i]?.timeline && own.switchpoint === history[i].switchpoint
-  // // The history is empty if its file is missing, or only skips timeline numbers.
+  // The history is empty if its file is missing, or only skips timeline numbers.
   const cameTheSameWay = ownHistory.length === 0 || (ownHistory.length === history.length && ownHistory.every(isSame))
   if (cameTheSameWay && local.lsn <= leader.lsn) return { needed: false, because: 'same-timeline', switchpoint: null }
   return { needed: true, because: 'number-used-twice', switchpoint: null }

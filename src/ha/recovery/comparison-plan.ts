@@ -44,6 +44,6 @@ export function isComparisonDue(known: Divergence, { server, leader, isPaused, n
   if (server === 'stopped') return lastRepair === null
   if (server.isAstray) return true
   if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
-  // // A standby that fitted the last leader connects to the new one before any comparison, because commits may be waiting for it.
+  // A standby that fitted the last leader connects to the new one before any comparison, because commits may be waiting for it.
   return clearedFor === null || (!server.isTurning && !countsFor(clearedFor, leader))
 }

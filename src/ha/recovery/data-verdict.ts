@@ -26,7 +26,7 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
   if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
     return 'more-wal'
   if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
-  // // A member that ends before the switchpoint may still have commits that a leader with an older disk has overwritten.
+  // A member that ends before the switchpoint may still have commits that a leader with an older disk has overwritten.
   return found.because === 'same-timeline' && isRunning ? 'replaceable' : 'unproven'
 }
 

@@ -70,7 +70,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
   const leader = await askSource(c, source)
   if (leader.kind === 'unreachable') {
-    // // A server that is being stopped is simply asked again. A refused login must be reported to the operator.
+    // A server that is being stopped is simply asked again. A refused login must be reported to the operator.
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
     log[leader.refused ? 'warning' : 'info'](text)
     if (leader.refused) noteObstacle(memory, leader.reason)

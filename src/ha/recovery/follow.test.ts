@@ -53,7 +53,7 @@ test('histories are compared where this replica is on a timeline that the leader
     const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
     Object.assign(s.server, { timeline: 2, streams })
     s.server.rewindSource = { kind: 'primary', timeline: timeline(1), lsn: lsn(5000), history: [] }
-    // // The first cycle only learns the local timeline.
+    // The first cycle only learns the local timeline.
     for (let i = 0; i < 2; i++) await s.cycle()
     assert.equal(s.did('rewind'), !streams)
   }

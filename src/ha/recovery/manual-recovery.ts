@@ -13,7 +13,7 @@ export async function isLeftToRecover(
   const { view, settings, postgres } = c
   if (!(await c.configuration.isInManualRecovery?.()) || !postgres.isAlive()) return false
   if (pending(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
-  // // A request that has won the lock is no longer in the DCS. In a pause, any other lock dates from before the DBA exchanged the server.
+  // A request that has won the lock is no longer in the DCS. In a pause, any other lock dates from before the DBA exchanged the server.
   const isWonForIt = settings.paused ? c.memory.promotion.isRequestedInPause : c.memory.lease.taken
   if (holdsLock(c)) return !isWonForIt || settings.standbyCluster !== null
   // Beside another leader, the end of the recovery would open a second primary.

@@ -114,7 +114,7 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   if (rewindObstacle === null && !hasWalGap && !wouldErr)
     return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : towardsRewind(f)
   if (hasWalGap || staysOut(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
-  // // Example: old leader A and new leader B both call their history timeline 5. pg_rewind compares only the numbers, and would see
+  // Example: old leader A and new leader B both call their history timeline 5. pg_rewind compares only the numbers, and would see
   // nothing to do on A. An operator who lets pg_rewind discard what B never had wants a new copy to do the same.
   if ((f.recovery.removeOnDivergedTimelines || rewindObstacle === null) && !f.settings.standbyCluster)
     return need('copy', 'pg_rewind cannot repair the diverged data')

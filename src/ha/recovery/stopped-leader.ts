@@ -67,7 +67,7 @@ async function isLastPrimary(c: InPlaceScope): Promise<boolean> {
   const control = await dataDirectory.controlData(c.signal)
   const endedAsPrimary = hasCrashed(control) || control?.clusterState === 'shut down'
   if (!endedAsPrimary || (await dataDirectory.hasRecoverySignal())) return false
-  // // A lock that this agent has held without a break proves that no other member has led. One that it only found may come from a restored DCS.
+  // A lock that this agent has held without a break proves that no other member has led. One that it only found may come from a restored DCS.
   const objection = c.memory.lease.taken
     ? null
     : await whyNotStartOnInheritedLock(c, control?.checkpointTimeline ?? null)

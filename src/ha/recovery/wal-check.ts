@@ -25,7 +25,7 @@ export async function checkWalBeforeStart(
   signal: AbortSignal,
 ): Promise<{ readonly mayRecover: boolean; readonly wal: MeasuredWal | null }> {
   const { view, settings, name, memory, recovery, clock, log } = c
-  // // A label marks a backup that was restored by hand, or a copy whose agent was killed before it noted the doubt. pg_rewind leaves a
+  // A label marks a backup that was restored by hand, or a copy whose agent was killed before it noted the doubt. pg_rewind leaves a
   // label too.
   const isCopy =
     memory.divergence.lastRepair !== 'rewound' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())

@@ -30,7 +30,7 @@ export async function reinitialize(
   if (request.force) {
     const plan = await ha.mutex.run(() => planCopy(ha, request, signal))
     if (plan.kind === 'refused') return plan.answer
-    // // This runs outside the mutex, because the action that is cancelled may be waiting for it.
+    // This runs outside the mutex, because the action that is cancelled may be waiting for it.
     await ha.actions.cancel()
   }
   const answer = await ha.mutex.run(async (): Promise<RequestAnswer | null> => {

@@ -21,7 +21,7 @@ export async function copyMissingSlots(
   missing: readonly string[],
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
-  // // Copying a slot restarts the server.
+  // Copying a slot restarts the server.
   if (settings.paused || actions.running) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
@@ -47,7 +47,7 @@ export async function syncSlotsWithoutStore(
 function asTold(ha: Pick<Ha, 'memory' | 'clock'>, view: ClusterView): ClusterView {
   const { leader, slots } = ha.memory.failsafe
   if (!isFailsafeActive(ha)) return view
-  // // A leader reports positions by slot name, and the members report theirs by member name.
+  // A leader reports positions by slot name, and the members report theirs by member name.
   const told = slots && Object.fromEntries(Object.entries(slots).map(([name, lsn]) => [slotName(name), lsn]))
   return {
     ...view,

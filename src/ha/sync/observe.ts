@@ -137,7 +137,7 @@ function byMerit(a: Candidate, b: Candidate, slots: readonly string[]): number {
   const last = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))
   return (
     last(({ condition }) => isStalled(condition)) ||
-    // // Of two standbys that have stalled, the one that has moved on since is preferred.
+    // Of two standbys that have stalled, the one that has moved on since is preferred.
     (isStalled(a.condition) ? b.lsn - a.lsn : 0) ||
     last(({ member }) => isNofailover(member.data.tags)) ||
     last(({ condition }) => condition.kind === 'probation') ||

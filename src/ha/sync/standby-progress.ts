@@ -108,7 +108,7 @@ function recovery(
   before: ReplicationProgress,
   { now }: ProgressFacts,
 ): StandbyCondition {
-  // // Under load no standby is ever level with the primary, so it only has to reach the primary's position of the previous sample.
+  // Under load no standby is ever level with the primary, so it only has to reach the primary's position of the previous sample.
   if (sample.lsn < before.primaryLsn) {
     // A slow standby may never catch up with a primary that does not wait for it, and is better than none.
     const hasMoved = sample.lsn > (before.standbys.get(sample.name)?.lsn ?? sample.lsn)
