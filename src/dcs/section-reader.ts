@@ -16,7 +16,7 @@ export interface HostAddress {
   readonly port: number
 }
 
-/** Reads the section of a store that speaks HTTP. What is wrong is collected in `problems`, each with its key. */
+/** Reads the section of a DCS that speaks HTTP. Errors are collected in `problems`, each with its key. */
 export class SectionReader {
   readonly problems: Problem[] = []
   readonly #section: JsonObject
@@ -82,7 +82,7 @@ export class SectionReader {
       return null
     }
     const protocol = url.protocol === 'https:' ? 'https' : 'http'
-    // An explicit default port of the scheme is hidden by URL: look at the text.
+    // `URL` hides an explicit port that is the scheme's default, so the text has to show it.
     const implicit = protocol === 'https' ? 443 : 80
     const port = url.port || (new RegExp(`:${implicit}(/|$)`).test(withScheme) ? implicit : this.#defaultPort)
     return {
@@ -93,7 +93,7 @@ export class SectionReader {
     }
   }
 
-  /** URLs without a path, of a list or of what commas separate. */
+  /** Reads a list, or a comma-separated text, of hosts as URLs without a path. */
   hosts(key: string, protocol: string, port: number): string[] {
     return this.texts(key).flatMap((item) =>
       this.#hostAndPort(key, item, port).map(
@@ -112,7 +112,7 @@ export class SectionReader {
     const bare = text.replace(/^https?:\/\//, '').replace(/\/$/, '')
     const bracketed = /^\[([^\]]+)\](?::(\d+))?$/.exec(bare)
     const withPort = bracketed ?? /^(.+):(\d+)$/.exec(bare)
-    // Two colons or more and no brackets: an IPv6 address, the last group of which is the port where one follows.
+    // A text with two or more colons and no brackets is an IPv6 address, whose last group is the port if one follows.
     const name = bracketed?.[1] ?? withPort?.[1] ?? bare
     const port = withPort?.[2] === undefined ? defaultPort : Number(withPort[2])
     const shown = name.includes(':') ? `[${name}]` : name

@@ -16,7 +16,7 @@ const answer = (status: number, body: unknown, index = '7') =>
     doubtful: false,
   }) as const
 
-test('a session that is gone is known by the text, wherever in it that stands', () => {
+test('an invalid session is recognized anywhere in the error text', () => {
   assert.ok(isInvalidSession('invalid session "adf4238a-882b-9ddc-4a9d-5b6758e4159e"'))
   assert.ok(isInvalidSession('rpc error making call: rpc error making call: invalid session "x"'))
   assert.ok(!isInvalidSession('rpc error making call: No cluster leader'))
@@ -38,7 +38,7 @@ test('the least TTL of a session is read from the complaint about a shorter one'
   }
 })
 
-test('what came of a transaction: by the operation that failed, and by its text', () => {
+test('the result of a transaction follows from the operation that failed, and from its text', () => {
   const failed = (OpIndex: number, What: string) => answer(409, { Results: null, Errors: [{ OpIndex, What }] })
   const table = [
     [answer(200, { Results: [{ KV: { ModifyIndex: 9 } }], Errors: null }), { kind: 'applied', revision: '9' }],
@@ -55,7 +55,7 @@ test('what came of a transaction: by the operation that failed, and by its text'
   assert.equal(readVerdict(failed(1, 'key "x" cannot be locked due to lock delay'), 1).kind, 'held-back')
 })
 
-test('a tree is read with its revision; what is none is no empty tree', () => {
+test('a tree is read with its revision, and an invalid answer does not count as an empty tree', () => {
   const entry = { Key: 'service/b/leader', Value: 'YQ==', ModifyIndex: 5, Session: 's' }
   const listing = readListing(
     '/service/b/',

@@ -16,7 +16,7 @@ import type { Store } from '../tree/store.ts'
 import { createConsul, parseConsulOptions } from './index.ts'
 
 const MASTER = '11111111-2222-3333-4444-555555555555'
-/** Long enough for a lock delay: a tenth of it. */
+/** This ttl is long enough to leave room for a lock delay, which is a tenth of it. */
 const TIMING: DcsTiming = { ttlMs: 25_000, loopWaitMs: 10_000, retryTimeoutMs: 3000 }
 const binary = consulBinary()
 
@@ -164,7 +164,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
       )
       asked.length = 0
       for (let i = 0; i < 10; i += 1) await cycle()
-      // Each time the session, the member's key and the tree; a request may be repeated.
+      // Each cycle asks for the session, the member key and the tree, and a request may be repeated.
       assert.ok(asked.length <= 40, `${asked.length} requests in 10 cycles:\n${asked.join('\n')}`)
       const heard: StoreEvent[] = []
       b.onChange((event) => heard.push(event))

@@ -1,13 +1,13 @@
 import { type Meaning, usualMeaning } from '../../http/gateway.ts'
 
-/** What the texts mean that Consul says instead of a status of its own (spec dcs.md 3.4). */
+/** Interprets Consul's error texts, because its status codes do not tell the errors apart (spec dcs.md 3.4). */
 
 /** Through a client agent the text comes after one or more `rpc error making call: `, so all of it is searched. */
 export function isInvalidSession(text: string): boolean {
   return /invalid session(?! ttl)/i.test(text)
 }
 
-/** @returns the least TTL that the server accepts, where the answer complains of a shorter one */
+/** @returns the server's minimum session TTL, if the answer refuses a shorter one */
 export function leastTtlMs(text: string): number | null {
   const [, least] = /Invalid Session TTL.*between \[([^=]+)=/i.exec(text) ?? []
   return least === undefined ? null : durationMs(least)
@@ -17,14 +17,14 @@ export function meaningOf(answer: Parameters<typeof usualMeaning>[0] & { readonl
   return isAboutRequest(answer.body) ? 'settled' : usualMeaning(answer)
 }
 
-/** Errors of the request come with status 500 as well; the others are those of a server without a leader or a quorum. */
+/** Consul answers a bad request with status 500 too. Any other such answer comes from a server without a leader or a quorum. */
 function isAboutRequest(body: string): boolean {
   return isInvalidSession(body) || /Invalid Session TTL/i.test(body) || /Permission denied|ACL not found/i.test(body)
 }
 
 const UNITS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 }
 
-/** A duration as Go prints it: `1m30s`, `13.5s`, `1ms`; 0 for what is none. */
+/** Parses a duration as Go prints it, such as `1m30s`, `13.5s` or `1ms`. Any other text gives 0. */
 export function durationMs(text: string): number {
   let sum = 0
   for (const [, number, unit] of text.matchAll(/([\d.]+)(ms|h|m|s)/g)) sum += Number(number) * (UNITS[unit ?? ''] ?? 0)

@@ -4,7 +4,7 @@ import type { Answer } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 
-/** Requests and answers of Consul's key-value API (spec dcs.md 3.4). Pure. Keys there have no slash at their begin. */
+/** Builds the requests and reads the answers of Consul's key-value API (spec dcs.md 3.4), without I/O. Its keys have no leading slash. */
 
 export function pathOf(prefix: string): string {
   const name = prefix.replace(/^\/+/, '')
@@ -14,10 +14,10 @@ export function pathOf(prefix: string): string {
 type Operation = Readonly<Record<string, string>> & { readonly Verb: string }
 
 /**
- * A write of one key under conditions, as operations of which all are carried out or none.
- * @param conditions that the key has a text is to be told by its version
- * @param session that the key is to live on, or that has the lock which a write depends on
- * @param frees the key lives on another session now, and is taken from it
+ * Builds a conditional write of one key as an atomic transaction.
+ * @param conditions Consul cannot compare texts, so the caller passes the version at which it has read the text
+ * @param session the session to which the key is bound, or that holds the lock on which the write depends
+ * @param frees the key is bound to another session now, and is taken from it
  */
 export function transaction(
   prefix: string,
@@ -34,19 +34,19 @@ export function transaction(
   const Key = name(key)
   const Value = Buffer.from(to?.text ?? '', 'utf8').toString('base64')
   const changes: Operation[] = []
-  // Consul keeps the index of a key that is written with what it has already.
+  // Consul keeps the index of a key that is written with the same value, so a new version needs a deletion first.
   if (to === null || frees || strictVersion) changes.push({ Verb: 'delete', Key })
   if (to) changes.push(session === null ? { Verb: 'set', Key, Value } : { Verb: 'lock', Key, Value, Session: session })
   return printJson([...checks, ...changes].map((KV) => ({ KV })))
 }
 
-/** What came of a transaction. `checks`: how many of its operations were conditions. */
+/** The result of a transaction. Its first `checks` operations are the conditions. */
 export type Verdict =
   | { readonly kind: 'applied'; readonly revision: string | null }
   | { readonly kind: 'conditions' }
   /** The key belongs to another session. */
   | { readonly kind: 'held' }
-  /** Its lock delay is not over. */
+  /** The key's lock delay has not ended. */
   | { readonly kind: 'held-back'; readonly reason: string }
   | { readonly kind: 'other'; readonly reason: string }
 
@@ -71,7 +71,7 @@ export function readVerdict(answer: Extract<Answer, { readonly kind: 'answer' }>
   return /already held/i.test(reason) ? { kind: 'held' } : { kind: 'other', reason }
 }
 
-/** The keys below the prefix, from an answer to a recursive read; `null` where it is none. */
+/** The keys below the prefix, from the answer to a recursive read; `null` if the answer is not a valid listing. */
 export function readListing(prefix: string, answer: Extract<Answer, { readonly kind: 'answer' }>): Listing | null {
   const revision = answer.headers['x-consul-index'] ?? ''
   if (!/^\d+$/.test(revision)) return null

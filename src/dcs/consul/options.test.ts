@@ -8,7 +8,7 @@ function options(section: JsonObject, environment: Readonly<Record<string, strin
   return parsed.kind === 'options' ? parsed.options : assert.fail(JSON.stringify(parsed.problems))
 }
 
-test('3.4 where Consul is: url, host with port, the variable of all its clients, this machine', () => {
+test('3.4 the address of Consul comes from url, host and port, or CONSUL_HTTP_ADDR, and defaults to this machine', () => {
   const table: readonly [JsonObject, Readonly<Record<string, string>>, readonly string[]][] = [
     [{}, {}, ['http://127.0.0.1:8500']],
     [{ port: 8501, scheme: 'https' }, {}, ['https://127.0.0.1:8501']],
@@ -39,7 +39,7 @@ test('the token is that of the section, else that of the environment', () => {
   assert.equal(options({}, { CONSUL_HTTP_TOKEN: 'b' }).token, 'b')
 })
 
-test('what cannot be understood is told with its key', () => {
+test('an invalid setting is reported with its key', () => {
   for (const [section, key] of [
     [{ port: 70_000 }, 'consul.port'],
     [{ scheme: 'ftp' }, 'consul.scheme'],

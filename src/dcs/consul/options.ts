@@ -4,7 +4,7 @@ import type { Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'
 
-/** The section `consul` as understood (spec dcs.md 3.4). */
+/** The parsed section `consul` (spec dcs.md 3.4). */
 export interface ConsulOptions {
   /** URLs without a path; the first is used, the others when it does not answer. */
   readonly endpoints: readonly string[]
@@ -13,7 +13,7 @@ export interface ConsulOptions {
   readonly verify: boolean
   readonly dataCenter: string | null
   readonly consistency: 'default' | 'consistent' | 'stale'
-  /** Health checks that the session ends with. */
+  /** The health checks whose failure ends the session. */
   readonly checks: readonly string[]
   readonly service: ServiceOptions
 }
@@ -32,7 +32,7 @@ export type ConsulOptionsOutcome =
 const DEFAULT_PORT = 8500
 const CONSISTENCIES = ['default', 'consistent', 'stale'] as const
 
-/** @param environment `CONSUL_HTTP_*`, as every client of Consul takes them where the section says nothing */
+/** @param environment `CONSUL_HTTP_*` fills in what the section leaves out, as for every Consul client */
 export function parseConsulOptions(
   section: JsonObject,
   environment: Readonly<Record<string, string | undefined>>,

@@ -13,7 +13,7 @@ import { Service } from './service.ts'
 import { OwnSession } from './session.ts'
 import { PrefixSource } from './source.ts'
 
-/** What a store on Consul is made of. */
+/** The components of the Consul adapter. */
 export interface Parts {
   readonly name: string
   readonly prefix: string
@@ -26,7 +26,7 @@ export interface Parts {
   readonly service: Service | null
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
-  /** Takes over the section as it is now, certificates read from their files again. */
+  /** Applies the current section, and reads the certificates from their files again. */
   readonly reload: (section: JsonObject) => void
 }
 
@@ -55,7 +55,7 @@ export function assemble(
     const { http } = gateway.access
     current.options = parsed.options
     gateway.access = accessBy(parsed.options, deps)
-    // Requests under way end by themselves.
+    // The old client is closed later, so that its running requests can end.
     void clock.sleep(timing.now.loopWaitMs + timing.now.retryTimeoutMs, closing.signal).then(() => http.close())
   }
   const rest = { name, prefix, clock, log, timing, gateway, notify, closing, reload }

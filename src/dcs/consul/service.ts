@@ -24,7 +24,7 @@ type ServiceRequest = ReturnType<typeof deregistration> | NonNullable<ReturnType
 const IN_DOUBT = 'in doubt'
 const FINISH_LIMIT_MS = 2000
 const LONGEST_NAME = 230
-/** Consul removes a service whose check fails for long, and its agent can lose it: every so many cycles it is looked up. */
+/** Consul removes a service whose check keeps failing, and its agent can lose one. So the service is looked up once in this many cycles. */
 const CHECK_EVERY_LOOPS = 6
 const ROLES = ['primary', 'replica', 'standby_leader']
 
@@ -35,7 +35,7 @@ export class Service {
   /** The last request that the Consul agent took, or `IN_DOUBT`; `null`: none was sent yet. */
   #told: string | null = null
   #checkedAt: Instant = LONG_AGO
-  /** The latest request that waits for the one under way. */
+  /** The latest request, which waits until the running one has ended. */
   #next: ServiceRequest | null = null
   #work: Promise<void> | null = null
 
@@ -49,11 +49,11 @@ export class Service {
     }
   }
 
-  /** @param text our member key. Works beside the cycle; what fails is tried again with the next one. */
+  /** Updates the registration beside the cycle. The next cycle repeats a request that has failed. @param text this member's key */
   tell(text: string): void {
     const request = this.#requestFor(parseJson(text))
     if (!request) {
-      // The health check fails meanwhile.
+      // The health check fails meanwhile, and Consul may remove the service, so the next cycle looks it up.
       this.#checkedAt = LONG_AGO
       return
     }
@@ -61,7 +61,7 @@ export class Service {
     this.#work ??= this.#sendAll()
   }
 
-  /** The deregistration of an agent that shuts down has no later cycle to repeat it. */
+  /** Waits for the running request, because the deregistration of an agent that shuts down has no later cycle to repeat it. */
   async finish(): Promise<void> {
     const { clock, closing } = this.#deps
     if (this.#work) await Promise.race([this.#work, clock.sleep(FINISH_LIMIT_MS, closing)])
@@ -115,7 +115,7 @@ export class Service {
     const { register } = options()
     if (!isObject(data)) return null
     const id = `${scope}/${name}`
-    // Nothing was registered: nothing to take back.
+    // A service that was never registered needs no deregistration.
     if (!register) return this.#told === null ? null : deregistration(id)
     if (data['state'] === 'stopped') return deregistration(id)
     if (data['state'] !== 'running' || !ROLES.includes(textForm(data['role']))) return null
@@ -123,7 +123,7 @@ export class Service {
   }
 }
 
-/** As DNS takes it. */
+/** Turns the scope into a name that is valid in DNS. */
 export function serviceName(scope: string): string {
   return scope
     .toLowerCase()

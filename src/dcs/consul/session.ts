@@ -17,30 +17,30 @@ interface Deps {
   readonly clock: Clock
   readonly log: Log
   readonly timing: () => DcsTiming
-  /** Of the session, for people who look at Consul. */
+  /** The name of the session, which is only for operators who look at Consul. */
   readonly name: string
-  /** Of the catalogue node that the sessions of this cluster belong to. */
+  /** The catalog node to which the sessions of this cluster belong. */
   readonly node: string
   readonly checks: readonly string[]
 }
 
-/** A server ends a session after twice its TTL without a renewal; its documentation promises the TTL. */
+/** A server ends a session after twice its TTL without a renewal, although its documentation promises only the TTL. */
 const PATIENCE = 2
-/** How much of `ttl` others have to wait after a session that ended for another reason than its time. */
+/** The share of `ttl` that is used as the lock delay, for which other members must wait after a session was invalidated. */
 const DELAY_SHARE = 0.1
-/** What servers accept by default. */
+/** Consul's default for the minimum session TTL. */
 const USUAL_LEAST_TTL_MS = 10_000
 
 interface SessionTerms {
-  /** What the session is asked for with. */
+  /** The TTL that is requested for the session. */
   readonly ttlMs: number
   readonly delayMs: number
 }
 
 /**
- * What `ttl` is made of: twice the TTL of the session until it ends, then the delay. Where `ttl` leaves no room for a delay
- * there is next to none.
- * @param leastTtlMs that the server is known to accept; 0: not known
+ * Divides `ttl` into twice the TTL of the session, after which it expires, and the lock delay that follows. If `ttl` leaves no room for a
+ * delay, the delay is 1 ms.
+ * @param leastTtlMs the server's minimum TTL; 0 if it is not known
  */
 export function sessionTerms(ttlMs: number, leastTtlMs: number): SessionTerms {
   const room = ttlMs - PATIENCE * Math.max(USUAL_LEAST_TTL_MS, leastTtlMs)
@@ -50,17 +50,17 @@ export function sessionTerms(ttlMs: number, leastTtlMs: number): SessionTerms {
 }
 
 /**
- * The one session of this process: the leader key and the member key live on it.
+ * The one session of this process, to which the leader key and the member key are bound.
  *
- * It belongs to a catalogue node of its own where that is allowed. A session on the node of the local agent ends with it: at
- * each clean restart of the agent the lock would be gone in the same moment, with its primary still running. As a second net
- * the session has a lock delay: others get its keys only after that, unless they were given back.
+ * It belongs to a catalog node of its own if the token allows that. A session on the node of the local Consul agent ends with that agent,
+ * so each clean restart of it would drop the lock at once, while the primary still runs. As a second safeguard the session has a lock
+ * delay: other members get its keys only after that delay, unless the keys were released.
  */
 export class OwnSession {
   readonly #deps: Deps
   #held: { readonly id: string; readonly ttlMs: number; readonly lease: Lease } | null = null
   #creating: Promise<SessionOutcome> | null = null
-  /** As the server has told it. */
+  /** The minimum TTL that the server has reported. */
   #leastTtlMs = 0
   #ownNode = true
 
@@ -76,7 +76,7 @@ export class OwnSession {
     if (this.#held?.id === id) this.#held = null
   }
 
-  /** The session, renewed unless that was done less than half a `loop_wait` ago; a new one where there is none. */
+  /** Returns the session, and renews it unless that was done less than half a `loop_wait` ago. It creates one if there is none. */
   ensure(budget: Budget): Promise<SessionOutcome> {
     const held = this.#held
     const { clock, timing } = this.#deps
@@ -121,7 +121,7 @@ export class OwnSession {
 
   async #create(budget: Budget): Promise<SessionOutcome> {
     const { gateway, name, node, checks, log } = this.#deps
-    // For each session anew: the token may have got the right since.
+    // The node is registered for each new session, because the token may have been granted the right since.
     if (checks.length === 0) {
       const body = printJson({ Node: node, Address: '127.0.0.1' })
       const answer = await gateway.call({ method: 'PUT', path: '/v1/catalog/register', body }, budget, 'persist')
@@ -139,7 +139,7 @@ export class OwnSession {
     const document = {
       Name: name,
       ...(this.#ownNode && checks.length === 0 ? { Node: node } : {}),
-      // Both names: releases differ in which one they read. Empty: not even the health of the node.
+      // Releases of Consul differ in which of the two fields they read. An empty list also leaves out the node's own health check.
       Checks: checks,
       NodeChecks: checks,
       LockDelay: `${delayMs / 1000}s`,

@@ -18,23 +18,23 @@ interface Deps {
   readonly consistency: () => ConsulOptions['consistency']
 }
 
-/** The beginnings of the keys for which somebody wakes up. */
+/** The prefixes of the keys whose change must wake the HA loop. */
 const URGENT: readonly string[] = [KEYS.leader, 'fail', KEYS.config, KEYS.sync]
-/** The longest that Consul lets anybody wait. */
+/** The longest wait that Consul allows in a blocking query. */
 const REST_MS = 600_000
-/** A list of so long ago is as good as a new one. */
+/** A listing of at most this age counts as current. */
 const FRESH_MS = 500
 
 /**
- * Follows the prefix by reads that wait for a change: each answer is the whole tree. Every member writes its position in each cycle, and
- * every write ends the waits of all. So when nothing else has changed for two cycles the source rests: it waits for the urgent keys alone, and
- * whoever decides reads the tree first.
+ * Follows the prefix with blocking queries, each of which returns the whole tree. Every member writes its position in each cycle, and every
+ * write ends the queries of all members. So when nothing else has changed for two cycles, the source rests: it waits only for the urgent
+ * keys, and each cycle reads the tree before it decides.
  */
 export class PrefixSource implements Source {
   readonly #deps: Deps
   #last: Listing | null = null
   #lastAt: Instant = LONG_AGO
-  /** When something last changed that is not written in each cycle. */
+  /** When a key last changed, apart from those that are written in each cycle. */
   #newsAt: Instant = LONG_AGO
   #rest: AbortController | null = null
 
@@ -42,7 +42,7 @@ export class PrefixSource implements Source {
     this.#deps = deps
   }
 
-  /** Nobody has told of the latest positions. */
+  /** While the source rests, it does not hear of new positions, so a reader has to list the tree. */
   get mustBeAsked(): boolean {
     return this.#rest !== null && elapsedMs(this.#lastAt, this.#deps.clock.now()) > FRESH_MS
   }
@@ -85,13 +85,13 @@ export class PrefixSource implements Source {
       if (signal.aborted) break
       if (typeof listing === 'string') return trouble(listing)
       if (listing.revision !== index) sink.listed(listing)
-      // An index that went back would be waited for as long as it takes the store to reach it again.
+      // If the index has gone back, a query for the old one would block until Consul has reached it again.
       index = isNewer(index, listing.revision) ? '0' : listing.revision
     }
     return DROPPED
   }
 
-  /** Until an urgent key changes, or a list shows something new. @returns why it could not go on, if it could not */
+  /** Rests until an urgent key changes, or a listing shows something new. @returns the reason if a query has failed */
   async #restFrom({ keys }: Listing, signal: AbortSignal): Promise<string | null> {
     const rest = new AbortController()
     const end = (): void => rest.abort()
@@ -100,7 +100,7 @@ export class PrefixSource implements Source {
     const ended = aborted(rest.signal)
     const waits = URGENT.flatMap((name) => {
       const known = keys.filter(({ key }) => key.startsWith(name))
-      // For what is not there each write nearby would end the wait.
+      // A query for a missing key would be ended by each write nearby.
       return known.length === 0 ? [] : [this.#untilChanged(name, versionsOf(known), rest.signal)]
     })
     try {
@@ -112,7 +112,7 @@ export class PrefixSource implements Source {
     }
   }
 
-  /** Not by the index alone: a key that was deleted long ago has one as well. */
+  /** This compares the keys' versions and not the index alone, because a key that was deleted long ago has an index too. */
   async #untilChanged(name: string, known: string, signal: AbortSignal): Promise<string | null> {
     let index = '0'
     while (!signal.aborted) {
@@ -160,7 +160,7 @@ function versionsOf(keys: Listing['keys']): string {
   return keys.map(({ key, revision }) => `${key} ${revision}`).join()
 }
 
-/** Whether nothing has changed but what members and their leader say in each cycle. */
+/** Whether only the member keys and `status` have changed, which are written in each cycle. */
 function isRoutine(before: Listing, { keys }: Listing): boolean {
   const known = new Map(before.keys.map(({ key, revision }) => [key, revision]))
   return (

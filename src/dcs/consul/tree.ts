@@ -15,7 +15,7 @@ import { isInvalidSession } from './errors.ts'
 import { pathOf, readListing, readVerdict, transaction } from './keys.ts'
 import type { Parts } from './parts.ts'
 
-/** How often one write is put together anew: the copy was outdated, the session had ended, another one had the key. */
+/** How often one write is attempted. It is repeated if the copy was outdated, the session had ended, or another session held the key. */
 const ROUNDS = 4
 
 /** The tree of keys on Consul (spec dcs.md 3.4). */
@@ -143,7 +143,7 @@ export class ConsulTree implements Tree {
     gateway.access.http.close()
   }
 
-  /** One alternative of conditions, put together anew as long as that can help. */
+  /** Writes under one alternative of the conditions, and rebuilds the transaction for as long as that can help. */
   async #attempt(write: Write, conditions: readonly Condition[], budget: Budget): Promise<WriteOutcome> {
     const { gateway, prefix, member } = this.#parts
     const { key, to } = write
@@ -158,7 +158,7 @@ export class ConsulTree implements Tree {
       const [id, lease] = session ? [session.id, session.lease] : [null, null]
       const texts = conditions.filter((condition) => condition.kind === 'text')
       if (texts.length > 0 && !texts.every((condition) => known && holds(condition, known))) {
-        // Consul compares no texts: whoever reads the text is held to the version that it has.
+        // Consul cannot compare texts, so the text is read here, and the write depends on the version that it had.
         const read = await this.readAll(budget)
         if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
         known = read.value
@@ -167,7 +167,7 @@ export class ConsulTree implements Tree {
         }
       }
       const owner = known?.get(key)?.session ?? null
-      // The identifier replaces "somebody is initializing", and must not vanish with the session of that somebody.
+      // The system identifier replaces a bootstrap's claim in `initialize`, and must not vanish with the session of that claim.
       frees ||= to !== null && ((owner !== null && owner !== id) || (id === null && key === KEYS.initialize))
       const checks = conditions.map((condition) => {
         if (condition.kind !== 'text') return condition
@@ -207,9 +207,9 @@ export class ConsulTree implements Tree {
   }
 
   /**
-   * After a session that ended for another reason than its time nobody gets its keys for a moment. Who had this one tries more
-   * often than others: its primary may still be there, and then no failover is needed.
-   * @returns false when the budget leaves no time for it
+   * Waits during the lock delay, in which no member gets the keys of an invalidated session. The former holder retries more often than the
+   * others, because its primary may still run, and then no failover is needed.
+   * @returns false if the budget leaves no time for the wait
    */
   async #waitsForDelay({ key, to, when }: Write, budget: Budget): Promise<boolean> {
     const { clock, timing } = this.#parts
@@ -220,7 +220,7 @@ export class ConsulTree implements Tree {
     return !budget.signal.aborted
   }
 
-  /** Where the key is as this write makes it after an attempt whose answer was lost, it was applied. */
+  /** If the key already has the new value after an attempt whose answer was lost, the write counts as applied. */
   async #notApplied(
     write: Write,
     { id, lease, doubtful }: { readonly id: string | null; readonly lease: Lease | null; readonly doubtful: boolean },
@@ -244,7 +244,7 @@ export class ConsulTree implements Tree {
     return { kind: 'applied', version: stored.version, lease }
   }
 
-  /** Always the latest: a decision is made by it, or a person is told. */
+  /** This is always a consistent read, because a decision rests on it or an operator sees it. */
   async #list(budget: Budget): Promise<Listing | string> {
     const { gateway, prefix } = this.#parts
     const request = { method: 'GET', path: pathOf(prefix), query: { recurse: '1', consistent: '1' } } as const
@@ -259,7 +259,7 @@ export class ConsulTree implements Tree {
   }
 }
 
-/** An answer that is none of those that a write can have. */
+/** Turns an unexpected answer to a write into an outcome. */
 function refusal(answer: Answer, reason = '', doubtful = answer.doubtful): WriteOutcome {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
   const text = reason || `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`

@@ -73,7 +73,7 @@ async function inTime<T>({ signal }: Budget, lookup: Promise<readonly T[]>): Pro
   return found
 }
 
-/** Host names in the configuration: their remembered addresses are doubtful once nothing answers. */
+/** The host names in the configuration. Their cached addresses are dropped when no server answers. */
 export function namesIn({ urls, host }: EndpointSource): string[] {
   return [...urls.map((url) => new URL(url).hostname), ...(host ? [host.name] : [])]
 }

@@ -12,7 +12,7 @@ export interface NameServices {
   readonly resolveSrv?: ResolveSrv
 }
 
-/** What it takes to find the servers of an etcd, over the system's own resolver where no other is given. */
+/** The services for finding etcd's servers. They use the system's resolver unless another one is given. */
 export function nameServices(deps: StoreDeps, services: NameServices): BootstrapDeps {
   return {
     names: new NameCache(deps.clock, services.resolveAll),
@@ -22,7 +22,7 @@ export function nameServices(deps: StoreDeps, services: NameServices): Bootstrap
   }
 }
 
-/** Discovery by peer addresses: those certificates are for the servers among themselves. */
+/** Discovery through peer addresses does not verify the certificate, which is meant for the traffic between the servers. */
 async function getUnverified(url: string, budget: Budget, deps: StoreDeps): Promise<string | null> {
   const client = createHttpClient({ tls: () => loadTls(NO_TLS_FILES, 'none'), userAgent: deps.userAgent }, deps.clock)
   try {

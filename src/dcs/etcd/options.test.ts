@@ -33,7 +33,7 @@ test('3.1 IPv6 addresses come with and without brackets when a port follows', ()
   ])
 })
 
-test('3.1 host alone keeps its name, for it may have several addresses', () => {
+test('3.1 host alone keeps its name, because it may have several addresses', () => {
   assert.deepEqual(parse({ host: 'etcd.example' }).source.host, { protocol: 'http', name: 'etcd.example', port: 2379 })
   assert.deepEqual(parse({ host: '127.0.0.1:2380', protocol: 'https' }).source.host, {
     protocol: 'https',
@@ -52,7 +52,7 @@ test('3.1 url overrides protocol, host, port and the credentials that it contain
   assert.deepEqual(parse({ url: 'https://e:443' }).source.urls, ['https://e:443'])
 })
 
-test('6.22 credentials outlive a url that has none', () => {
+test('6.22 username and password apply if the url has none', () => {
   const { credentials } = parse({ url: 'http://e:99', username: 'u', password: 'p' })
   assert.deepEqual(credentials, { username: 'u', password: 'p' })
 })
@@ -72,7 +72,7 @@ test('3.1 srv has two other names and is tried before the hosts', () => {
   }
 })
 
-test('3.1 TLS files, with the older name of the authority', () => {
+test('3.1 the TLS files are read, and ca_cert counts as cacert', () => {
   assert.deepEqual(parse({ host: 'a', ca_cert: '/ca', cert: '/c', key: '/k' }).tls, {
     cacert: '/ca',
     cert: '/c',

@@ -4,20 +4,20 @@ import type { Credentials, Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { type HostAddress, SectionReader } from '../section-reader.ts'
 
-/** Where to find etcd (spec dcs.md 3.1); tried in the order of the fields, the first that yields anything is used. */
+/** Where to find etcd (spec dcs.md 3.1). The fields are tried in their order, and the first one that yields a server is used. */
 export interface EndpointSource {
   readonly srv: string | null
   readonly srvSuffix: string | null
   /** URLs without a path: `proxy` or `url`, else `hosts`, else none. */
   readonly urls: readonly string[]
-  /** `host` alone: over http each of its addresses is an endpoint. */
+  /** This is set if only `host` is given. Over http each of its addresses is an endpoint. */
   readonly host: HostAddress | null
 }
 
-/** The section `etcd3` (and `etcd`) as understood. */
+/** The parsed section `etcd3` or `etcd`. */
 export interface EtcdOptions {
   readonly source: EndpointSource
-  /** The endpoints are proxies: use exactly these, never ask for members. */
+  /** The endpoints are proxies, so the adapter uses exactly these and never asks for the member list. */
   readonly useProxies: boolean
   readonly credentials: Credentials | null
   readonly tls: TlsClientFiles

@@ -64,7 +64,7 @@ test('a listing has all leaves below the prefix, with folders left out', () => {
   assert.equal(readListing('/s/b/', answer(502, 'Bad gateway')), 'etcd answered 502 Bad gateway')
 })
 
-test('conditions go with the request; no version matches where what was known is no longer valid', () => {
+test('conditions are sent with the request, and a version that is no longer valid matches no key', () => {
   const key = '/s/b/leader'
   const request = (conditions: Parameters<typeof writeRequest>[2]) => writeRequest(key, 'ü&x', conditions, null).body
   assert.equal(request([]), 'value=%C3%BC%26x')

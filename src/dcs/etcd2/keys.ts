@@ -4,7 +4,7 @@ import type { Answer, Request } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition } from '../tree/tree.ts'
 
-/** Requests and answers of version 2 of etcd's API (spec dcs.md 3.3). Pure. */
+/** Builds the requests and reads the answers of version 2 of etcd's API (spec dcs.md 3.3), without I/O. */
 
 type Answered = Extract<Answer, { readonly kind: 'answer' }>
 
@@ -12,7 +12,7 @@ export function pathOf(key: string): string {
   return `/v2/keys${key.split('/').map(encodeURIComponent).join('/')}`
 }
 
-/** How long a key is to live, in whole seconds; `refresh`: only that changes, and nobody who waits for a change hears of it. */
+/** The TTL of a key in whole seconds. With `refresh` only the TTL changes, and no watcher is notified. */
 export interface Lifetime {
   readonly seconds: number
   readonly refresh: boolean
@@ -21,7 +21,7 @@ export interface Lifetime {
 /**
  * A write of one key.
  * @param text `null`: the key is deleted
- * @param conditions on this very key; all of them are looked at in the same step
+ * @param conditions they concern this key only, and are checked atomically with the write
  */
 export function writeRequest(
   key: string,
@@ -41,7 +41,7 @@ function inWords(condition: Condition): readonly [string, string] {
     case 'absent':
       return ['prevExist', 'false']
     case 'version':
-      // The server takes 0 for "whatever is there"; no key has the highest index that there can be.
+      // The server takes index 0 for "any version". So the highest possible index, which no key has, stands in for it.
       return ['prevIndex', condition.version === '0' ? '9223372036854775807' : condition.version]
     case 'text':
       return ['prevValue', condition.text]
@@ -55,9 +55,9 @@ export type Verdict =
   | { readonly kind: 'missing'; readonly revision: string }
   /** A condition does not hold. */
   | { readonly kind: 'conditions' }
-  /** What is to be waited for lies further back than the 1,000 events that it remembers. */
+  /** The awaited index is older than the 1,000 events that the server remembers. */
   | { readonly kind: 'forgotten' }
-  /** It will not do it, whatever the keys are. */
+  /** The server refuses the request, whatever the state of the keys. */
   | { readonly kind: 'forbidden'; readonly reason: string }
   | { readonly kind: 'unreadable'; readonly reason: string }
 
@@ -86,7 +86,7 @@ export function readVerdict({ status, headers, body }: Answered): Verdict {
   return { kind: 'unreadable', reason }
 }
 
-/** All keys below the prefix, from an answer to a recursive read; a text says why there is none. */
+/** All keys below the prefix, from the answer to a recursive read. A string says why there is no listing. */
 export function readListing(prefix: string, answer: Answered): Listing | string {
   const verdict = readVerdict(answer)
   switch (verdict.kind) {
@@ -103,7 +103,7 @@ export function readListing(prefix: string, answer: Answered): Listing | string 
   }
 }
 
-/** Depth is limited by the parser of JSON and by the length of a key. */
+/** The depth is limited by the JSON parser and by the length of a key. */
 function leaves(prefix: string, root: JsonObject): Change[] {
   const found: Change[] = []
   const open: JsonObject[] = [root]
@@ -116,7 +116,7 @@ function leaves(prefix: string, root: JsonObject): Change[] {
   return found
 }
 
-/** A key as the server describes it; without a value it was deleted. `null`: it is none of the cluster's. */
+/** Reads a node of an answer. A node without a value was deleted. `null`: it is not a key of this cluster. */
 export function readNode(prefix: string, node: JsonObject): Change | null {
   const { key, value, modifiedIndex } = node
   if (typeof key !== 'string' || typeof modifiedIndex !== 'number' || !key.startsWith(prefix)) return null

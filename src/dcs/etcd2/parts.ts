@@ -11,7 +11,7 @@ import type { StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { Servers } from './servers.ts'
 import { PrefixSource } from './source.ts'
 
-/** What a store on version 2 of etcd's API is made of. */
+/** The components of the adapter for version 2 of etcd's API. */
 export interface Parts {
   readonly prefix: string
   readonly clock: Clock
@@ -20,7 +20,7 @@ export interface Parts {
   readonly gateway: Gateway
   readonly servers: Servers
   readonly source: PrefixSource
-  /** Of a member; `null`: a client. */
+  /** Only a member has a mirror; it is `null` for a client. */
   readonly mirror: Mirror | null
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
@@ -64,7 +64,7 @@ export function assemble(
   return { prefix, clock, log, timing, gateway, servers, source, mirror, notify, closing }
 }
 
-/** With reads too: a guest may be allowed nothing. */
+/** The credentials are sent with reads too, because the guest role may have no rights. */
 export function headersFor({ credentials }: EtcdOptions): Readonly<Record<string, string>> {
   const form = { 'content-type': 'application/x-www-form-urlencoded' }
   if (!credentials) return form

@@ -8,7 +8,7 @@ import type { Write } from '../tree/tree.ts'
 import { pathOf, readVerdict, writeRequest } from './keys.ts'
 import type { Parts } from './parts.ts'
 
-/** Exists only once fast failover was armed. */
+/** This key exists only once fast failover was armed. */
 const WITNESS = 'rewritten'
 
 /**
@@ -17,14 +17,14 @@ const WITNESS = 'rewritten'
  */
 export class Rewrites {
   readonly #parts: Pick<Parts, 'gateway' | 'prefix'>
-  /** Until then the witness may be that of an earlier agent, whose revocation a renewal by this one has to prevent. */
+  /** Until this is set, the witness may be that of an earlier agent, and a renewal by this agent has to prevent that revocation. */
   #isWitnessOurs = false
 
   constructor(parts: Pick<Parts, 'gateway' | 'prefix'>) {
     this.#parts = parts
   }
 
-  /** Before the existing leader key is written. @returns why it must not be, as text */
+  /** Call this before the existing leader key is written. @returns why it must not be written; `null`: it may */
   async announce({ strictVersion, effort }: Write, budget: Budget): Promise<string | null> {
     if (this.#isWitnessOurs && !strictVersion) return null
     const { gateway, prefix } = this.#parts

@@ -14,7 +14,7 @@ interface Deps {
   readonly closing: AbortSignal
 }
 
-/** Keeps the gateway's list of servers: those that the configuration names tell of all the others (spec dcs.md 3.1). */
+/** Maintains the gateway's list of servers. The configured servers name all the others (spec dcs.md 3.1). */
 export class Servers {
   readonly #options: EtcdOptions
   readonly #deps: Deps
@@ -26,7 +26,7 @@ export class Servers {
     this.#deps = deps
   }
 
-  /** One search at a time; who comes later shares it. @returns why no server was found; `null`: there are some */
+  /** Only one search runs at a time, and later callers share it. @returns why no server was found; `null`: there are some */
   find(budget: Budget): Promise<string | null> {
     this.#running ??= this.#find(budget).finally(() => {
       this.#running = null
@@ -34,7 +34,7 @@ export class Servers {
     return this.#running
   }
 
-  /** Every ten `ttl`, and when none of them answers: then the addresses of their names may have changed as well. */
+  /** Searches again after ten times `ttl`, and when no server answers. In that case the addresses of their names may have changed too. */
   refresh(noneAnswers: boolean): void {
     const { clock, timing, closing, bootstrap } = this.#deps
     if (!noneAnswers && elapsedMs(this.#askedAt, clock.now()) < timing().ttlMs * 10) return
@@ -50,12 +50,12 @@ export class Servers {
     if (candidates.length === 0) return 'no server is known'
     const found = this.#options.useProxies ? configured : await this.#members(candidates, budget)
     if (found.length > 0) gateway.setEndpoints(found)
-    // Nobody has said who the members are: who was asked will also tell why a request fails.
+    // No server has listed the members. The candidates are used as they are, so that a request can report why it fails.
     else if (gateway.access.endpoints.length === 0) gateway.setEndpoints(candidates)
     return null
   }
 
-  /** All are asked at once: the first good answer is used, a hung server costs nothing. */
+  /** All candidates are asked in parallel and the first good answer is used, so a hung server costs no time. */
   async #members(candidates: readonly string[], budget: Budget): Promise<readonly string[]> {
     const { http, headers } = this.#deps.gateway.access
     const asked = candidates.map(async (endpoint) => {

@@ -14,9 +14,9 @@ interface Deps {
 }
 
 /**
- * Follows the prefix by requests that wait for the next event after a known index. The server remembers 1,000 events of
- * everything in it; where more have passed, or all was silent for a while, everything is read again. A read needs a
- * majority of the servers, so a server that has lost touch with the others is found out by it.
+ * Follows the prefix with requests that wait for the next event after a known index. The server remembers only the last 1,000 events of its
+ * whole key space. If more have passed, or none has come for a while, all keys are read again. That read needs a quorum, so it also detects
+ * a server that has lost touch with the others.
  */
 export class PrefixSource implements Source {
   readonly #deps: Deps
@@ -57,14 +57,14 @@ export class PrefixSource implements Source {
 
   #next(known: string, signal: AbortSignal): Promise<Waited> {
     const { gateway, prefix, clock, timing } = this.#deps
-    // The leader renews its key in each cycle: in a healthy cluster there is an event before this is over.
+    // The leader renews its key in each cycle, so in a healthy cluster an event arrives within this time.
     return withBudget(clock, timing().loopWaitMs * 1.5, signal, async (budget) => {
       const query = { wait: 'true', recursive: 'true', waitIndex: String(BigInt(known) + 1n) }
       const answer = await gateway.wait({ method: 'GET', path: pathOf(prefix), query }, budget)
       if (budget.signal.aborted) return { kind: 'list' }
       if (answer.kind === 'unreachable') return { kind: 'trouble', reason: answer.reason }
       const verdict = readVerdict(answer)
-      // Of a folder only its deletion is told, not that of each key in it.
+      // When a directory is deleted, etcd reports only that, and not each key in it.
       if (verdict.kind === 'node' && verdict.node['dir'] !== true) return { kind: 'event', node: verdict.node }
       const isTrouble = verdict.kind === 'forbidden' || verdict.kind === 'unreadable'
       return isTrouble ? { kind: 'trouble', reason: verdict.reason } : { kind: 'list' }

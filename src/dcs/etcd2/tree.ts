@@ -13,8 +13,8 @@ import { headersFor, type Parts } from './parts.ts'
 import { Rewrites } from './rewrites.ts'
 
 /**
- * The server that takes a request adds the lifetime to its own clock, and the one that leads ends keys by its own. So a
- * key is given a second more than is counted on.
+ * The server that takes a request adds the TTL to its own clock, and etcd's leader expires keys by another clock. So a key gets one second
+ * more than the agent counts on.
  */
 const CLOCKS_DIFFER_BY_S = 1
 
@@ -23,14 +23,14 @@ type Attempt =
   | Exclude<WriteOutcome, { readonly kind: 'not-applied' }>
   | { readonly kind: 'conditions'; readonly doubtful: boolean }
 
-/** The tree of keys on version 2 of etcd's API (spec dcs.md 3.3): each key is alone, and has a lifetime of its own. */
+/** The tree of keys on version 2 of etcd's API (spec dcs.md 3.3). It has no transactions, and each key has a TTL of its own. */
 export class Etcd2Tree implements Tree {
   readonly losesSessions = true
   readonly atomic = []
   readonly session = null
   readonly #parts: Parts
   readonly #rewrites: Rewrites
-  /** "Somebody is initializing" was written by this member, and holds as long as it keeps its own key. */
+  /** This member has written the bootstrap's claim in `initialize`, and prolongs it together with its member key. */
   #isInitializing = false
 
   constructor(parts: Parts) {
@@ -106,7 +106,7 @@ export class Etcd2Tree implements Tree {
         else if (key.startsWith(KEYS.members)) await this.#keepInitializing(budget)
         return attempt
       }
-      // Another member that initializes has written the same text: its key is not ours to prolong.
+      // Another member that bootstraps writes the same text, and this member must not prolong that member's claim.
       return await this.#notApplied(write, { lives: lives && key !== KEYS.initialize, doubtful }, budget)
     } finally {
       done?.()
@@ -114,8 +114,8 @@ export class Etcd2Tree implements Tree {
   }
 
   /**
-   * The leader key is written anew, although with the same name, for members of Patroni run in step with its renewals;
-   * nobody needs to hear of the others.
+   * The leader key is written again with the same name, because Patroni members run their cycles in step with its renewals. The other keys
+   * are only refreshed, which notifies no watcher.
    */
   async keep({ key, text }: Held, budget: Budget): Promise<KeepOutcome> {
     const write: Write = { key, to: { text, onSession: true }, when: [], effort: 'persist' }
@@ -131,7 +131,7 @@ export class Etcd2Tree implements Tree {
     return attempt.lease ? { kind: 'kept', lease: attempt.lease } : { kind: 'not-held' }
   }
 
-  /** Its text is empty, and etcd compares no empty text: the version says that the key still is ours. */
+  /** The claim is an empty text, which etcd cannot compare. So its version has to show that the key is still this member's. */
   async #keepInitializing(budget: Budget): Promise<void> {
     if (!this.#isInitializing) return
     const key = KEYS.initialize
@@ -189,7 +189,7 @@ export class Etcd2Tree implements Tree {
     return { seconds: Math.ceil(this.#parts.timing.now.ttlMs / 1000) + CLOCKS_DIFFER_BY_S, refresh }
   }
 
-  /** One alternative of conditions. */
+  /** Writes under one alternative of the conditions. */
   async #attempt(
     write: Write,
     conditions: readonly Condition[],
@@ -247,7 +247,7 @@ export class Etcd2Tree implements Tree {
     }
   }
 
-  /** What the key is instead. Where it is as this write makes it, an attempt whose answer was lost may have made it so. */
+  /** Reads the key after its conditions have failed. If it already has the new value, an attempt whose answer was lost may have written it. */
   async #notApplied(
     { key, to }: Write,
     { lives, doubtful }: { readonly lives: boolean; readonly doubtful: boolean },
@@ -262,7 +262,7 @@ export class Etcd2Tree implements Tree {
     const present = verdict.kind === 'node' ? (readNode(prefix, verdict.node)?.to ?? null) : null
     const isAsWanted = present?.text === to?.text
     if (isAsWanted && to && lives) {
-      // How long it still lives is not known: it has to begin anew before anybody counts on it.
+      // The key's remaining TTL is unknown, so it has to be renewed before the caller counts on it.
       const kept = await this.keep({ key, text: to.text, session: null, always: true }, budget)
       if (kept.kind !== 'kept') return { kind: 'unknown', reason: 'the key is ours, but could not be prolonged' }
       return { kind: 'not-applied', present, lease: kept.lease }

@@ -25,7 +25,7 @@ async function view(made: MadeStore, ms = 5000): Promise<ClusterView> {
 
 const pause = (ms: number): Promise<void> => systemClock.sleep(ms, budget(ms + 1000).signal)
 
-/** The server that a member uses now, by its last word about it. */
+/** The server that a member uses now, according to its log. */
 function serverOf({ log }: MadeStore): EtcdProcess {
   const line = log.lines.findLast((one) => one.includes('Selected new etcd server')) ?? ''
   return servers.find(({ clientPort }) => line.endsWith(`:${clientPort}`)) ?? assert.fail(line)
@@ -39,7 +39,7 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
     await Promise.all(members.map(({ store }) => store.close()))
     members = []
     trees += 1
-    // All of them first: none is healthy without the others.
+    // All servers are thawed first, because none is healthy without the others.
     for (const server of servers) server.thaw()
     for (const server of servers) {
       if (!(await server.isHealthy())) {

@@ -12,13 +12,13 @@ export const LOGIN_PATH = '/auth/authenticate'
 export type Attempt =
   | { readonly kind: 'answer'; readonly answer: JsonObject; readonly header: Header; readonly sentAt: Instant }
   | { readonly kind: 'error'; readonly error: ServerError }
-  /** No usable answer. `sent`: the request may have been carried out. `stale`: a kept connection was closed already. */
+  /** There is no usable answer. `sent`: the request may have been carried out. `stale`: a kept-alive connection was already closed. */
   | {
       readonly kind: 'lost'
       readonly reason: string
       readonly sent: boolean
       readonly stale: boolean
-      /** It did answer, but is behind the raft term that others have reported. */
+      /** The server did answer, but it is behind the Raft term that other servers have reported. */
       readonly behind?: boolean
     }
 
@@ -27,15 +27,15 @@ export interface AttemptLimits extends HttpLimits {
 }
 
 interface Listener {
-  /** Every good answer passes here: a sign of life of that endpoint. */
+  /** This is called for every good answer, which is a sign of life of that endpoint. */
   readonly heard: (header: Header) => void
-  /** The store is not the one that we knew. */
+  /** This is called when etcd is no longer the cluster that the agent knew. */
   readonly replaced: () => void
 }
 
 /**
- * Speaks with single endpoints: adds the token, reads answers, and refuses a server that lags behind what we have
- * heard from others already (spec dcs.md 3.1).
+ * Talks to single endpoints. It adds the token, reads the answers, and refuses a server that lags behind what other servers have already
+ * reported (spec dcs.md 3.1).
  */
 export class Connection {
   readonly #http: HttpClient
@@ -44,9 +44,9 @@ export class Connection {
   readonly #listener: Listener
   /** The most recent answer that was believed. Raft terms can be compared only within one etcd cluster. */
   #believed: Pick<Header, 'clusterId' | 'raftTerm'> = { clusterId: null, raftTerm: null }
-  /** Path of the API by the version of the cluster: `/v3`, `/v3beta`, `/v3alpha`. */
+  /** The path of the API, which depends on the cluster's version: `/v3`, `/v3beta` or `/v3alpha`. */
   apiPrefix = '/v3'
-  /** From authentication; `null` where none is needed. */
+  /** The token of the last login; `null` if none is needed. */
   token: string | null = null
 
   constructor(http: HttpClient, clock: Clock, log: Log, listener: Listener) {
@@ -78,7 +78,7 @@ export class Connection {
   /** Opens a watch. Its messages are to be passed to `accept` as well. */
   async openWatch(endpoint: string, body: JsonObject, limits: AttemptLimits): Promise<HttpStream | HttpFailure> {
     const request = this.#post(endpoint, '/watch', body)
-    // Without it a watch on a server that has lost its quorum stays open and silent.
+    // Without this header, a watch on a server that has lost its quorum stays open and silent.
     const headers = { ...request.headers, 'grpc-metadata-hasleader': 'true' }
     for (;;) {
       const stream = await this.#http.stream({ ...request, headers }, limits)
@@ -114,7 +114,7 @@ export class Connection {
     return true
   }
 
-  /** Every server there is reports a lower term: they were restored from a backup, and it is we who are behind. */
+  /** If every server reports a lower term, etcd was restored from a backup, and the remembered term is the outdated one. */
   forgetTerm(): void {
     this.#log.warning('All etcd servers have a lower term than before: the DCS was restored or replaced')
     this.#believed = { ...this.#believed, raftTerm: null }
@@ -123,7 +123,7 @@ export class Connection {
   }
 
   #post(endpoint: string, path: string, body: JsonObject) {
-    // An old token would be judged before the credentials are.
+    // A login carries no token, because etcd would judge an old one before the credentials.
     const token = path === LOGIN_PATH ? null : this.token
     return {
       method: 'POST',

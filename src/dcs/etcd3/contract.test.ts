@@ -4,7 +4,7 @@ import { startedStore, TIMING } from '../../../test/support/etcd-store.ts'
 import { FakeEtcd } from '../../../test/support/fake-etcd.ts'
 import { budget, systemClock } from '../../../test/support/real.ts'
 
-/** Against the pretended servers of the other tests: what those show holds only as far as they behave like etcd. */
+/** Runs the contract against the fake servers of the other tests, whose results hold only as far as they behave like etcd. */
 const servers: FakeEtcd[] = []
 after(() => Promise.all(servers.map((server) => server.close())))
 

@@ -57,6 +57,6 @@ test('the reason why a watch was cancelled is understood in its long form', () =
   assert.ok(isLeaseNotFound(serverError('etcdserver: requested lease not found ')))
 })
 
-test('what is no error answer is none', () => {
+test('an answer without an error is not read as one', () => {
   for (const odd of [undefined, null, [], 'x', {}, { header: {} }]) assert.equal(errorFrom(odd as never), null)
 })

@@ -35,7 +35,7 @@ export const TEXT = {
 
 const PLAIN_TEXT_MAX = 200
 
-/** Texts that decide by themselves: releases and the gateway give them different codes (spec dcs.md 3.2). */
+/** These texts decide the meaning by themselves, because releases and the gateway give them different codes (spec dcs.md 3.2). */
 const CODE_OF_TEXT: Readonly<Record<string, number>> = {
   'context deadline exceeded': CODE.deadlineExceeded,
   [TEXT.leaseNotFound]: CODE.notFound,
@@ -55,12 +55,12 @@ const REAUTHENTICATE: readonly string[] = [
 ]
 
 /**
- * What an error answer means for the one who asked:
- * `elsewhere`: this server cannot serve now, another may (like a transport error);
- * `later`: the same may work after a pause;
- * `token`: log in again and repeat;
- * `no`: the server has decided, nothing was done;
- * `unclear`: it says nothing we know: whether it was done is open.
+ * What an error answer means for the caller:
+ * `elsewhere`: this server cannot serve now, but another one may, as after a transport error.
+ * `later`: the same request may work after a pause.
+ * `token`: the caller has to log in again and repeat the request.
+ * `no`: the server has refused, and nothing was done.
+ * `unclear`: the error is unknown, so the request may or may not have been carried out.
  */
 export type Meaning = 'elsewhere' | 'later' | 'token' | 'no' | 'unclear'
 
@@ -102,7 +102,7 @@ export function readServerError(status: number, body: string): ServerError {
   if (error) return error
   const text = inOneLine(body.trim(), PLAIN_TEXT_MAX)
   const message = `HTTP status ${status}${text === '' ? '' : `: ${text}`}`
-  // What a proxy or an overloaded gateway says by its status alone.
+  // A proxy or an overloaded gateway may answer with a status alone.
   if (status === 429) return { code: CODE.resourceExhausted, message }
   if (status === 502 || status === 503 || status === 504) {
     return { code: CODE.unavailable, message }
@@ -124,7 +124,7 @@ export function errorFrom(document: Json | undefined): ServerError | null {
   return serverError(typeof text === 'string' ? text : '', typeof number === 'number' ? number : CODE.unknown)
 }
 
-/** Also for the text in `cancel_reason` of a watch, such as `rpc error: code = Unauthenticated desc = ...`. */
+/** This also reads the `cancel_reason` of a watch, such as `rpc error: code = Unauthenticated desc = ...`. */
 export function serverError(text: string, code: number = CODE.unknown): ServerError {
   const message = text.trim()
   if (message.includes('not a primary lessor')) return { code: CODE.unavailable, message }

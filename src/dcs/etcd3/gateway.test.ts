@@ -9,7 +9,7 @@ import { budgetOf } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 
 const TIMING: DcsTiming = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
-/** For a manual clock, and for a call whose time a fault is to use up. */
+/** This timing is for a manual clock, and for a call whose time a fault is to use up. */
 const BRIEF: DcsTiming = { ...TIMING, retryTimeoutMs: 900 }
 /** For calls that must succeed. */
 const PATIENT_MS = 30_000
@@ -29,7 +29,7 @@ async function cluster(servers: number): Promise<FakeEtcd> {
   return etcd
 }
 
-/** Without lease and watch, so that every call is one that the test has made. */
+/** A client has no lease and no watch, so every call is one that the test has made. */
 async function client(etcd: FakeEtcd, more: Readonly<Record<string, string | boolean>> = {}): Promise<MadeStore> {
   const made = await startedStore({ section: { hosts: etcd.hosts, ...more }, mode: 'client', timing: TIMING })
   opened.push(made.store)
@@ -151,7 +151,7 @@ test('3.1 a server that is behind the raft term is passed over', async () => {
   assert.notEqual(etcd.callsTo('/kv/txn')[0]?.server, current)
 })
 
-test('only when every server is behind it is us who are wrong', async () => {
+test('the known Raft term is dropped only when every server is behind it', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
   etcd.state.term = 7
@@ -175,7 +175,7 @@ test('6.5 an expired token is renewed and the call repeated, without the caller 
   assert.ok(etcd.callsTo('/kv/txn').every(({ token }) => token === undefined || token.startsWith('token-')))
 })
 
-test('6.5 a real lack of permission does not make us log in again and again', async () => {
+test('6.5 a real lack of permission does not cause repeated logins', async () => {
   const etcd = await cluster(1)
   etcd.users = { admin: 'secret' }
   const { store } = await client(etcd, { username: 'admin', password: 'secret' })
@@ -211,7 +211,7 @@ test('no line of the log and no reason holds a password or a token', async () =>
   assert.ok(!said.includes('hunter2') && !said.includes('token-'), said)
 })
 
-test('3.1 at start the member list replaces what is configured; nobody listed is left out', async () => {
+test('3.1 at the start the member list replaces the configured hosts, and no listed server is left out', async () => {
   const etcd = await cluster(3)
   const made = await startedStore({ section: { host: etcd.hosts[0] ?? '' }, mode: 'client', timing: TIMING })
   opened.push(made.store)
@@ -245,7 +245,7 @@ test('3.1 once all known servers are gone the configured ones are asked again', 
   assert.ok(next.callsTo('/kv/txn').length > 0)
 })
 
-test('3.2 older servers are spoken to by their path', async () => {
+test('3.2 an older server is called at the API path of its version', async () => {
   const etcd = await cluster(1)
   etcd.version = { etcdserver: '3.3.27', etcdcluster: '3.3.0' }
   const { store } = await client(etcd)
@@ -310,7 +310,7 @@ test('a server that stays away is mentioned now and then, not with each attempt'
   assert.equal(warnings.length, 1, warnings.join('\n'))
 })
 
-test('a caller who gives up does not make the copy doubtful, nor the log loud', async () => {
+test('a caller that gives up neither invalidates the copy nor causes a warning', async () => {
   const etcd = await cluster(1)
   const made = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(made.store)

@@ -19,11 +19,11 @@ export type CallOutcome =
       readonly kind: 'answer'
       readonly answer: JsonObject
       readonly header: Header
-      /** Before the request that was answered left. */
+      /** A moment just before the answered request was sent. */
       readonly sentAt: Instant
       readonly doubtful: boolean
     }
-  /** The server decided that it will not do it. */
+  /** The server has refused the request. */
   | { readonly kind: 'error'; readonly error: ServerError; readonly doubtful: boolean }
   | { readonly kind: 'unreachable'; readonly reason: string; readonly doubtful: boolean }
 
@@ -40,13 +40,13 @@ interface Deps {
   readonly timing: () => DcsTiming
   /** Ends what is done in the background. */
   readonly closing: AbortSignal
-  /** A call has failed on every endpoint: what is believed about the store may be outdated. */
+  /** This is called when a call has failed on every endpoint, so that the copy of the keys may be outdated. */
   readonly failedHard: () => void
 }
 
 const REPEAT_COMPLAINT_MS = 10_000
 
-/** Calls to a cluster of servers: the next one when one fails, again after a pause, within one budget. */
+/** Calls a cluster of servers within one budget. It goes to the next server when one fails, and repeats the pass after a pause. */
 export class Gateway {
   readonly #deps: Deps
   readonly #complaints = new Map<string, { readonly text: string; readonly at: Instant }>()
@@ -81,7 +81,7 @@ export class Gateway {
     progress.loginsTried.clear()
   }
 
-  /** Each endpoint once. @returns `null` when none gave an answer that settles the call */
+  /** Tries each endpoint once. @returns `null` if none gave an answer that settles the call */
   async #pass(path: string, body: JsonObject, budget: Budget, progress: Progress): Promise<CallOutcome | null> {
     const { topology, clock, log, connection } = this.#deps
     const endpoints = topology.endpoints
@@ -115,7 +115,7 @@ export class Gateway {
           return { kind: 'error', error: attempt.error, doubtful }
         case 'unclear':
         case 'elsewhere':
-          // Such as "no leader" or "request timed out": the proposal may have been accepted all the same.
+          // After an error such as "no leader" or "request timed out", the proposal may have been accepted all the same.
           progress.doubtful = true
           break
         case 'later':
@@ -124,13 +124,13 @@ export class Gateway {
       }
     }
     if (behind === endpoints.length) connection.forgetTerm()
-    // The next pass begins with one for which there was no time in this one.
+    // The next pass begins with an endpoint for which this one had no time.
     const untried = endpoints[division.endpoints]
     if (untried !== undefined) topology.use(untried)
     return null
   }
 
-  /** While a server stays away it is mentioned now and then, not with each attempt. */
+  /** A server that stays down is logged now and then, and not with each attempt. */
   #complain(endpoint: string, reason: string): void {
     const { clock, log } = this.#deps
     const text = `Request to server ${endpoint} failed: ${reason}`
@@ -144,7 +144,10 @@ export class Gateway {
     log.warning(text)
   }
 
-  /** One attempt, repeated on another connection while kept ones turn out dead, and with a new token if the old one was refused. */
+  /**
+   * Makes one attempt. It is repeated on another connection while kept-alive ones turn out to be dead, and with a new token if the old one
+   * was refused.
+   */
   async #try(
     endpoint: string,
     path: string,
@@ -161,7 +164,7 @@ export class Gateway {
       attempt = await connection.call(endpoint, path, body, limits)
     }
     if (attempt.kind !== 'error' || !needsToken(attempt.error)) return attempt
-    // Once for each complaint: a real lack of permission is not cured by logging in again and again.
+    // There is one login for each error text, because more logins do not cure a real lack of permission.
     if (progress.loginsTried.has(attempt.error.message)) return attempt
     progress.loginsTried.add(attempt.error.message)
     const login = await session.login(budget, [endpoint])
@@ -187,7 +190,7 @@ export class Gateway {
     if (isDue(topology, clock.now(), timing().ttlMs)) this.#inBackground(timing().retryTimeoutMs, false)
   }
 
-  /** Beside the pause and the next pass, never instead of them: it may hang as well. */
+  /** The discovery runs beside the pause and the next pass, and never delays them, because it may hang as well. */
   #rediscover(budget: Budget): void {
     this.#inBackground(timeLeftMs(this.#deps.clock, budget), true)
   }

@@ -4,7 +4,7 @@ import type { Condition, Write } from '../tree/tree.ts'
 import type { CallOutcome } from './gateway.ts'
 import { encode, int64, type KeyValue, prefixEnd, readKeyValues } from './wire.ts'
 
-/** Requests and answers of etcd's key-value API as JSON (spec dcs.md 3.2). Pure. */
+/** Builds the requests and reads the answers of etcd's key-value API as JSON (spec dcs.md 3.2), without I/O. */
 
 export function rangeOfPrefix(prefix: string): JsonObject {
   return { key: encode(prefix), range_end: prefixEnd(prefix) }
@@ -27,9 +27,9 @@ function compare(prefix: string, condition: Condition): JsonObject {
 }
 
 /**
- * A change of one key under conditions, alternatives inside each other. When none holds, the answer says what the key is
- * instead: a lost answer to an earlier attempt can be told from a change by somebody else.
- * @param lease that the key is to live on
+ * Builds a conditional change of one key, with the alternatives nested in each other. If none holds, the answer has the key's present
+ * value, so that an earlier attempt whose answer was lost can be told from a change by another client.
+ * @param lease the lease to which the key is bound
  */
 export function transaction(prefix: string, write: Write, lease: string | null): JsonObject {
   const { key, to, when } = write

@@ -7,7 +7,7 @@ import type { Gateway } from './gateway.ts'
 import { readKeepAlive } from './kv.ts'
 import { encode, type Header, int64, type KeyValue, readKeyValues } from './wire.ts'
 
-/** The lease as the store last confirmed it. */
+/** The lease as etcd last confirmed it. */
 export interface HeldLease extends Lease {
   readonly id: string
   /** The Raft term of the server that confirmed it. */
@@ -29,8 +29,8 @@ export function isBackedBy({ raftTerm }: HeldLease, majority: Header): boolean {
 }
 
 /**
- * The one lease of this process: the leader key and the member key live on it. Never revoked: after a restart a new
- * lease takes the keys over, and what was left behind expires by itself.
+ * The one lease of this process, to which the leader key and the member key are bound. It is never revoked: after a restart a new lease
+ * takes the keys over, and the old one expires by itself.
  */
 export class OwnLease {
   readonly #gateway: Gateway
@@ -62,7 +62,7 @@ export class OwnLease {
     if (this.#held?.id === id) this.#held = null
   }
 
-  /** The lease, refreshed unless that was done less than half a `loop_wait` ago; granted where there is none. */
+  /** Returns the lease, and refreshes it unless that was done less than half a `loop_wait` ago. It asks for a new one if there is none. */
   ensure(budget: Budget): Promise<LeaseOutcome> {
     const held = this.#held
     if (held && elapsedMs(held.sentAt, this.#clock.now()) < this.#timing.loopWaitMs / 2) {
@@ -71,7 +71,7 @@ export class OwnLease {
     return this.refresh(budget)
   }
 
-  /** One keep-alive; a new lease where the old one has expired. */
+  /** Sends one keep-alive, and asks for a new lease if the old one has expired. */
   async refresh(budget: Budget): Promise<LeaseOutcome> {
     const held = this.#held
     if (!held) return this.#grantOnce(budget)
@@ -126,7 +126,7 @@ export class OwnLease {
     if (id === '0' || lastsMs <= 0)
       return { kind: 'unreachable', reason: 'the answer to a lease request has no lease in it' }
     const held = { id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm }
-    // Granted for a ttl that is no longer wanted: good enough for now, the next refresh asks again.
+    // A lease with an outdated ttl serves for this request, and the next refresh asks for a new one.
     if (ttlMs === this.#timing.ttlMs) this.#held = held
     return { kind: 'held', ...held }
   }

@@ -63,7 +63,7 @@ test('3.2 a renewal at rest is one keep-alive, one read by the majority, and not
   )
 })
 
-test('the lease runs from before the request left that was answered, not from an earlier or later moment', async () => {
+test('the lease counts from just before the answered request was sent', async () => {
   const { etcd, a, seen } = await leader()
   etcd.fault = on(
     '/lease/keepalive',
@@ -139,7 +139,7 @@ test('6.4 a lease that has expired is replaced within the renewal, and the key i
   assert.equal((await view(a)).leader?.session, [...etcd.state.leases.keys()][0])
 })
 
-test('3.2 a renewal is refused when the lease has expired and somebody else has the lock', async () => {
+test('3.2 a renewal is refused when the lease has expired and another member has the lock', async () => {
   const { etcd, a, seen } = await leader()
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
   etcd.state.put(LEADER, 'b')
@@ -155,7 +155,7 @@ test('6.3 a leader key that an operator deleted is noticed by the renewal, which
   assert.equal(etcd.state.valueOf(LEADER), 'a')
 })
 
-test('5 a key of ours from a life before this one is bound to the new lease', async () => {
+test('5 a key that an earlier agent of this member has left is bound to the new lease', async () => {
   const etcd = await cluster()
   etcd.state.put(LEADER, 'a', etcd.state.grant(30))
   const a = await member(etcd)
@@ -196,7 +196,7 @@ test('5 an acquisition that was applied by a server that then hung is ours at th
   assert.equal((await a.store.renew(seen, budget(PATIENT_MS))).kind, 'done')
 })
 
-test('a release is for one incarnation of the lock: it names its revision', async () => {
+test('a release names the revision of the lock, so it deletes only that one', async () => {
   const { etcd, a } = await leader()
   assert.equal((await a.store.release(budget(PATIENT_MS))).kind, 'done')
   const [call] = etcd.callsTo('/kv/txn')

@@ -57,7 +57,7 @@ test('3.2 a stream that is cut into single bytes is understood', async () => {
   assert.equal((await view(a)).failover?.candidate, 'c')
 })
 
-test('1.8 changes that belong together are told together, when all of them can be read', async () => {
+test('1.8 changes that belong together are reported together, once all of them can be read', async () => {
   const { etcd, a } = await setUp()
   const lease = etcd.state.grant(30)
   etcd.state.put(`${P}leader`, 'b', lease)
@@ -142,7 +142,7 @@ test('5 a store that hangs is noticed by the keep-alive: the copy is not used an
   assert.equal((await a.store.load(budget(300))).kind, 'unknown')
 })
 
-test('a store that is back after somebody was told that it is away is told as an event, once', async () => {
+test('the return of a DCS that a reader found unreachable is reported as one event', async () => {
   const { etcd, a, events } = await setUp()
   etcd.fault = () => ({ kind: 'drop' })
   etcd.endWatches()
@@ -154,7 +154,7 @@ test('a store that is back after somebody was told that it is away is told as an
   assert.deepEqual(events, ['connection'])
 })
 
-test('3.2 another server in use: the watch moves there', async () => {
+test('3.2 the watch moves when another server comes into use', async () => {
   const { etcd, a } = await setUp({ servers: 3 })
   const first = etcd.callsTo('/watch').at(-1)?.server
   etcd.fault = (call) => (call.server === first ? { kind: 'hang' } : null)
@@ -165,7 +165,7 @@ test('3.2 another server in use: the watch moves there', async () => {
   assert.notEqual(now, first)
 })
 
-test('6.7 a watch behind a proxy that looks at a hung server is found out by the revision that answers tell', async () => {
+test('6.7 a watch that reaches a hung server through a proxy is detected by the revision in other answers', async () => {
   const timing = { ...TIMING, loopWaitMs: 500 }
   const { etcd, a, events } = await setUp({ proxies: true, timing })
   etcd.deaf.add(0)
@@ -177,7 +177,7 @@ test('6.7 a watch behind a proxy that looks at a hung server is found out by the
   assert.ok(events.includes('leader'))
 })
 
-test('the store of others in the same etcd moves on: that alone makes nobody list in each cycle', async () => {
+test('writes of other clusters in the same etcd do not cause a listing in each cycle', async () => {
   const { etcd, a } = await setUp()
   for (let i = 0; i < 5; i += 1) {
     etcd.state.put('/service/other/leader', `x${i}`)
@@ -187,7 +187,7 @@ test('the store of others in the same etcd moves on: that alone makes nobody lis
   assert.equal(etcd.callsTo('/kv/txn').length, 1)
 })
 
-test('a member that has its own event to tell sees it before the answer of the write arrives, and keeps it to itself', async () => {
+test('a member gets no event for its own write, even if the watch reports it before the answer arrives', async () => {
   const { etcd, a, events } = await setUp()
   etcd.fault = (call) => (call.path.endsWith('/kv/txn') ? { kind: 'slow', ms: 100 } : null)
   const acquiring = a.store.acquire(budget(2000))
@@ -253,7 +253,7 @@ test('a listener that throws does not end the watch', async () => {
   assert.equal((await view(a)).leader?.name, 'c')
 })
 
-test('more than can be read at once, below the prefix but none of the cluster, takes nobody the store away', async () => {
+test('foreign keys below the prefix that are too large to read do not cut a member or a client off from the DCS', async () => {
   const { etcd, a, events } = await setUp()
   const client = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING, mode: 'client' })
   opened.push(client.store)

@@ -16,7 +16,7 @@ import { Topology } from './topology.ts'
 import { WatchRound } from './watch-round.ts'
 import { Writes } from './writes.ts'
 
-/** What a store on etcd is made of. */
+/** The components of the etcd v3 adapter. */
 export interface Parts {
   readonly prefix: string
   readonly clock: Clock
@@ -49,7 +49,7 @@ export function assemble(
       tls: () => loadTls(options.tls, 'full'),
       userAgent: deps.userAgent,
       lookup: bootstrap.names.lookup,
-      // A watch has no read time-out: the kernel notices a peer that is gone.
+      // A watch has no read timeout, so TCP keep-alive has to notice a peer that is gone.
       probeAfterMs: identity.timing.loopWaitMs + identity.timing.retryTimeoutMs,
     },
     clock,

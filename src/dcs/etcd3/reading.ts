@@ -11,10 +11,10 @@ import type { CallOutcome, Gateway } from './gateway.ts'
 import { rangeOfPrefix } from './kv.ts'
 import { encode, type KeyValue, readKeyValues } from './wire.ts'
 
-/** Ranges in one request; servers allow 128 by default. */
+/** The most ranges that go into one request. Servers allow 128 by default. */
 const RANGES_MAX = 100
 
-/** A key as the store has it, relative to the prefix. */
+/** Converts a key of etcd into a change whose key is relative to the prefix. */
 export function asChange(prefix: string, { key, value, modRevision, lease }: KeyValue): Change {
   return {
     key: key.slice(prefix.length),
@@ -24,9 +24,9 @@ export function asChange(prefix: string, { key, value, modRevision, lease }: Key
 }
 
 /**
- * The keys of one cluster at one revision, in one request. Each is asked for by its name: what else lies below the prefix,
- * however large, must not keep a cluster from reading its own. Not "serializable": a server that lags must not take us
- * back behind what we have seen.
+ * Reads the keys of one cluster at one revision, in one request. Each key is requested by name, so that other data below the prefix,
+ * however large, cannot keep a cluster from reading its own. The read is linearizable, because a lagging server must not show an older
+ * state than the agent has seen.
  */
 export async function readKeys(gateway: Gateway, prefix: string, budget: Budget): Promise<Listing | string> {
   const ranges = [rangeOfPrefix(prefix + KEYS.members), ...SINGLE_KEYS.map((key) => ({ key: encode(prefix + key) }))]
@@ -35,7 +35,10 @@ export async function readKeys(gateway: Gateway, prefix: string, budget: Budget)
   return { revision: outcome.header.revision, keys: found(outcome.answer).map((kv) => asChange(prefix, kv)) }
 }
 
-/** As `readKeys`, of every group below a prefix that names none: first their names, then those that are a cluster's. */
+/**
+ * Reads the keys of every Citus group below a prefix that names no group. It lists the names first, and then reads those that belong to a
+ * cluster.
+ */
 export async function readEverything(gateway: Gateway, prefix: string, budget: Budget): Promise<StoreOutcome<Keys>> {
   const named = await readNames(gateway, prefix, budget)
   if (named.kind !== 'done') return named

@@ -46,12 +46,12 @@ export class Session {
     return this.#credentials !== null && this.#topology.dialect.authenticates
   }
 
-  /** New credentials after a reload; the next refusal of the old token uses them. */
+  /** Takes new credentials after a reload. They are used when the server next refuses the old token. */
   setCredentials(credentials: Credentials | null): void {
     this.#credentials = credentials
   }
 
-  /** One login at a time; who comes later shares it, since all need the same token. */
+  /** Only one login runs at a time, and later callers share it, because all need the same token. */
   login(budget: Budget, candidates: readonly string[] = this.#topology.candidates): Promise<LoginOutcome> {
     this.#running ??= this.#login(budget, candidates).finally(() => {
       this.#running = null

@@ -41,13 +41,13 @@ export class Topology {
     this.#deps = deps
   }
 
-  /** The one in use first, then the others in the order of the list. Empty before the first discovery. */
+  /** The endpoint in use, and then the others in the order of the list. There are none before the first discovery. */
   get endpoints(): readonly string[] {
     const current = this.#current
     return current === null ? [] : [current, ...this.#endpoints.filter((endpoint) => endpoint !== current)]
   }
 
-  /** All that might answer, for the time before the first discovery has succeeded. */
+  /** All endpoints that might answer. Until the first discovery has succeeded, these are the configured ones. */
   get candidates(): readonly string[] {
     return this.#current === null ? this.#configured : this.endpoints
   }
@@ -67,7 +67,7 @@ export class Topology {
     this.#deps.changed()
   }
 
-  /** Goes on to the next in the list: this one has failed. */
+  /** Moves on from a failed endpoint to the next one in the list. */
   advance(failed: string): void {
     if (failed !== this.#current) return
     const next = this.#endpoints[(this.#endpoints.indexOf(failed) + 1) % this.#endpoints.length]
@@ -75,9 +75,9 @@ export class Topology {
   }
 
   /**
-   * Asks the servers for the list of members. All at once: the first good answer is used, a hung server costs nothing.
-   * One discovery at a time; who comes later shares it.
-   * @param suspicious forget addresses of names: none of them answered
+   * Asks the servers for the member list. All are asked in parallel and the first good answer is used, so a hung server costs no time. Only
+   * one discovery runs at a time, and later callers share it.
+   * @param suspicious no server has answered, so the cached addresses of their names are dropped
    */
   discover(budget: Budget, suspicious: boolean): Promise<DiscoveryOutcome> {
     this.#running ??= this.#discover(budget, suspicious).finally(() => {
@@ -100,7 +100,7 @@ export class Topology {
   }
 
   async #askProxies(configured: readonly string[], budget: Budget): Promise<DiscoveryOutcome> {
-    // Without an answer to an earlier question the version is still open.
+    // Proxies are not asked for members, but the version of etcd still has to be found out.
     const first = await firstGood(configured.map((endpoint) => this.#askVersion(endpoint, budget)))
     if (first.kind !== 'dialect') return first
     this.#speak(first.dialect)
@@ -190,7 +190,7 @@ interface Found {
 }
 type Failed = Exclude<DiscoveryOutcome, { readonly kind: 'found' }>
 
-/** The first good outcome, or when all have failed the most telling failure. Losers are left to their deadline. */
+/** The first good outcome, or the most telling failure if all have failed. The other requests run on until their deadline. */
 function firstGood<T extends { readonly kind: string }>(asked: readonly Promise<T | Failed>[]): Promise<T | Failed> {
   const rank = (failure: Failed): number => ['nothing', 'unsupported', 'token-wanted'].indexOf(failure.kind)
   return new Promise((resolve) => {
@@ -215,7 +215,7 @@ function isFailed(outcome: { readonly kind: string }): outcome is Failed {
   return outcome.kind === 'nothing' || outcome.kind === 'unsupported' || outcome.kind === 'token-wanted'
 }
 
-/** So that not every member of a cluster leans on the same server. */
+/** The order is random, so that the members of a cluster do not all use the same server. */
 function shuffled(urls: string[], random: Random): string[] {
   for (let i = urls.length - 1; i > 0; i -= 1) {
     const j = Math.floor(random.next() * (i + 1))
@@ -224,7 +224,7 @@ function shuffled(urls: string[], random: Random): string[] {
   return urls
 }
 
-/** When the list is due for a refresh although nothing has failed: every ten ttl (spec dcs.md 3.1). */
+/** Whether the list is due for a refresh although nothing has failed, which it is after ten times `ttl` (spec dcs.md 3.1). */
 export function isDue(topology: Topology, now: Instant, ttlMs: number): boolean {
   return topology.current !== null && now >= later(topology.refreshedAt, ttlMs * 10)
 }

@@ -34,7 +34,7 @@ export class Etcd3Tree implements Tree {
     return waitForStore('etcd', { clock, log, timing: timing.now }, signal, (budget) => this.#connect(budget))
   }
 
-  /** One attempt to find the servers, log in and get a lease. `stopped`: not now. */
+  /** Makes one attempt to find the servers, log in and get a lease. After `stopped` the caller may try again. */
   async #connect(budget: Budget): Promise<StartOutcome> {
     const { topology, session, member, useProxies } = this.#parts
     let found = await topology.discover(budget, false)
@@ -93,7 +93,9 @@ export class Etcd3Tree implements Tree {
     return this.#parts.writes.write(write, budget)
   }
 
-  /** One keep-alive, however many keys live on the lease; whether this one does, the copy in memory knows. For the lock the majority is asked. */
+  /**
+   * One keep-alive prolongs all keys of the lease. The copy in memory shows whether this key is one of them, but for the lock a quorum is asked.
+   */
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
     const { member, prefix } = this.#parts
     if (!member) return { kind: 'not-held' }

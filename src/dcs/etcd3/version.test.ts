@@ -28,7 +28,7 @@ test('a cluster that has not agreed on its version yet is taken for what its ser
   assert.deepEqual(dialect('3.5.9', 'not_decided'), { apiPrefix: '/v3', watches: true, authenticates: true })
 })
 
-test('anything else is no etcd server', () => {
+test('any other answer is not taken for the version of an etcd server', () => {
   for (const body of ['', '[]', '{}', 'etcd 3.4', '{"etcdserver":3}', '{"etcdserver":"x"}']) {
     assert.equal(readVersion(body).kind, 'unreadable', body)
   }

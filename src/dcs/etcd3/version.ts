@@ -1,6 +1,6 @@
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 
-/** What the version of an etcd cluster means for us (spec dcs.md 3.2). */
+/** What the version of an etcd cluster means for the adapter (spec dcs.md 3.2). */
 export interface Dialect {
   readonly apiPrefix: '/v3' | '/v3beta' | '/v3alpha'
   readonly watches: boolean

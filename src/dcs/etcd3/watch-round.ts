@@ -44,7 +44,7 @@ export class WatchRound {
       const stream = await connection.openWatch(endpoint, watchRequest(prefix, afterRevision), limits)
       if (this.#signal.aborted) return DROPPED
       if (stream.kind === 'failed') return this.#failed(endpoint, stream.reason)
-      // The head of the answer has come; the message that says "created" has the same deadline.
+      // The headers have arrived. The message "created" has to arrive by the same deadline.
       opening.signal.addEventListener('abort', () => stream.close(), { once: true })
       if (stream.status >= 400) return this.#ended(endpoint, await readRefusal(stream.status, stream.chunks))
       for await (const message of readWatch(stream)) {
@@ -52,7 +52,7 @@ export class WatchRound {
         if (message.kind === 'ended' && message.compacted) return { reason: message.error.message, expected: true }
         if (message.kind === 'ended') return await this.#ended(endpoint, message.error)
         if (!connection.accept(message.header)) return this.#failed(endpoint, 'the server lags behind')
-        // Requests go elsewhere meanwhile: they would not notice if this server hangs.
+        // Requests go to another server by now, so they would not notice if this one hangs.
         if (message.kind === 'created' && topology.current !== endpoint) return DROPPED
         if (message.kind === 'created') sink.began()
         else if (message.kind === 'changes') sink.changed(message.changes.map((event) => changeOf(prefix, event)))

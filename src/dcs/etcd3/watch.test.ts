@@ -12,7 +12,7 @@ test('3.2 a watch begins right after the revision that was listed', () => {
   })
 })
 
-test('3.2 messages: created, changes, progress, compaction, cancellation, error', () => {
+test('3.2 each kind of watch message is parsed: created, changes, progress, compaction, cancellation and error', () => {
   assert.equal(readMessage({ result: { header, created: true } }).kind, 'created')
   assert.equal(readMessage({ result: { header } }).kind, 'progress')
   assert.deepEqual(
@@ -50,7 +50,7 @@ test('3.2 messages: created, changes, progress, compaction, cancellation, error'
   assert.ok(failed.kind === 'ended' && failed.error.code === 14)
 })
 
-test('what cannot be read ends the watch: an event that is passed over would be a change that is missed', () => {
+test('an unreadable message ends the watch, because skipping it would miss a change', () => {
   for (const odd of [
     undefined,
     null,

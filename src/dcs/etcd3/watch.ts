@@ -18,13 +18,13 @@ export type KeyEvent =
   | { readonly kind: 'put'; readonly kv: KeyValue }
   | { readonly kind: 'delete'; readonly key: string; readonly modRevision: string }
 
-/** One message of a watch as understood. */
+/** One parsed message of a watch. */
 export type WatchMessage =
   | { readonly kind: 'created'; readonly header: Header }
   | { readonly kind: 'changes'; readonly header: Header; readonly changes: readonly KeyEvent[] }
   /** A sign of life without changes. */
   | { readonly kind: 'progress'; readonly header: Header }
-  /** The server ended the watch. `compacted`: it no longer has the past that was asked for. */
+  /** The server has ended the watch. `compacted`: it no longer has the requested revision. */
   | { readonly kind: 'ended'; readonly error: ServerError; readonly compacted: boolean }
 
 export function watchRequest(prefix: string, afterRevision: string): JsonObject {
@@ -34,7 +34,7 @@ export function watchRequest(prefix: string, afterRevision: string): JsonObject 
 /** A document longer than this is no watch message: etcd itself refuses values above 1.5 MB by default. */
 const LONGEST_DOCUMENT = 64 * 1024 * 1024
 
-/** Messages in the order sent; ends where the stream does, and after `ended`. */
+/** Yields the messages in order, until the stream ends or a message ends the watch. */
 export async function* readWatch(stream: HttpStream): AsyncGenerator<WatchMessage> {
   const documents = new JsonDocuments()
   for await (const chunk of stream.chunks) {

@@ -34,7 +34,7 @@ export function prefixEnd(prefix: string): string {
     const byte = bytes[i] as number
     if (byte < 0xff) return Buffer.concat([bytes.subarray(0, i), Buffer.from([byte + 1])]).toString('base64')
   }
-  // No such prefix: to the end of the key space.
+  // No such byte exists, so the range goes to the end of the key space.
   return Buffer.from([0]).toString('base64')
 }
 
@@ -93,7 +93,7 @@ export class JsonDocuments {
   #inString = false
   #escaped = false
 
-  /** Characters of a document that has not ended yet: who reads a stream puts a limit to it. */
+  /** The length of the document that has not ended yet. The reader of a stream has to limit it. */
   get waiting(): number {
     return this.#text.length
   }

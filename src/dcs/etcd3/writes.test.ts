@@ -78,7 +78,7 @@ test('a compare-and-set whose answer was lost is done if it was applied, with th
   )
 })
 
-test('a compare-and-set whose answer was lost is refused if somebody else has written since', async () => {
+test('a compare-and-set whose answer was lost is refused if another client has written since', async () => {
   const { etcd, a } = await setUp()
   const plan = lost(true)
   etcd.fault = (call) => {
@@ -137,7 +137,7 @@ test('4 a client reads the latest state directly, holds no lease and opens no wa
   assert.equal((await a.store.writeConfig({ ttl: 30 }, version, budget(1000))).kind, 'done')
 })
 
-test('an initialization that was begun ends with its member; one that was finished stays', async () => {
+test('the claim of a bootstrap ends with its member, and the identifier of a finished one stays', async () => {
   const { etcd, a } = await setUp()
   const expireAll = (): void => {
     for (const id of etcd.state.leases.keys()) etcd.state.expire(id)

@@ -19,7 +19,7 @@ interface Member {
 
 type Attempt = WriteOutcome | { readonly kind: 'no-lease'; readonly reason: string; readonly doubtful: boolean }
 
-/** Changes to single keys, and what they mean for the copy in memory: every change of ours is in it at once. */
+/** Changes single keys, and applies each change to the copy in memory at once. */
 export class Writes {
   readonly #gateway: Gateway
   readonly #prefix: string
@@ -31,7 +31,9 @@ export class Writes {
     this.#member = member
   }
 
-  /** On our lease where that is wanted; once more on a new one where the store says that it has expired meanwhile. */
+  /**
+   * Binds the key to this member's lease if that is wanted. If etcd says that the lease has expired, the write is repeated once with a new one.
+   */
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const lease = write.to?.onSession ? this.#member?.lease : undefined
     if (!lease) return asWritten(await this.#attempt(write, null, budget))
@@ -61,8 +63,8 @@ export class Writes {
   }
 
   /**
-   * An attempt whose answer was lost may have been applied: where the key is as this write makes it, it was.
-   * @param held the lease that the key is to live on
+   * An attempt whose answer was lost counts as applied if the key already has the new value.
+   * @param held the lease to which the key is bound
    */
   async #attempt(write: Write, held: HeldLease | null, budget: Budget): Promise<Attempt> {
     const id = held?.id ?? null
@@ -120,7 +122,7 @@ function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Att
   return { kind: outcome.doubtful ? 'unknown' : 'forbidden', reason }
 }
 
-/** Two leases in a row that expired at once: the store has decided against both. */
+/** If two leases in a row have expired at once, the write counts as refused, unless an attempt may have got through. */
 function asWritten(attempt: Attempt): WriteOutcome {
   if (attempt.kind !== 'no-lease') return attempt
   return { kind: attempt.doubtful ? 'unknown' : 'forbidden', reason: attempt.reason }

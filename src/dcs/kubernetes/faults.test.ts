@@ -61,7 +61,7 @@ function value<T>(outcome: StoreOutcome<T>): T {
   return outcome.kind === 'done' ? outcome.value : assert.fail(`${outcome.kind}: ${outcome.reason}`)
 }
 
-/** The next so many writes of the leader object meet this. @returns when each of them arrived */
+/** Makes the next `count` writes of the leader object meet this fault. @returns when each of them arrived */
 function onWrites(count: number, fault: Fault): readonly number[] {
   const arrivals: number[] = []
   server.fault = ({ method, path }) => {
@@ -98,7 +98,7 @@ test('a renewal that was carried out, and then answered with an error, is found 
   }
 })
 
-test('a server that names a time is left alone for so long', async () => {
+test('a server that asks for a retry after some time is left alone for that long', async () => {
   const a = await open('a')
   value(await a.acquire(budget(2000)))
   const view = value(await a.load(budget(2000)))
@@ -133,7 +133,7 @@ test('6.4 a renewal that is forbidden, or put off, says nothing about who has th
   value(await a.renew(value(await a.load(budget(2000))), budget(2000)))
 })
 
-test('who takes the lock looks at what decided the election, and not at all pods of the namespace', async () => {
+test('a member that takes the lock checks the keys that decided the election, and does not list the pods of the namespace', async () => {
   const a = await open('a')
   const { sync, status } = value(await a.load(budget(2000)))
   server.requests.length = 0
@@ -176,13 +176,13 @@ test('a decision that was made before another member took the lock does not take
   const view = value(await a.load(budget(2000)))
   assert.equal(view.leader, null)
   value(await b.acquire(budget(2000)))
-  // Somebody else in the same process reads, such as the REST server.
+  // Another reader in the same process, such as the REST server, updates the copy.
   while (value(await a.load(budget(2000))).leader === null) await systemClock.sleep(1, budget(100).signal)
   assert.equal((await a.acquire(budget(2000), { status: view.status.version })).kind, 'refused')
   assert.equal(server.annotations(LEADER)?.['leader'], 'b')
 })
 
-test('an operator who changes a label of the leader object costs nobody the lock', async () => {
+test("an operator's change of a label of the leader object does not cost the leader its lock", async () => {
   const a = await open('a')
   value(await a.acquire(budget(2000)))
   const view = value(await a.load(budget(2000)))
@@ -321,7 +321,7 @@ test('the tool reads without being a pod, and what Patroni wrote', async () => {
   assert.deepEqual(server.annotations(`${DEFAULT}/configmaps/demo-failover`), { leader: 'p', member: 'q' })
 })
 
-test('a member that was killed while it made the cluster keeps nobody from beginning again', async () => {
+test('a member that was killed during its bootstrap does not block the next one', async () => {
   const a = await open('a')
   value(await a.writeInitialize('', { createOnly: true }, budget(2000)))
   const b = await open('b')
@@ -333,7 +333,7 @@ test('a member that was killed while it made the cluster keeps nobody from begin
   assert.deepEqual(server.annotations(`${DEFAULT}/configmaps/demo-config`), { initialize: '7012345678901234567' })
 })
 
-test('a pod without the labels of its cluster is told at the start', async () => {
+test('a pod without the labels of its cluster is reported at the start', async () => {
   server.patch(`${DEFAULT}/pods/a`, { metadata: { labels: { application: 'patroni' } } })
   const parsed = parseKubernetesOptions({ labels: { application: 'patroni' } })
   assert.ok(parsed.kind === 'options')

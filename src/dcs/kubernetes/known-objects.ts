@@ -9,7 +9,7 @@ import { type Holder, isHeldBy, lockRecord, lockTtlMs } from './lock.ts'
 import { type KubeObject, keysIn, type Part } from './objects.ts'
 
 interface Known {
-  /** `null`: there is none as of that version. */
+  /** `null`: the object does not exist at that version. */
   readonly object: KubeObject | null
   readonly resourceVersion: string
   readonly at: Instant
@@ -20,13 +20,14 @@ interface Deps {
   readonly timing: () => DcsTiming
   /** This pod; `null` for a client. */
   readonly holder: () => Holder | null
-  /** The lock has given a sign of life, or is gone. `until`: when it runs out unless it gives another. */
+  /** This is called when the lock was renewed or is gone. `until`: when it expires without another renewal. */
   readonly lockSeen: (until: Instant | null) => void
 }
 
 /**
- * The objects of the cluster as last heard of, for writes that depend on their versions; and the age of the lock. Nobody but
- * its observers ends a lock: it holds for its `ttl` from the moment at which we saw its record change, by our clock.
+ * The objects of the cluster as they were last seen, for writes that depend on their versions, and the age of the lock. Kubernetes does not
+ * expire a lock, so each observer does: the lock holds for its `ttl` from the moment at which this agent saw its record change, by this
+ * agent's clock.
  */
 export class KnownObjects {
   readonly #deps: Deps
@@ -52,15 +53,17 @@ export class KnownObjects {
     return this.#pods.get(name) ?? null
   }
 
-  /** From a watch or the answer to a write: the newest counts. @param object `null`: deleted at that version */
+  /**
+   * Notes an object from a watch or from the answer to a write. The newest version counts. @param object `null`: it was deleted at that version
+   */
   heard(part: Part, object: KubeObject | null, resourceVersion: string): void {
     const known = this.#parts.get(part)
     if (!known || isNewer(resourceVersion, known.resourceVersion)) this.#set(part, object, resourceVersion)
   }
 
   /**
-   * The store's own word, asked for at `askedAt`. It counts whatever its version: a store put back from a backup counts anew.
-   * Only what we learned meanwhile may be newer.
+   * Notes the answer to a read that was sent at `askedAt`. It counts whatever its version is, because a restored API server starts with
+   * lower versions. Only what this agent has learned since `askedAt` may be newer.
    */
   read(part: Part, object: KubeObject | null, askedAt: Instant): void {
     const known = this.#parts.get(part)
@@ -77,7 +80,7 @@ export class KnownObjects {
     this.#pods.delete(name)
   }
 
-  /** When the lock that is on the leader object runs out, or has run out; `null`: nobody has it. */
+  /** When the lock on the leader object expires, or has expired; `null`: no member has it. */
   get lockUntil(): Instant | null {
     return this.#lockUntil
   }
@@ -92,7 +95,7 @@ export class KnownObjects {
     return object ? this.visible(this.keysOf(part, object)) : new Map()
   }
 
-  /** With the lock as it looks to us: ours only if this very pod took it. */
+  /** The keys of an object. A lock in this member's name counts as its own only if this very pod took it. */
   keysOf(part: Part, object: KubeObject): ReadonlyMap<string, StoredValue> {
     const keys = new Map(keysIn(part, object))
     const holder = this.#deps.holder()
@@ -103,7 +106,7 @@ export class KnownObjects {
     return keys
   }
 
-  /** Without a lock that has run out, and without members that are being deleted and do not lead. */
+  /** Hides a lock that has expired, and the members whose pods are terminating and that do not lead. */
   visible(keys: Keys): Keys {
     const leader = this.isLockOver ? undefined : keys.get(KEYS.leader)?.text
     const own = this.#deps.holder()?.name

@@ -2,45 +2,47 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { AnnotationChanges, Annotations, KubeObject } from './objects.ts'
 
-/** The lock as it lies on the leader object. Pure. Nothing ends it there: each observer judges by its own clock. */
+/** The lock as annotations of the leader object, without I/O. Kubernetes does not expire it, so each observer judges by its own clock. */
 
-/** Who a member is. Pods of a StatefulSet have the same name again and again, so the pod's `uid` belongs to it. */
+/** The identity of a member. A StatefulSet reuses the names of its pods, so the pod's `uid` is part of it. */
 export interface Holder {
   readonly name: string
   readonly uid: string
   /**
-   * Between the creation of this pod and the start of this agent another program ran here, if any did: a lock that was taken
-   * then without our annotation is that of the server beside us. Wall clock; left out: not known.
+   * The time between the creation of this pod and the start of this agent, in which Patroni may have run here. A lock that was taken then,
+   * without Matriarch's annotation, belongs to the server in this pod. It is wall-clock time, and absent if it is not known.
    */
   readonly before?: { readonly fromMs: number; readonly toMs: number }
 }
 
-/** Ours alone: the pod that took the lock, and when, so that it means nothing once another program has taken it. */
+/**
+ * Only Matriarch writes this annotation. It has the pod that took the lock and the time, so it is void once another program has taken the lock.
+ */
 const HOLDER = 'holder'
-/** A change of any of these is a sign of life. */
+/** A change of any of these annotations counts as a renewal. */
 const RECORD = ['leader', 'acquireTime', 'ttl', 'renewTime', 'transitions'] as const
 
 export function lockRecord(annotations: Annotations): string {
   return RECORD.map((name) => annotations[name] ?? '').join('\n')
 }
 
-/** @returns for how long the holder may rely on it after each sign of life */
+/** @returns for how long the holder may rely on the lock after each renewal */
 export function lockTtlMs(annotations: Annotations, ownTtlMs: number): number {
   const seconds = parseInteger(annotations['ttl'])
   return seconds !== undefined && seconds > 0 ? seconds * 1000 : ownTtlMs
 }
 
-/** Whether the lock in our name is that of this very pod: another one of the same name may still run on a node that was cut off. */
+/** Whether the lock in this member's name belongs to this very pod. Another pod of the same name may still run on a node that was cut off. */
 export function isHeldBy({ annotations }: Pick<KubeObject, 'annotations'>, { name, uid, before }: Holder): boolean {
   const { leader, acquireTime = '', [HOLDER]: holder } = annotations
   if (leader !== name) return false
   if (holder?.endsWith(` ${acquireTime}`)) return holder === `${uid} ${acquireTime}`
-  // Patroni took it, which says no more than a name.
+  // Patroni took the lock, and it records only a name.
   const takenMs = Date.parse(acquireTime)
   return before !== undefined && takenMs >= before.fromMs && takenMs <= before.toMs
 }
 
-/** @param now wall clock, for people: nobody compares it */
+/** @param nowMs the wall clock, which is written for operators to read; no expiry depends on it */
 export function lockChanges(before: Annotations, holder: Holder, ttlMs: number, nowMs: number): AnnotationChanges {
   const now = new Date(nowMs).toISOString().replace('Z', '000+00:00')
   const kept = isHeldBy({ annotations: before }, holder)
@@ -56,7 +58,7 @@ export function lockChanges(before: Annotations, holder: Holder, ttlMs: number, 
   }
 }
 
-/** Ours alone, and only once fast failover was armed: the `resourceVersion` before the last write of the lock that was no renewal. */
+/** Only Matriarch writes this, once fast failover was armed. It is the `resourceVersion` before the last write of the lock that was no renewal. */
 export const REWRITTEN_AFTER = 'rewritten_after'
 
 /** Whether the lock has only been renewed since the object had that version. */

@@ -19,17 +19,17 @@ import {
 import type { Parts } from './parts.ts'
 import { labelledAsLeader, removeLeaderLabel } from './stale-labels.ts'
 
-/** How often one write is put together anew because others write the same object. */
+/** How often one write is attempted while other clients write the same object. */
 const ROUNDS = 5
-/** An object without a Service is removed by the control plane, unless it looks like somebody's lock (any value will do). */
+/** The control plane removes Endpoints without a Service, unless they look like a leader election's lock. Any value will do. */
 const STAYS = { 'control-plane.alpha.kubernetes.io/leader': '{}' }
 
-/** Ours alone: the member that is initializing the cluster. */
+/** Only Matriarch writes this annotation. It names the member that is initializing the cluster. */
 const INITIALIZER = 'initializer'
 
 /**
- * Writes keys on objects, each write by the version of the object on which its conditions were found to hold. So an attempt
- * without an answer can be judged later: if the object has another version by then, it was carried out or never will be.
+ * Writes keys on objects. Each write depends on the version of the object at which its conditions held. So an attempt without an answer can
+ * be judged later: if the object has another version by then, the attempt was carried out or never will be.
  */
 export class ObjectWriter {
   readonly #parts: Parts
@@ -53,7 +53,7 @@ export class ObjectWriter {
         isFresh = true
       }
       const object = known.get(part) ?? null
-      // Nobody else writes the very same: an attempt whose answer was lost has been carried out.
+      // No other client writes exactly these values, so the attempt whose answer was lost has been carried out.
       if (tried && object && !isChanged(object.annotations, tried.changes))
         return this.#applied(part, write, object, tried.lease)
       const keys = known.keys(part)
@@ -61,7 +61,7 @@ export class ObjectWriter {
       const isMet = (condition: Condition): boolean => holds(condition, keys) || isRenewed(write, condition, object)
       if (!write.when.some((conditions) => conditions.every(isMet))) {
         if (isFresh) return { kind: 'not-applied', present, lease: null }
-        // What we know may be outdated. The store has the last word.
+        // The known object may be outdated, so it is read again before the write is refused.
         const read = await this.readAgain(part, budget)
         if (typeof read === 'string') return { kind: 'unknown', reason: read }
         isFresh = true
@@ -80,7 +80,7 @@ export class ObjectWriter {
         return this.#applied(part, write, written, lease)
       }
       const reason = `${places.nameOf(part)} cannot be written: ${answer.status} ${messageOf(answer.document)}`
-      // 409: changed or created by others, 404: deleted.
+      // After 409 another client has changed or created the object, and after 404 it was deleted.
       if (answer.status !== 409 && answer.status !== 404) {
         return { kind: answer.doubtful || answer.status < 400 ? 'unknown' : 'forbidden', reason }
       }
@@ -94,8 +94,8 @@ export class ObjectWriter {
   }
 
   /**
-   * Here "I am initializing the cluster" does not end with the agent that said it. When that agent starts again, it is no
-   * longer true, and it would keep every member from beginning until a person removes it.
+   * On Kubernetes a bootstrap's claim does not expire with its agent. When that agent starts again, the claim is stale, and it would keep
+   * every member from bootstrapping until an operator removes it.
    */
   async forgetOwnBootstrap(budget: Budget): Promise<WriteOutcome['kind']> {
     const object = await this.readAgain('config', budget)
@@ -109,7 +109,7 @@ export class ObjectWriter {
     return (await this.write('config', { key: KEYS.initialize, to: null, when, effort: 'persist' }, budget)).kind
   }
 
-  /** The object as the store has it now. @returns why that is not known, as text */
+  /** Reads the object from the API server. @returns the object, or a string that says why it cannot be read */
   async readAgain(part: Part, budget: Budget): Promise<KubeObject | null | string> {
     const { gateway, places, known, clock } = this.#parts
     const askedAt = clock.now()

@@ -4,7 +4,7 @@ import { KEYS } from '../../cluster/keys/view.ts'
 import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 
-/** Which keys lie on which object, and how (spec dcs.md 3.7). Pure. Everything is in annotations, and those are text. */
+/** Maps the keys to objects and their annotations (spec dcs.md 3.7), without I/O. Annotations can hold only text. */
 
 export type Annotations = Readonly<Record<string, string>>
 /** `null`: the annotation is removed. */
@@ -14,14 +14,14 @@ export type AnnotationChanges = Readonly<Record<string, string | null>>
 export interface KubeObject {
   readonly name: string
   readonly uid: string
-  /** Of the whole object; grows with each change in the whole store. */
+  /** The version of the whole object. It grows with each change anywhere in the API server. */
   readonly resourceVersion: string
   readonly labels: Annotations
   readonly annotations: Annotations
   readonly isTerminating: boolean
 }
 
-/** The objects that hold the keys of a cluster, pods apart. */
+/** The objects that hold the keys of a cluster, apart from the pods. */
 export type Part = 'leader' | 'config' | 'failover' | 'sync'
 export const PARTS: readonly Part[] = ['leader', 'config', 'failover', 'sync']
 
@@ -31,7 +31,7 @@ const KEYS_OF: Readonly<Record<Part, readonly string[]>> = {
   failover: [KEYS.failover],
   sync: [KEYS.sync],
 }
-/** Keys that one write can look at. */
+/** The groups of keys that one write can check atomically. */
 export const TOGETHER: readonly (readonly string[])[] = Object.values(KEYS_OF)
 
 /** @returns `null` for a member's key, which lies on its pod, and for one that Kubernetes has no place for */
@@ -65,7 +65,7 @@ function texts(map: Json | undefined): Annotations {
   )
 }
 
-/** The keys on one of the four objects, by the text that the same key has in any other store. */
+/** The keys on one of the four objects, each with the text that it has in any other DCS. */
 export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject): ReadonlyMap<string, StoredValue> {
   const keys = new Map<string, StoredValue>()
   const put = (key: string, text: string | undefined, own = version(resourceVersion)): void => {
@@ -78,7 +78,7 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       put(KEYS.failsafe, annotations['failsafe'])
       break
     case 'config':
-      // Three documents with one version: whoever writes one must not seem to have changed the others.
+      // Three documents share the object's version. Each gets a hash instead, so that a write of one does not seem to change the others.
       for (const key of KEYS_OF.config) {
         const text = annotations[key]
         if (text !== undefined) put(key, text, version(createHash('sha256').update(text).digest('hex').slice(0, 16)))
@@ -91,14 +91,14 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
       )
       break
     case 'sync':
-      // A blank one is as good as none: deleted means without annotations.
+      // The key is deleted by removing its annotations, so an object without a leader counts as no key.
       if (annotations['leader']) put(KEYS.sync, document(annotations, ['leader', 'sync_standby', 'quorum']))
       break
   }
   return keys
 }
 
-/** The annotations that give a key this text; not for the leader key, which is more than a text. */
+/** The annotations that give a key this text. This is not for the leader key, which has more than a text. */
 export function annotationsFor(key: string, text: string | null): AnnotationChanges {
   const parsed = text === null ? {} : parseJson(text)
   const fields = isObject(parsed) ? parsed : {}

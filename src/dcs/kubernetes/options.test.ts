@@ -54,7 +54,7 @@ test('3.7 settings are read as people and environment variables write them', () 
   )
 })
 
-test('3.7 what is wrong is told with its key', () => {
+test('3.7 an invalid setting is reported with its key', () => {
   const table: readonly [JsonObject, string][] = [
     [{}, 'kubernetes.labels'],
     [{ labels: 'patroni' }, 'kubernetes.labels'],

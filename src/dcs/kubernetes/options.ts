@@ -12,16 +12,16 @@ export interface EndpointPort {
   readonly protocol?: string
 }
 
-/** The section `kubernetes` as understood (spec dcs.md 3.7). */
+/** The parsed section `kubernetes` (spec dcs.md 3.7). */
 export interface KubernetesOptions {
   readonly namespace: string
-  /** By which the objects and pods of the cluster are found, together with the one of the scope. */
+  /** These labels, together with that of the scope, select the objects and pods of the cluster. */
   readonly labels: Labels
   readonly scopeLabel: string
   readonly role: RoleLabels
   /** The keys lie on Endpoints; otherwise on ConfigMaps. */
   readonly useEndpoints: boolean
-  /** `null`: as the pod has it. */
+  /** `null`: the pod's own address is used. */
   readonly podIp: string | null
   readonly ports: readonly EndpointPort[]
   readonly bypassService: boolean
@@ -36,9 +36,9 @@ export interface RoleLabels {
   readonly leader: string
   readonly follower: string
   readonly standbyLeader: string
-  /** A second label with the role, for the time of a change. */
+  /** A second label with the role, for the time in which the role label is being changed. */
   readonly temporary: string | null
-  /** On the pod as long as its data is being made. */
+  /** The pod has these labels while its data are being created. */
   readonly bootstrap: Labels
 }
 

@@ -16,9 +16,9 @@ interface Deps {
   readonly options: KubernetesOptions
 }
 
-/** The pod that this agent runs in: it is the member's key, and the address behind the leader's Service. */
+/** The pod that this agent runs in. It carries the member key, and its address goes behind the leader's Service. */
 export class OwnPod {
-  /** Known once `find` has found it. */
+  /** This is set once `find` has found the pod. */
   holder: Holder | null = null
   readonly #deps: Deps
   #address: JsonObject = {}
@@ -60,7 +60,7 @@ export class OwnPod {
     return pod
   }
 
-  /** Where the Service of the primary leads to: here, or nowhere. With ConfigMaps a label of the pod decides it. */
+  /** The addresses behind the primary's Service: this pod, or none. With ConfigMaps a label of the pod decides that instead. */
   subsets(isLeader: boolean): { readonly subsets?: Json } {
     const { useEndpoints, ports } = this.#deps.options
     if (!useEndpoints) return {}

@@ -15,7 +15,7 @@ import { OwnPod } from './own-pod.ts'
 import { Places } from './places.ts'
 import { ObjectSource } from './source.ts'
 
-/** What a store on Kubernetes is made of. */
+/** The components of the Kubernetes adapter. */
 export interface Parts {
   readonly name: string
   readonly clock: Clock
@@ -29,7 +29,7 @@ export interface Parts {
   readonly source: ObjectSource
   /** What only a member has; `null` for a client. */
   readonly member: { readonly pod: OwnPod; readonly mirror: Mirror } | null
-  /** Of a formation, where the labels of this store name none. */
+  /** The objects of one Citus group, for an adapter whose labels name no group. */
   readonly group: (number: number) => Group
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
@@ -121,7 +121,7 @@ export function assemble(
   return { ...rest, member: pod && mirror && { pod, mirror } }
 }
 
-/** Nobody tells when a lock has run out: this does, in the moment that it has. */
+/** Kubernetes sends no event when a lock expires, so this class reports that moment. */
 class LockEnd {
   readonly #clock: Clock
   readonly #closing: AbortSignal
@@ -135,7 +135,7 @@ class LockEnd {
     this.#tell = tell
   }
 
-  /** Each renewal moves it; there is one timer all the same. */
+  /** Each renewal moves the expiry, but there is only ever one timer. */
   expect(until: Instant | null): void {
     this.#until = until
     if (!this.#isWaiting) void this.#wait()

@@ -4,7 +4,7 @@ import type { KubernetesOptions, Labels } from './options.ts'
 /** Names, paths and labels of the objects of one cluster (spec dcs.md 3.7). Pure. */
 export class Places {
   readonly parts = PARTS
-  /** Of every object that we write. */
+  /** The labels of every object that the agent writes. */
   readonly labels: Labels
   readonly #options: KubernetesOptions
   readonly group: number | null
@@ -31,7 +31,7 @@ export class Places {
     return this.#options.useEndpoints ? 'Endpoints' : 'ConfigMap'
   }
 
-  /** Where the objects with the keys are. */
+  /** The path of the collection that has the objects with the keys. */
   get collection(): string {
     return `${this.#namespace}/${this.#options.useEndpoints ? 'endpoints' : 'configmaps'}`
   }

@@ -14,7 +14,7 @@ const MAKING_DATA = [
 /**
  * The labels by which Services choose pods (spec dcs.md 3.7). Pure.
  * @param text the member's key
- * @param isLeader it has the lock
+ * @param isLeader whether the member has the lock
  */
 export function podLabels(text: string, isLeader: boolean, options: RoleLabels): AnnotationChanges {
   const document = parseJson(text)

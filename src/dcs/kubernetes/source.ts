@@ -20,7 +20,7 @@ interface Deps {
   readonly timing: () => DcsTiming
 }
 
-/** After this a watch ends, and everything is listed anew: nothing that a server has forgotten to tell is missing for longer. */
+/** After this time a watch ends and everything is listed again, so an event that a server failed to send is not missed for longer. */
 const WATCH_SECONDS = 600
 const LONGEST_EVENT = 4 * 1024 * 1024
 
@@ -29,7 +29,7 @@ type What = 'objects' | 'pods'
 /** Follows the objects with the keys, and the pods, of which only the metadata is read. */
 export class ObjectSource implements Source {
   readonly #deps: Deps
-  /** Of the formation, as the last list showed them; none where the labels name one group. */
+  /** The Citus groups that the last listing showed. There are none if the labels name one group. */
   groups: ReadonlySet<number> = new Set()
 
   constructor(deps: Deps) {
@@ -53,7 +53,7 @@ export class ObjectSource implements Source {
       known.heardOfPod(pod)
       changes.push(...podChange(pod).filter(({ to }) => to !== null))
     }
-    // Everything up to the older of the two is known; what came between them is told once more by the watch.
+    // Everything up to the older of the two revisions is known. The watch reports the changes between them once more.
     const revision = isNewer(objects.revision, pods.revision) ? pods.revision : objects.revision
     return { revision, keys: changes }
   }
@@ -111,7 +111,7 @@ export class ObjectSource implements Source {
   #request(what: What, query: Readonly<Record<string, string>>): Request {
     const { places } = this.#deps
     const selector = { labelSelector: places.selector }
-    // A pod that has ended is no member. One that ends is told as if it were deleted.
+    // A pod that has ended is no member. With this selector the watch reports its end as a deletion.
     const alive = { fieldSelector: 'status.phase!=Failed,status.phase!=Succeeded' }
     return what === 'objects'
       ? { method: 'GET', path: places.collection, query: { ...selector, ...query } }
@@ -149,7 +149,7 @@ export class ObjectSource implements Source {
   }
 }
 
-/** A pod without a status is none of the members yet. */
+/** A pod without the annotation `status` is not a member yet. */
 export function podChange({ name, annotations, resourceVersion }: KubeObject): readonly Change[] {
   const text = annotations['status']
   const to = text === undefined ? null : { text, version: version(resourceVersion), session: null }

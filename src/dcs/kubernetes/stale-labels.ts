@@ -10,8 +10,8 @@ export function labelledAsLeader({ known, name, options: { role } }: Parts): rea
 }
 
 /**
- * For the member that has just written the lock; the next renewal tries again.
- * @param pod as it was *before* that write: a pod that has changed since may be the next leader's, and is left alone
+ * The member that has just written the lock calls this. After a failure, the next renewal tries again.
+ * @param pod the pod as it was *before* that write. One that has changed since may be the next leader's, and is left alone
  */
 export async function removeLeaderLabel(parts: Parts, pod: KubeObject): Promise<void> {
   const { gateway, places, options, clock, timing, closing, log } = parts

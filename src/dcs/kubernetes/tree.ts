@@ -21,7 +21,7 @@ export class KubernetesTree implements Tree {
   readonly separatesNamesakes = true
   readonly #parts: Parts
   readonly #writer: ObjectWriter
-  /** Of what was last to be written beside the lock, for the log. */
+  /** Why the last write beside the lock was refused, so that the log says it only once. */
   #refusal = ''
   #seen: { readonly keys: Keys; readonly isOver: boolean; readonly visible: Keys } | null = null
 
@@ -41,7 +41,7 @@ export class KubernetesTree implements Tree {
     return this.#seen.visible
   }
 
-  /** A lock lives on the pod that took it. */
+  /** The pod that took a lock stands in for its session. */
   get session(): string | null {
     return this.#parts.member?.pod.holder?.uid ?? null
   }
@@ -73,7 +73,7 @@ export class KubernetesTree implements Tree {
     const isCurrent = () => mirror.whenCurrent(budget, timing.now.ttlMs)
     if (!(await isCurrent())) return { kind: 'unknown', reason: mirror.trouble }
     if (known.isLockOver && known.get('leader')) {
-      // A watch that has fallen silent looks like a leader that has. The store knows which it is.
+      // A silent watch looks like a leader that has stopped renewing. Only a read from the API server tells them apart.
       const object = await this.#writer.readAgain('leader', budget)
       if (typeof object === 'string') return { kind: 'unknown', reason: object }
       if (!known.isLockOver) {
@@ -114,7 +114,7 @@ export class KubernetesTree implements Tree {
   write(write: Write, budget: Budget): Promise<WriteOutcome> {
     if (write.key.startsWith(KEYS.members)) return this.#writePod(write, budget)
     const part = partOf(write.key)
-    // Members older than 2.1, for whom this key is, do not read it here.
+    // This key is only for members older than 2.1, which do not read it on Kubernetes.
     if (part === null) return Promise.resolve({ kind: 'applied', version: null, lease: null })
     return this.#writer.write(part, write, budget)
   }
@@ -122,7 +122,7 @@ export class KubernetesTree implements Tree {
   async keep({ key, text }: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome> {
     const { clock, timing, known, name, options } = this.#parts
     if (key !== KEYS.leader) {
-      // A pod stays. Its labels may have been changed, or are to change because the lock has.
+      // A pod's key does not expire. But its labels may have been changed, or have to change because the lock has.
       const labels = podLabels(text, this.#isLeader, options.role)
       const pod = known.pod(name)
       if (!pod || isChanged(pod.labels, labels)) return { kind: 'not-held' }
@@ -136,7 +136,7 @@ export class KubernetesTree implements Tree {
       beside,
     )
     if (outcome.kind === 'forbidden' && beside) {
-      // It may be too large: the lock is worth more.
+      // The other key may be too large, and the renewal matters more.
       const kept = await this.keep({ key, text, session: null, always: true }, budget)
       const trouble = `The lock is renewed without the key ${beside.key}: ${outcome.reason}`
       if (kept.kind === 'kept' && trouble !== this.#refusal) this.#parts.log.warning(trouble)
@@ -149,7 +149,7 @@ export class KubernetesTree implements Tree {
     return outcome.lease ? { kind: 'kept', lease: outcome.lease } : { kind: 'not-held' }
   }
 
-  /** Pods stay, but say nothing any more. */
+  /** The pods stay, but lose their member keys. */
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const { gateway, places, member, known } = this.#parts
     const read = await this.readAll(budget)
@@ -210,7 +210,7 @@ export class KubernetesTree implements Tree {
     return known.keys('leader').get(KEYS.leader)?.text === name
   }
 
-  /** The member's key lies on its pod, which others change all the time: whatever version it has. */
+  /** The member key is on the pod, which other clients change all the time, so the write does not depend on its version. */
   async #writePod({ key, to, effort }: Write, budget: Budget): Promise<WriteOutcome> {
     const { gateway, places, known, options, member, clock, timing } = this.#parts
     const text = to?.text ?? null

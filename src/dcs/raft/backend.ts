@@ -13,7 +13,7 @@ import type { RaftOptions } from './options.ts'
 
 /** The copy of the keys that a member has. */
 export interface LocalKeys {
-  /** The last entry in it. */
+  /** The index of the last log entry in the copy. */
   readonly index: number
   get(key: string): KeyValue | null
   withPrefix(prefix: string): readonly KeyValue[]
@@ -24,14 +24,14 @@ export interface LocalKeys {
   onReturn(listener: () => void): () => void
 }
 
-/** What a store on Raft stands on: a member of the group, or a client of it. */
+/** What the Raft adapter runs on: a member of the group, or a client of it. */
 export interface Backend {
   start(signal: AbortSignal): Promise<StartOutcome>
-  /** After `start`. */
+  /** This is available after `start`. */
   readonly access: KeyAccess
-  /** A member's only. */
+  /** Only a member has a local copy. */
   readonly local: LocalKeys | null
-  /** A member's only, once it is started. */
+  /** Only a member that has started has a group. */
   readonly group?: RaftGroup | null
   close(): Promise<void>
 }
@@ -106,7 +106,7 @@ export class MemberBackend implements Backend {
     if (this.#deps.problems?.report('raft_outsider', text)) this.#deps.log.warning(`raft: ${text}`)
   }
 
-  /** A voter that never runs would count for the majority all the same: two of three could no longer go on without a third. */
+  /** A voter that never runs would still count towards the quorum, so the group would tolerate fewer failures. */
   async #leaveAgain(node: RaftNode): Promise<void> {
     if (!node.hasJoined) return
     const { clock } = this.#deps
@@ -128,7 +128,7 @@ export class MemberBackend implements Backend {
 
 const PAUSE_MS = 50
 const TELL_AGAIN_MS = 60_000
-/** The end of an agent waits for no more than that. */
+/** An agent that exits waits at most this long to leave the group. */
 const LEAVE_MS = 5000
 
 export function localKeys(node: RaftNode): LocalKeys {

@@ -20,7 +20,7 @@ const PORTS = await freePorts(4)
 const [NOBODY = '', ...ADDRESSES] = PORTS.map((port) => `127.0.0.1:${port}`)
 const PASSWORD = 'only for tests'
 
-/** A store that does not own the member it stands on. */
+/** An adapter that does not own the Raft node on which it runs. */
 function shared(node: RaftNode): Backend {
   return { start: async () => ({ kind: 'ready' }), access: node, local: localKeys(node), close: async () => {} }
 }
@@ -68,7 +68,7 @@ describe('raft', () => {
     new TreeDcs(new RaftTree(shared(node), who, deps), who, deps.log)
 
   const open = async (tree: string, member: string, ttlMs: number): Promise<Store> => {
-    // Each member of a tree on another node: one of them leads, the others pass on.
+    // Each member of a tree runs on another node, so one of them leads Raft and the others forward their requests.
     const node = nodes[member.charCodeAt(0) % nodes.length] as RaftNode
     const store = on(node, { ...identity(tree, member, 'member'), timing: { ...TIMING, ttlMs } })
     assert.equal((await store.start(budget(5000).signal)).kind, 'ready')

@@ -14,7 +14,7 @@ function problem(section: JsonObject): string {
   return parsed.kind === 'problems' ? parsed.problems.map(({ message }) => message).join('; ') : ''
 }
 
-test('3.8 a section as people have it is understood', () => {
+test('3.8 a typical section is parsed', () => {
   const section = {
     data_dir: '/var/lib/raft',
     self_addr: '10.0.0.1:2380',
@@ -34,7 +34,7 @@ test('3.8 a section as people have it is understood', () => {
   })
 })
 
-test('3.8 defaults: the current directory, no password, and then the address of self_addr alone', () => {
+test('3.8 the defaults are the current directory and no password, and then only the address of self_addr is bound', () => {
   assert.deepEqual(options({ self_addr: 'h:1', partner_addrs: 'a:1, b:2' }), {
     selfAddress: 'h:1',
     bind: { host: 'h', port: 1 },

@@ -4,9 +4,9 @@ import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
 
-/** The section `raft` as understood (spec dcs.md 3.8, configuration.md 3.8). */
+/** The parsed section `raft` (spec dcs.md 3.8, configuration.md 3.8). */
 export interface RaftOptions {
-  /** `host:port` by which the others reach this member; `null`: it is none. */
+  /** The `host:port` at which the others reach this member; `null`: this process is not a member. */
   readonly selfAddress: string | null
   readonly bind: { readonly host: string | null; readonly port: number }
   readonly partners: readonly string[]
@@ -42,7 +42,7 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   if (problems.length > 0) return { kind: 'problems', problems }
   const bind = splitHostPort(bindAddress ?? selfAddress ?? '', 0)
   const password = isTruthy(section['password']) ? textForm(section['password']) : null
-  // Whoever reaches the port of a group without a password can take part: no other address than the one that is needed.
+  // Without a password or TLS, any client that reaches the port can take part, so the member binds only the address that it needs.
   const isEverywhere = ['', '*'].includes(bind.host) || (bindAddress === null && (password ?? tls) !== null)
   const options: RaftOptions = {
     selfAddress,
@@ -55,7 +55,7 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   return { kind: 'options', options }
 }
 
-/** Both sides of a connection show a certificate, so that the authority alone would be of no use. */
+/** Both sides of a connection show a certificate, so the CA alone would be of no use. */
 function tlsPaths(section: JsonObject, complain: (key: string, message: string) => void): TlsPaths | null {
   const [cacert, cert, key] = (['cacert', 'cert', 'key'] as const).map((name) =>
     isTruthy(section[name]) ? textForm(section[name]) : null,

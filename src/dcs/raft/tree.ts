@@ -14,9 +14,9 @@ import type { Backend } from './backend.ts'
 const EVERYTHING: readonly StoreEvent[] = ['leader', 'config', 'failover', 'status', 'sync', 'members', 'initialize']
 
 /**
- * The tree of keys on the embedded Raft (spec dcs.md 3.8). A member has all keys itself, and lets the leader of the group
- * confirm before each read that they are the latest: a member that is cut off notices. Each change of a key that lives on
- * our lease prolongs the lease in the same step.
+ * The tree of keys on the embedded Raft (spec dcs.md 3.8). A member has all keys itself. Before each read the Raft leader confirms that
+ * they are current, so a member that is cut off notices that. Each change of a key that is bound to this member's lease prolongs the lease
+ * in the same step.
  */
 export class RaftTree implements Tree {
   readonly atomic = 'tree'
@@ -26,11 +26,11 @@ export class RaftTree implements Tree {
   #timing: DcsTiming
   #listener: (event: StoreEvent) => void = () => {}
   #requests: Session | null = null
-  /** The lease of this member, of this process alone; `null`: a client. */
+  /** The lease of this member, which no other process shares; `null` for a client. */
   #lease: string | null = null
-  /** As the last request has prolonged it. */
+  /** The lease as the last request has prolonged it. */
   #term: Lease | null = null
-  /** The entry of our last change: a copy without it is no copy for us. */
+  /** The log index of this member's last change. A copy that lacks it must not be used. */
   #written = 0
   #keys: { readonly index: number; readonly keys: Keys } | null = null
   #unsubscribe: readonly (() => void)[] = []
@@ -157,7 +157,7 @@ export class RaftTree implements Tree {
   /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<Transacted> {
     if (!this.#requests) return { kind: 'unknown', reason: 'raft: not started' }
-    // Before anything leaves: the lease never runs longer here than in the group.
+    // The time is taken before the request is sent, so that the lease never runs longer here than in the group.
     const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requests.transact({ branches }, budget)
     if (outcome.kind === 'unknown') return outcome

@@ -105,7 +105,7 @@ test('property: events and answers in any order lead to the state of the highest
   )
 })
 
-test('1.8 which changes wake somebody up', () => {
+test('1.8 only the changes that matter to a cycle cause an event', () => {
   const table: readonly [key: string, before: string | null, after: string | null, event: string | null][] = [
     ['leader', 'a', 'b', 'leader'],
     ['leader', 'a', null, 'leader'],

@@ -2,7 +2,7 @@ import { type StoredValue, version } from '../../cluster/keys/stored.ts'
 import { isNewer, newest } from './revision.ts'
 import type { Keys } from './tree.ts'
 
-/** What has become of a key. `revision`: of the store, decimal, growing with each change. */
+/** What has become of a key. `revision` is that of the DCS: a decimal number that grows with each change. */
 export interface Change {
   /** Relative to the prefix. */
   readonly key: string
@@ -24,26 +24,25 @@ export interface Listing {
  */
 export class Cache {
   readonly #keys = new Map<string, StoredValue>()
-  /** Of each key, and of deleted ones, so that a late answer to a write does not bring them back. */
+  /** The revision of each key. Deleted keys keep theirs, so that a late answer to a write does not bring them back. */
   readonly #revisions = new Map<string, string>()
   #snapshot: Keys | null = null
-  /** Everything up to here is known. */
+  /** All changes up to this revision are known. */
   revision = '0'
 
   get(key: string): StoredValue | null {
     return this.#keys.get(key) ?? null
   }
 
-  /** The same object until something changes. */
+  /** This is the same object until something changes. */
   get keys(): Keys {
     this.#snapshot ??= new Map(this.#keys)
     return this.#snapshot
   }
 
   /**
-   * What a complete list tells that was not known. It is the truth about everything but our own later writes. A revision
-   * older than what was seen already means a store that was restored from a backup: revisions have begun anew, and those
-   * that are known mean nothing any more.
+   * The changes that a complete listing shows and the cache lacks. The listing overrules everything except this agent's own later writes. A
+   * revision older than the known one means that the DCS was restored from a backup, and then the known revisions are void.
    */
   newsIn({ revision, keys }: Listing): Change[] {
     if (isNewer(this.revision, revision)) this.forgetRevisions()
@@ -55,7 +54,7 @@ export class Cache {
     })
   }
 
-  /** Takes over what `newsIn` has returned. @returns the key as it was before */
+  /** Applies a change that `newsIn` has returned. @returns the key as it was before */
   correct(change: Change): StoredValue | null {
     const before = this.get(change.key)
     this.#apply(change)
@@ -74,7 +73,7 @@ export class Cache {
     return this.correct(change)
   }
 
-  /** The store is another one than before: no version that is known can be compared with one of its own. */
+  /** The DCS was replaced, so no known version can be compared with one of the new DCS. */
   forgetRevisions(): void {
     for (const [key, stored] of this.#keys) this.#keys.set(key, { ...stored, version: version('0') })
     this.#revisions.clear()
@@ -82,7 +81,7 @@ export class Cache {
     this.revision = '0'
   }
 
-  /** For a key that is not there: since when, as far as we know. */
+  /** For a missing key, this is the revision up to which it is known to be missing. */
   #knownRevision(key: string): string {
     const own = this.#revisions.get(key) ?? '0'
     return this.#keys.has(key) ? own : newest(own, this.revision)

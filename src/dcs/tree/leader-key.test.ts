@@ -10,7 +10,7 @@ import { TreeDcs } from './tree-dcs.ts'
 
 const LEASE: Lease = { sentAt: 0 as Instant, lastsMs: 30_000 }
 
-/** A store that looks at one key at a time. */
+/** A DCS that can check only one key at a time. */
 class OneKeyTree implements Tree {
   readonly atomic = []
   readonly copy = null
@@ -79,7 +79,7 @@ function setUp(): { readonly tree: OneKeyTree; readonly dcs: TreeDcs; readonly l
   return { tree, dcs, leader }
 }
 
-test('a lock that was taken on what is no longer so is given back before anybody uses it', async () => {
+test('a lock whose election rested on outdated keys is released before it is used', async () => {
   const { tree, dcs, leader } = setUp()
   const sync = tree.put('sync', '{"leader":"b"}')
   tree.put('sync', '{"leader":"c"}')
@@ -88,7 +88,7 @@ test('a lock that was taken on what is no longer so is given back before anybody
   assert.equal(await leader(), null)
 })
 
-test('a lock whose second look was not answered is no lock until it is, and is given back if that says so', async () => {
+test('a lock is not used until the check of its election is answered, and is released if that check fails', async () => {
   for (const changes of [false, true]) {
     const { tree, dcs, leader } = setUp()
     const sync = tree.put('sync', '{"leader":"b"}')
@@ -102,7 +102,7 @@ test('a lock whose second look was not answered is no lock until it is, and is g
   }
 })
 
-test('a leader of yesterday is refused once its successor has written the key', async () => {
+test("a former leader's write is refused once its successor has written the key", async () => {
   const { tree, dcs } = setUp()
   tree.put('leader', 'a', 'mine')
   assert.equal((await dcs.writeFailsafe({ a: 'http://a' }, budget(1000))).kind, 'done')

@@ -9,11 +9,11 @@ import type { Beside, Condition, Tree, Write, WriteOutcome } from './tree.ts'
 
 const LEADER = KEYS.leader
 const ABSENT: Condition = { kind: 'absent', key: LEADER }
-/** How often `take` looks again at what it overwrites. */
+/** How often `take` tries, if the key keeps changing under it. */
 const ROUNDS = 3
 
 /**
- * The lock: the value of the leader key is our name, and it lives on our session (spec dcs.md 1.3, acquire, renew, take,
+ * The leader lock. The leader key has this member's name as its value, and is bound to its session (spec dcs.md 1.3: acquire, renew, take,
  * release).
  */
 export class LeaderKey {
@@ -21,8 +21,8 @@ export class LeaderKey {
   readonly #name: string
   readonly #log: Log
   /**
-   * What decided the election, as long as it is not known to have held when we took the lock: only for a store that cannot
-   * look at it in the same step. Until then the lock is not ours to use, also where the answer to its acquisition was lost.
+   * The conditions that decided the election, until they are known to have held when the lock was taken. This is only for a DCS that cannot
+   * check them in the same step. Until then this member must not use the lock, even if the answer to its acquisition was lost.
    */
   #unproven: readonly Condition[] | null = null
   /** A rewrite beside a release would change the version that the release is conditional on, and the key would stay. */
@@ -40,7 +40,7 @@ export class LeaderKey {
     const { within, beyond } = split(this.#tree.atomic, LEADER, unchanged)
     this.#unproven = beyond.length > 0 ? beyond : null
     const outcome = await this.#write([[ABSENT, ...within]], budget)
-    // Created by an attempt whose answer was lost, in this operation or an earlier one: it is ours all the same.
+    // The key is this member's even if an attempt whose answer was lost has created it, in this operation or an earlier one.
     const lease = outcome.kind === 'applied' ? outcome.lease : this.#leaseOfOwn(outcome)
     if (lease) return this.#proven(lease, budget)
     if (outcome.kind === 'not-applied') {
@@ -56,12 +56,12 @@ export class LeaderKey {
     return asLease(outcome, 'refused')
   }
 
-  /** Where nothing has happened to the key, this is what prolongs the session and nothing else. */
+  /** If the key is unchanged, this only prolongs the session. */
   async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: Beside): Promise<StoreOutcome<Lease>> {
     const text = this.#name
     const session = view.leader?.name === text ? view.leader.session : null
     const kept = await this.#tree.keep({ key: LEADER, text, session, always: true }, budget, beside)
-    // That the store forbids something or has a problem does not say who has the lock.
+    // A denied permission or an error of the DCS does not say which member has the lock.
     if (kept.kind === 'forbidden' || kept.kind === 'unknown') return { kind: 'unknown', reason: kept.reason }
     if (kept.kind === 'kept') return { kind: 'done', value: kept.lease }
     const ours: Condition = { kind: 'text', key: LEADER, text }
@@ -73,8 +73,8 @@ export class LeaderKey {
   }
 
   /**
-   * Overwrites whatever is there, but only what was there when this was asked for: a request that a hung server carries
-   * out an hour later must not take the lock from another.
+   * Overwrites the leader key, but only in the version that it had at the time of the call. A request that a hung server carries out an
+   * hour later must not take the lock from another member.
    */
   async take(budget: Budget): Promise<StoreOutcome<Lease>> {
     this.#unproven = null
@@ -101,7 +101,7 @@ export class LeaderKey {
     if (outcome.kind === 'forbidden' || outcome.kind === 'unknown') return { kind: 'unknown', reason: outcome.reason }
     if (outcome.kind === 'not-applied' && outcome.present?.text !== this.#name)
       return { kind: 'refused', reason: ownerWords(outcome.present?.text) }
-    // An adapter that lost an answer takes our name in the key for success. Here only a new version is.
+    // An adapter that has lost an answer takes this member's name in the key for success. Here only a new version proves it.
     if (outcome.kind === 'not-applied' || outcome.version === null || outcome.version === replaces)
       return { kind: 'unknown', reason: 'the DCS did not confirm a new version of the leader key' }
     return { kind: 'done', value: outcome.version }
@@ -131,7 +131,7 @@ export class LeaderKey {
     }
   }
 
-  /** Only this incarnation of the key: a late release must not delete a lock that was taken again since. */
+  /** Deletes only this version of the key, because a late release must not delete a lock that was taken again since. */
   async #release(budget: Budget): Promise<StoreOutcome> {
     const { copy } = this.#tree
     const known = copy?.get(LEADER)
@@ -149,14 +149,14 @@ export class LeaderKey {
     return { kind: outcome.kind === 'forbidden' ? 'refused' : 'unknown', reason: outcome.reason }
   }
 
-  /** A lock in our name that we may not use yet, because of what is still to be looked at. */
+  /** Whether the lock in this member's name must not be used yet, because the conditions of the election are still to be checked. */
   get isUnproven(): boolean {
     return this.#unproven !== null
   }
 
   /**
-   * The second look, for stores that cannot do it in the first: is what decided the election still as it was, now that
-   * nobody else can become leader? If not, the lock is given back before anybody has used it.
+   * Checks the conditions of the election after the lock was taken, for a DCS that cannot do both in one step. No other member can become
+   * the leader now. If a condition no longer holds, the lock is released before it was used.
    */
   async prove(budget: Budget): Promise<StoreOutcome> {
     const conditions = this.#unproven
@@ -205,7 +205,7 @@ function asLease(
 ): StoreOutcome<Lease> {
   switch (outcome.kind) {
     case 'applied':
-      // An adapter that does not say for how long we have the lock has not given it to us.
+      // Without a known duration, the member cannot rely on the lock.
       return outcome.lease
         ? { kind: 'done', value: outcome.lease }
         : { kind: 'unknown', reason: 'the DCS did not say how long the lock lasts' }

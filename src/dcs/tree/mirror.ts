@@ -10,28 +10,28 @@ import { OwnWrites } from './own-writes.ts'
 import { isNewer } from './revision.ts'
 import { SizeWatch } from './size.ts'
 
-/** How a store tells what is in it and what changes. */
+/** How an adapter reports the keys of the DCS and their changes. */
 export interface Source {
-  /** All keys of the cluster, as new as the moment of asking; or why not. */
+  /** Lists all keys of the cluster, at least as new as this call. A string says why that has failed. */
   list(budget: Budget): Promise<Listing | string>
-  /** Tells what changes after `revision`, until the signal or anything else ends it. */
+  /** Reports the changes after `revision`, until the signal or an error ends it. */
   follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd>
 }
 
 export interface Sink {
-  /** From now on every change is told. To be called once, before the others. */
+  /** From now on every change is reported. The source calls this once, before the other methods. */
   began(): void
   /**
-   * Changes in their order; those that belong to one step of the store in one call.
-   * @param complete everything up to this revision has been told, where that is not the one of the last change: of a store
-   *                 that tells of its keys by several watches, which do not wait for each other
+   * Reports changes in their order. The changes of one step of the DCS come in one call.
+   * @param complete the revision up to which everything has been reported, if that is not the one of the last change. It is for a DCS with
+   * several watches, which do not wait for each other
    */
   changed(changes: readonly Change[], complete?: string): void
-  /** The whole tree once more, from a store that answers a change with that. */
+  /** Reports the whole tree again, for a DCS that answers a change with a full listing. */
   listed(listing: Listing): void
 }
 
-/** Why following is over. `expected`: nothing is wrong with the server, begin anew at once. */
+/** Why a watch has ended. `expected`: nothing is wrong with the server, so the next watch begins at once. */
 export interface RoundEnd {
   readonly reason: string
   readonly expected: boolean
@@ -44,7 +44,7 @@ export function trouble(reason: string): RoundEnd {
 }
 
 export interface MirrorDeps {
-  /** Of the store, for the log. */
+  /** The name of the DCS, for the log. */
   readonly store: string
   readonly clock: Clock
   readonly log: Log
@@ -52,12 +52,12 @@ export interface MirrorDeps {
   readonly notify: (event: StoreEvent) => void
 }
 
-/** After a failed attempt to list or to watch. */
+/** The pause after a failed attempt to list or to watch. */
 const REBUILD_PAUSE_MS = 1000
 
 /**
- * A copy of the whole tree in memory: listed once, then kept up to date by a watch. It is either known to be up to
- * date, or not used: whenever that becomes doubtful, `drop` ends the watch and begins again with a list.
+ * A copy of the whole tree in memory, which is listed once and then kept current by a watch. It is used only while it is known to be
+ * current. Whenever that becomes doubtful, `drop` ends the watch and begins again with a listing.
  */
 export class Mirror {
   readonly cache = new Cache()
@@ -69,14 +69,14 @@ export class Mirror {
   readonly #size: SizeWatch
   readonly #end = new AbortController()
   #running: Promise<void> | null = null
-  /** The watch in force; aborted to begin anew. */
+  /** Controls the running watch. Aborting it begins a new one. */
   #round = new AbortController()
   #ready = false
   /** The list of this round may be older than an answer that came since. */
   #contradicted = false
-  /** Somebody was told that the store is away: worth telling when it is back. */
+  /** A reader was told that the DCS is unreachable, so its return is worth an event. */
   #wasAway = false
-  /** Since when the store is known to have a newer revision than the copy. */
+  /** Since when the DCS is known to have a newer revision than the copy. */
   #behindSince: Instant | null = null
   #waiting: (() => void)[] = []
 
@@ -114,23 +114,23 @@ export class Mirror {
     this.drop(why)
   }
 
-  /** What was known belongs to a store that is no more. */
+  /** Forgets the known revisions, because the DCS was replaced. */
   forget(): void {
     this.cache.forgetRevisions()
     this.drop('the DCS is a different one')
   }
 
-  /** An answer, to whatever question, has told the store's revision. */
+  /** Notes the revision of the DCS, which any answer may carry. */
   heard(revision: string): void {
     if (isNewer(revision, this.cache.revision)) this.#behindSince ??= this.#deps.clock.now()
   }
 
-  /** A change that a write of ours has made, by its answer. */
+  /** Applies a change that this agent's own write has made, as its answer shows it. */
   written(change: Change): void {
     this.cache.apply(change)
   }
 
-  /** Reads everything once more: after a write of ours whose answer does not tell the revision. @returns whether the copy is up to date */
+  /** Lists everything again, as after a write whose answer has no revision. @returns whether the copy is current */
   async refresh(budget: Budget): Promise<boolean> {
     if (!this.#ready) return false
     const listed = await this.#list(budget)
@@ -139,8 +139,8 @@ export class Mirror {
   }
 
   /**
-   * Waits until the copy can be relied on. Where the store is known to have moved on for `patienceMs` and the watch has
-   * told nothing (it may look at a hung server through a proxy that does not hang), a list is the proof.
+   * Waits until the copy can be relied on. If the DCS has been ahead for `patienceMs` and the watch has reported nothing, a listing has to
+   * prove the copy, because the watch may reach a hung server through a proxy that still works.
    * @returns false when the budget ended first
    */
   async whenCurrent(budget: Budget, patienceMs: number): Promise<boolean> {
@@ -176,7 +176,7 @@ export class Mirror {
       this.#round = new AbortController()
       const begunAt = clock.now()
       const end = await this.#follow(this.#round.signal).catch((error: unknown) => {
-        // A bug, or one of a listener's; it must not end our view of the store for ever.
+        // A bug here or in a listener must not end the watch for ever.
         log.error(`Unexpected exception while following ${store}`, error)
         return trouble('unexpected exception')
       })
@@ -185,7 +185,7 @@ export class Mirror {
       if (this.#end.signal.aborted) break
       log.debug(`${store} watch ended: ${end.reason}`)
       if (!end.expected) this.trouble = end.reason
-      // At once, unless the server lets every watch end as soon as it has begun.
+      // The next watch begins at once, unless the server ends every watch as soon as it has begun.
       if (end.expected || (wasReady && elapsedMs(begunAt, clock.now()) > REBUILD_PAUSE_MS)) continue
       await clock.sleep(REBUILD_PAUSE_MS, this.#end.signal)
     }
@@ -207,7 +207,7 @@ export class Mirror {
     return this.#source.follow(this.cache.revision, sink, signal)
   }
 
-  /** @returns how many changes it told that were not known, or why there is no list */
+  /** @returns how many unknown changes the listing showed, or why there is no listing */
   async #list(budget: Budget): Promise<number | string> {
     const listing = await this.#source.list(budget)
     return typeof listing === 'string' ? listing : this.#takeOver(listing)
@@ -233,7 +233,7 @@ export class Mirror {
     this.#tell(applied)
   }
 
-  /** Once for each kind of event, and only when all of it can be read. */
+  /** Notifies once for each kind of event, and only after all changes are in the copy. */
   #tell(applied: readonly Applied[]): void {
     if (applied.length > 0) this.#size.look(this.cache.keys)
     const events = new Set<StoreEvent>()

@@ -19,7 +19,7 @@ export class NameClaim {
   readonly #name: string
   readonly #session: () => string | null
   readonly #ownSessions = new Set<string | null>()
-  /** By their text. A reload may change them. */
+  /** The addresses that this agent has published, by their text. A reload may change them. */
   readonly #ownAddresses = new Map<string, Addresses>()
   readonly #overwritten = new Set<string | null>()
   #written: Version | null = null
@@ -27,7 +27,7 @@ export class NameClaim {
   #wasAway = false
   #objection: string | null = null
 
-  /** @param session ours, as of now */
+  /** @param session returns this agent's current session */
   constructor(name: string, session: () => string | null) {
     this.#name = name
     this.#session = session
@@ -49,7 +49,7 @@ export class NameClaim {
     return { ...view, leader: { version: null, session: null, ...view.leader, name } }
   }
 
-  /** Our member key, as the DCS has it. */
+  /** Checks the key under this member's name, as the DCS has it, for a rival. */
   notice(key: Member): void {
     this.#ownSessions.add(this.#session())
     if (this.#objection !== null || !this.#isRival(key)) return
@@ -58,7 +58,7 @@ export class NameClaim {
   }
 
   /**
-   * After each attempt to write or prolong our member key.
+   * Call this after each attempt to write or prolong this member's key.
    * @param before the key that it replaces
    * @param written `null`: the attempt has failed
    */

@@ -1,7 +1,7 @@
 import type { StoredValue } from '../../cluster/keys/stored.ts'
 import type { Atomic, Condition, Keys } from './tree.ts'
 
-/** Whether a store can look at `other` in the same step in which it writes `key`. */
+/** Whether the DCS can check `other` in the same step in which it writes `key`. */
 function isTogether(atomic: Atomic, key: string, other: string): boolean {
   return key === other || atomic === 'tree' || atomic.some((group) => group.includes(key) && group.includes(other))
 }
@@ -28,7 +28,7 @@ export function holds(condition: Condition, keys: Keys): boolean {
   }
 }
 
-/** That a key is still as it was read. */
+/** The condition that a key is still as it was read. */
 export function asRead(key: string, seen: StoredValue['version'] | null): Condition {
   return seen === null ? { kind: 'absent', key } : { kind: 'version', key, version: seen }
 }

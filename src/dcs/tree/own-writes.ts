@@ -1,12 +1,10 @@
 import type { Change } from './cache.ts'
 
-/**
- * Writes of ours that are under way. The watch may report one before its answer arrives; it is no news then.
- */
+/** This agent's writes that are under way. The watch may report one before its answer arrives, and must not wake the loop for it. */
 export class OwnWrites {
   readonly #expected = new Map<string, Set<Expected>>()
 
-  /** @param text `null`: the key is being deleted. @returns to be called when the answer is there */
+  /** @param text `null`: the key is being deleted. @returns a function to call when the answer has arrived */
   begin(key: string, text: string | null): () => void {
     const expected = this.#expected.get(key) ?? new Set()
     const write: Expected = { text }

@@ -14,7 +14,7 @@ export async function checkedWrite(tree: Tree, write: Write, budget: Budget): Pr
   return outcome
 }
 
-/** Without a copy a watch may be opening, on a list that is older than the refusal. */
+/** If there is no copy, a watch may be opening on a listing that is older than the refusal. */
 function explainsRefusal(copy: Keys | null, { key, when }: Write, present: StoredValue | null): boolean {
   if (copy === null || copy.get(key)?.version !== present?.version) return false
   return !when.some((conditions) => conditions.every((condition) => holds(condition, copy)))

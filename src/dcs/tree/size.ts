@@ -1,12 +1,12 @@
 import type { Log } from '../../ports/log.ts'
 import type { Keys } from './tree.ts'
 
-/** Characters that all keys of a cluster may have together: what an adapter can read at once, 8 MiB in base64. */
+/** How many characters all keys of a cluster may have together. An adapter can read 8 MiB at once, in base64. */
 const READABLE = 6 * 1024 * 1024
 
 /**
- * A running agent hears of single changes and would not notice that the whole tree can no longer be read: the next lost
- * connection would be for ever. So it says so from half of the limit on.
+ * A running agent receives single changes, and would not notice that the whole tree has become too large to read. It could then never
+ * recover from a lost connection, so it warns from half of the limit on.
  */
 export class SizeWatch {
   readonly #log: Log

@@ -15,36 +15,36 @@ import type { RaftHost } from '../../ports/raft-host.ts'
 export type StoreMode = 'member' | 'client'
 
 export type StartOutcome =
-  /** `undo`: takes back what the start itself has changed in the store, for an agent that must not go on. */
+  /** `undo` takes back what the start itself has changed in the DCS, for an agent that must not go on. */
   | { readonly kind: 'ready'; readonly undo?: () => Promise<void> }
   /** The signal ended the wait. `reason`: why the store could not be reached until then. */
   | { readonly kind: 'stopped'; readonly reason: string }
   /** Waiting longer cannot help, such as wrong credentials. The text is for the log, level critical. */
   | { readonly kind: 'fatal'; readonly text: string }
 
-/** A store as the agent and the command-line tool open it. Creating one does nothing; `start` connects. */
+/** A DCS adapter as the agent and the command-line tool use it. Creating one does nothing; `start` connects. */
 export interface Store extends Dcs, RevocableLock {
   /** Waits, for ever unless the signal ends it, until the store can be used. Logs `waiting on ...` every 5 s. */
   start(signal: AbortSignal): Promise<StartOutcome>
-  /** One read of every group below the prefix, by number: for a formation of which the prefix names no group. */
+  /** Reads every Citus group below the prefix, by number. It is for a prefix that names no group. */
   loadGroups(budget: Budget): Promise<StoreOutcome<ReadonlyMap<number, ClusterView>>>
   /** The names of the clusters below the prefix, where it is that of a namespace. */
   clusters(budget: Budget): Promise<StoreOutcome<readonly string[]>>
-  /** The local configuration was read again: takes over what can change while running (credentials). */
+  /** Applies the settings of a reloaded local configuration that can change at run time, such as the credentials. */
   reload(section: JsonObject): void
-  /** Of a member of the built-in Raft. */
+  /** Only a member of the built-in Raft has this. */
   raftGroup?(): RaftGroup | null
-  /** Of such a member too: one message of fast failover to the witness at a Raft address. */
+  /** Sends one message of fast failover to the witness at a Raft address. Only a member of the built-in Raft has this. */
   readonly sendToWitness?: SendPeerLease
   /** If this member leads Raft, it passes that role to another voter. A transfer that fails changes nothing. */
   handOnRaft?(): Promise<void>
 }
 
 export interface StoreIdentity {
-  /** Of this member; for a client any name. */
+  /** The name of this member. A client may use any name. */
   readonly name: string
   readonly scope: string
-  /** Of a formation with several; `null`: there is none, or it is not known. */
+  /** The Citus group; `null`: there is none, or it is not known. */
   readonly group: number | null
   /** `/<namespace>/<scope>/`, group included where there is one. */
   readonly prefix: string
@@ -58,12 +58,12 @@ export interface StoreDeps {
   readonly log: Log
   /** Sent to stores that speak HTTP. */
   readonly userAgent: string
-  /** Of the member; a client has none. */
+  /** The member's problems. A client has none. */
   readonly problems?: Pick<MemberProblems, 'report'>
   readonly host?: RaftHost
 }
 
-/** Pause between attempts to reach the store at start: hosts that boot together should not wait for each other longer. */
+/** The pause between attempts to reach the DCS at the start. It is short, so that hosts which boot together do not wait long for each other. */
 export const START_PAUSE_MS = 1000
 /** How often a start that waits says so (spec dcs.md 3.1). */
 export const TELL_WAITING_MS = 5000

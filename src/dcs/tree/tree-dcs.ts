@@ -30,12 +30,12 @@ import { ALWAYS, type Condition, type Keys, type Tree, type Write, type WriteOut
 
 const NO_LOCK: StoreOutcome<never> = { kind: 'refused', reason: 'a client of the DCS takes no lock' }
 
-/** The operations on a cluster, for every store (spec dcs.md 1.3): what each key holds, and when it may be written. */
+/** The operations on a cluster, which are the same for every DCS (spec dcs.md 1.3): what each key holds, and when it may be written. */
 export class TreeDcs implements Store {
   readonly #tree: Tree
   readonly #name: string
   readonly #log: Log
-  /** Of a member; a client has none. */
+  /** Only a member has a lock; it is `null` for a client. */
   readonly #lock: LeaderKey | null
   readonly #claim: NameClaim | null
   readonly #listeners = new Set<(event: StoreEvent) => void>()
@@ -68,7 +68,7 @@ export class TreeDcs implements Store {
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
     if (this.#lock.isUnproven) {
       const proof = await this.#lock.prove(budget)
-      // It was given back just now: the view without it is what the store has.
+      // The lock was released just now, so the DCS no longer has it.
       if (proof.kind === 'refused') return { kind: 'done', value: { ...view, leader: null } }
       if (proof.kind === 'unknown') return proof
     }
@@ -98,7 +98,7 @@ export class TreeDcs implements Store {
     const read = this.#tree.names ? await this.#tree.names(budget) : await this.#tree.readAll(budget)
     if (read.kind !== 'done') return read
     const names = Array.isArray(read.value) ? (read.value as readonly string[]) : [...(read.value as Keys).keys()]
-    // Those of a formation have a folder for each group.
+    // The keys of a Citus formation are in one folder for each group.
     const found = names.flatMap((name) => /^([^/]+)\/(?:\d+\/)?(?:config|initialize|leader)$/.exec(name)?.[1] ?? [])
     return { kind: 'done', value: [...new Set(found)].sort() }
   }
@@ -221,7 +221,7 @@ export class TreeDcs implements Store {
 
   async writeSync(state: SyncWrite, seen: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>> {
     const document = printSyncState(state.leader, state.voters, state.quorum)
-    // Without a version the writer saw no key: if there is one now, somebody else is faster.
+    // Without a version the writer saw no key. If there is one now, another writer was faster.
     return asVersion(await this.#put(KEYS.sync, document, [[asRead(KEYS.sync, seen)]], 'persist', budget))
   }
 
@@ -235,11 +235,11 @@ export class TreeDcs implements Store {
     options: { readonly createOnly: boolean; readonly replaces?: string },
     budget: Budget,
   ): Promise<StoreOutcome> {
-    // "Somebody is initializing" is true only as long as that somebody lives: it must not block the cluster for ever.
+    // A bootstrap's claim is bound to the session of its member, so that it cannot block the cluster for ever.
     const to = { text: value, onSession: value === '' && this.#lock !== null }
     let when: Write['when'] = options.createOnly ? [[{ kind: 'absent', key: KEYS.initialize }]] : ALWAYS
     if (options.replaces !== undefined) {
-      // By version, because etcd v2 cannot compare with an empty text.
+      // The condition uses the version, because etcd v2 cannot compare with an empty text.
       const read = await this.#tree.readAll(budget, [KEYS.initialize])
       if (read.kind !== 'done') return read
       const present = read.value.get(KEYS.initialize)
@@ -281,7 +281,7 @@ export class TreeDcs implements Store {
     return this.#last.view
   }
 
-  /** The key, where it is known to say the same already. */
+  /** The key, if it is known to have this content already. */
   #known(key: string, document: Json): StoredValue | null {
     const known = this.#tree.copy?.get(key)
     return known && sameContent(parseJson(known.text), document) ? known : null
@@ -292,8 +292,8 @@ export class TreeDcs implements Store {
   }
 
   /**
-   * Only as long as the leader key names us. A store that cannot look at it in the same step writes only if the key still is
-   * what it was when the leader key named us: a successor has written it since, or will after us.
+   * Writes only while the leader key names this member. A DCS that cannot check that in the same step writes only if the key is unchanged
+   * since the leader key named this member. A successor has then either written it since, or will write after this member.
    */
   async #writeAsHolder(key: string, document: Json, budget: Budget): Promise<StoreOutcome> {
     if (this.#known(key, document)) return DONE

@@ -5,22 +5,22 @@ import type { DcsTiming, Effort, Lease, StoreEvent, StoreOutcome } from '../../p
 import type { StartOutcome } from './store.ts'
 
 /**
- * What a new store has to bring: a tree of keys with conditions, a session and a watch. `TreeDcs` makes the operations
- * on a cluster out of it, the same for every store. docs/development/stores.md goes through it step by step.
+ * What a new DCS adapter has to provide: a tree of keys with conditional writes, a session and a watch. `TreeDcs` builds the operations on
+ * a cluster from it, in the same way for every DCS. docs/development/stores.md goes through it step by step.
  *
- * Every key here is relative to the cluster's prefix, as in `KEYS`. No method throws for anything that the store or the
- * network can do, each ends with its budget, and none repeats what the caller can repeat, but for `Effort`.
+ * Every key here is relative to the cluster's prefix, as in `KEYS`. No method throws for anything that the DCS or the network can do, and
+ * each one ends with its budget. Retries are left to the caller, except as `Effort` asks for them.
  */
 export interface Tree {
-  /** Which keys one write can look at. */
+  /** Which keys one write can check atomically. */
   readonly atomic: Atomic
   /** The DCS may end a session before its time, without the leader noticing. */
   readonly losesSessions?: boolean
   /** The DCS itself keeps two agents of one name apart. */
   readonly separatesNamesakes?: boolean
   /**
-   * The keys as far as they are known without asking, our own writes included; `null`: nothing certain is known. The same
-   * object as long as nothing changes. Without a copy more is asked of the store, and nothing else is different.
+   * The keys as far as they are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the
+   * same object as long as nothing changes. A missing copy only causes more requests to the DCS.
    */
   readonly copy: Keys | null
   /** The id of our session, as `StoredValue.session` has it on keys that live on it; `null`: none yet, or a client. */
@@ -32,16 +32,18 @@ export interface Tree {
   read(budget: Budget): Promise<StoreOutcome<Keys>>
   /**
    * Asks the store, for its latest state; with the keys of all groups where the prefix names none (`0/leader`). Never `refused`.
-   * @param only nobody looks at other keys: they may be left out where that is quicker
+   * @param only the caller needs no other keys, so those may be left out if that is quicker
    */
   readAll(budget: Budget, only?: readonly string[]): Promise<StoreOutcome<Keys>>
-  /** The names of all keys, those of other clusters below the prefix of a namespace too. Where it is missing, `readAll` has them. */
+  /**
+   * The names of all keys, including those of other clusters below the prefix of a namespace. Without this method, `readAll` has to return them.
+   */
   names?(budget: Budget): Promise<StoreOutcome<readonly string[]>>
   /** Writes or deletes one key under conditions, in one step. */
   write(write: Write, budget: Budget): Promise<WriteOutcome>
   /**
-   * Prolongs what `held` lives on. A store with one session for all keys prolongs that; one with a lifetime for each key
-   * prolongs this key. Where the store can look in the same step whether the key still is what it was, it should.
+   * Prolongs the life of `held`. A DCS with one session for all keys prolongs that session, and one with a TTL for each key prolongs this
+   * key. If the DCS can check in the same step that the key is unchanged, the adapter should do so.
    * @param beside another key of the same group of `atomic`, to be written in the same step
    */
   keep(held: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome>
@@ -50,11 +52,11 @@ export interface Tree {
   /** Deletes everything below the prefix. */
   deleteAll(budget: Budget): Promise<WriteOutcome>
 
-  /** Called once, before `start`: where changes by others are told, each after `copy` shows it. See `Mirror`. */
+  /** This is called once, before `start`. The listener hears of changes by other clients, each after `copy` shows it. See `Mirror`. */
   listen(listener: (event: StoreEvent) => void): void
-  /** New timings; a session with another ttl is made by the next operation that needs one. */
+  /** Takes new timings. The next operation that needs a session creates one with the new ttl. */
   configure(timing: DcsTiming): void
-  /** The store's section of the configuration, read again: takes over credentials and what else can change. */
+  /** Applies the reloaded section of this DCS: the credentials, and whatever else can change at run time. */
   reload(section: JsonObject): void
   /** Ends watches and connections. The session is left to expire. */
   close(): Promise<void>
@@ -63,9 +65,8 @@ export interface Tree {
 export type Keys = ReadonlyMap<string, StoredValue>
 
 /**
- * `tree`: the conditions of a write may be on any keys. Otherwise the groups of keys that can be looked at together, such
- * as those in one object; a key in no group is alone. Where a condition is on a key of another group, the layer above
- * makes up for it (`one-step.ts`).
+ * With `tree`, the conditions of a write may concern any keys. Otherwise this lists the groups of keys that can be checked together, such
+ * as those of one object; a key in no group is alone. The layer above makes up for a condition on a key of another group (`one-step.ts`).
  */
 export type Atomic = 'tree' | readonly (readonly string[])[]
 
@@ -76,9 +77,9 @@ export type Condition =
 
 export interface Write {
   readonly key: string
-  /** `null`: the key is deleted; one that is not there is as good. */
+  /** `null` deletes the key. A key that is already missing counts as deleted. */
   readonly to: NewValue | null
-  /** Alternatives: all conditions of at least one must hold. `ALWAYS`: whatever is there. */
+  /** All conditions of at least one of these alternatives must hold. `ALWAYS` writes unconditionally. */
   readonly when: readonly (readonly Condition[])[]
   readonly effort: Effort
   /**
@@ -93,23 +94,20 @@ export const ALWAYS: Write['when'] = [[]]
 export interface NewValue {
   readonly text: string
   /**
-   * The key vanishes when our session ends. Asked for with the leader key, our member key, and `initialize` as long as it is
-   * empty. A store in which each key has a lifetime of its own writes `initialize` without one: nobody prolongs it.
+   * The key vanishes when this agent's session ends. That is requested for the leader key, the member key, and `initialize` as long as it
+   * is empty. A DCS in which each key has a TTL of its own has to prolong `initialize` together with the member key.
    */
   readonly onSession: boolean
 }
 
 export type WriteOutcome =
-  /** `version`: of what was written; `null` after a deletion. `lease`: of our session, where the key lives on it. */
+  /** `version` is that of the written value, or `null` after a deletion. `lease` is that of the session, if the key is bound to it. */
   | { readonly kind: 'applied'; readonly version: Version | null; readonly lease: Lease | null }
-  /**
-   * The conditions do not hold, and no earlier attempt of this write can have been applied or still be. `present`: what the
-   * key is instead.
-   */
+  /** The conditions do not hold, and no earlier attempt of this write has been applied or can still be. `present` is the key's actual value. */
   | { readonly kind: 'not-applied'; readonly present: StoredValue | null; readonly lease: Lease | null }
-  /** The store has decided that it will not do it, whatever the keys are: no permission, too large. Nothing was done. */
+  /** The DCS refuses the write whatever the keys are, as for a missing permission or too large a value. Nothing was done. */
   | { readonly kind: 'forbidden'; readonly reason: string }
-  /** Time-outs, errors, everything unclassified: it may have been done, or may still be. */
+  /** After a timeout or any unclassified error, the write may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly reason: string }
 
 export interface Held {
@@ -117,7 +115,7 @@ export interface Held {
   readonly text: string
   /** The session that the key was last seen on. */
   readonly session: string | null
-  /** `false`: may be left out where the session was prolonged less than half a `loop_wait` ago. */
+  /** `false`: the request may be skipped if the session was prolonged less than half a `loop_wait` ago. */
   readonly always: boolean
 }
 
@@ -127,9 +125,9 @@ export interface Beside {
 }
 
 export type KeepOutcome =
-  /** It lives for the length of the lease. */
+  /** The key lives for the length of the lease. */
   | { readonly kind: 'kept'; readonly lease: Lease }
-  /** The key is gone, or is another's, or on another session than ours: it has to be written. */
+  /** The key is gone, has another value or is bound to another session, so it has to be written. */
   | { readonly kind: 'not-held' }
   | { readonly kind: 'forbidden'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }

@@ -7,8 +7,8 @@ import { START_PAUSE_MS, type StartOutcome, TELL_WAITING_MS } from './store.ts'
 
 /**
  * Connects again and again until it works, cannot work, or the signal ends it; logs `waiting on ...` every 5 s.
- * @param store as users know it from the log: `etcd`, `consul`
- * @param connect one attempt; `stopped`: not now
+ * @param store the name of the DCS in the log, such as `etcd` or `consul`
+ * @param connect makes one attempt; after `stopped` it is tried again
  */
 export async function waitForStore(
   store: string,

@@ -13,7 +13,7 @@ interface Deps {
   readonly userAgent: string
 }
 
-/** Where the servers are: as configured, or as Exhibitor tells from time to time. */
+/** The addresses of the servers, as they are configured or as Exhibitor last listed them. */
 export class Ensemble {
   readonly #deps: Deps
   readonly #names: NameCache
@@ -47,7 +47,7 @@ export class Ensemble {
     return all.length > 0 ? all : reasons.join(', ')
   }
 
-  /** Asks Exhibitor from now on until the signal. */
+  /** Polls Exhibitor until the signal aborts. */
   follow(signal: AbortSignal): void {
     void this.#exhibitor?.follow(signal)
   }

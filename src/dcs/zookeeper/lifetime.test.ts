@@ -5,16 +5,16 @@ import { Lifetime } from './lifetime.ts'
 
 const at = (ms: number): Instant => ms as Instant
 
-test('5.1 a lease begins with the last word that the leader of the servers has heard of for certain', () => {
+test('5.1 a lease begins with the last request that the ZooKeeper leader has certainly heard of', () => {
   const lifetime = new Lifetime(20_000, at(0))
   assert.equal(lifetime.lease(at(100)).lastsMs, 19_900, 'the session was made by the leader itself')
   for (let sentAt = 1000; sentAt <= 9000; sentAt += 1000) lifetime.answered(at(sentAt), at(sentAt + 10))
-  // The words sent at 8000 and 9000 may still be on their way from one server to the other.
+  // The requests sent at 8000 and 9000 may still be on their way from one server to the other.
   assert.deepEqual(lifetime.lease(at(9500)), { sentAt: at(9500), lastsMs: 17_500, termMs: 20_000 })
   assert.equal(lifetime.lease(at(11_500)).lastsMs, 17_500)
 })
 
-test('a word that was answered late counts late', () => {
+test('a request that was answered late prolongs the session only later', () => {
   const lifetime = new Lifetime(20_000, at(0))
   lifetime.answered(at(1000), at(6000))
   assert.equal(lifetime.lease(at(7000)).lastsMs, 13_000)

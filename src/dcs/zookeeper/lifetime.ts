@@ -2,15 +2,15 @@ import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { Lease } from '../../ports/dcs.ts'
 
 /**
- * How long the servers keep a session. Their leader counts it down, and the server that we speak to tells it only
- * twice a tick (2 s) that we are alive. So a word from us counts for certain only as long after its answer; but the one by
- * which the session was made, or moved to this server, which the leader has answered itself.
+ * How long the servers keep a session. The ZooKeeper leader counts the session down, and the connected server reports the client's activity
+ * to it only twice per tick (2 s). So a request prolongs the session for certain only that long after its answer. The exception is the
+ * handshake that created the session or moved it to this server, which the leader has answered itself.
  */
 export class Lifetime {
-  /** As granted, which may be less than was asked for. */
+  /** The timeout that the server has granted, which may be less than was requested. */
   readonly timeoutMs: number
   readonly #helloSentAt: Instant
-  /** Answered words of the last `timeoutMs`, the oldest first. */
+  /** The answered requests of the last `timeoutMs`, with the oldest first. */
   #words: { readonly sentAt: Instant; readonly knownAt: Instant }[] = []
 
   constructor(timeoutMs: number, helloSentAt: Instant) {
@@ -18,20 +18,20 @@ export class Lifetime {
     this.#helloSentAt = helloSentAt
   }
 
-  /** Half a tick, and as much again for the way; a tick is never longer than half of the shortest session. */
+  /** How long a report takes to reach the leader: half a tick, and as much again for transit. A tick is at most half of the shortest session. */
   get reportMs(): number {
     return Math.min(2000, this.timeoutMs / 4)
   }
 
   answered(sentAt: Instant, now: Instant): void {
     const last = this.#words.at(-1)
-    // One in a while is enough.
+    // It is enough to record a request now and then.
     if (last && elapsedMs(last.sentAt, sentAt) < this.timeoutMs / 50) return
     this.#words = this.#words.filter((word) => elapsedMs(word.sentAt, now) < this.timeoutMs)
     this.#words.push({ sentAt, knownAt: later(now, this.reportMs) })
   }
 
-  /** For a request that left at `sentAt`, and that the majority has carried out in this session. */
+  /** The lease after a request that was sent at `sentAt`, and that a quorum has carried out in this session. */
   lease(sentAt: Instant): Lease {
     const known = this.#words.findLast(({ knownAt }) => knownAt <= sentAt)?.sentAt ?? this.#helloSentAt
     return { sentAt, lastsMs: Math.max(0, this.timeoutMs - elapsedMs(known, sentAt)), termMs: this.timeoutMs }

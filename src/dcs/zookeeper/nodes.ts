@@ -8,21 +8,21 @@ import type { Asked, Session } from './session.ts'
 import type { Connection } from './wire/connection.ts'
 import { FAULT, faultText, pathAndWatch, pathOnly, REQUEST, readStat, type Stat } from './wire/protocol.ts'
 
-/** A node as it is, whatever it means. */
+/** A znode as ZooKeeper returns it. */
 export interface Node {
   readonly text: string
   readonly stat: Stat
 }
 
-/** By key, as of `zxid` or later. */
+/** The znodes by key, as of `zxid` or later. */
 export interface Nodes {
   readonly zxid: bigint
   readonly found: ReadonlyMap<string, Node>
 }
 
 /**
- * A key that is never deleted, since its version would begin anew and an old one could fit: it is emptied. Members of every
- * program write and read it so.
+ * The `sync` key is emptied to this text instead of being deleted, because its version would start again and an old one could match.
+ * Patroni writes and reads it in the same way.
  */
 export const BLANK = '{}'
 
@@ -30,7 +30,7 @@ export function isBlankable(key: string): boolean {
   return key === KEYS.sync
 }
 
-/** What a node means to the layers above; `null`: as good as none. */
+/** What a znode means to the layers above; `null`: it counts as no key. */
 export function storedValue(key: string, { text, stat }: Node): StoredValue | null {
   if (isBlankable(key) && text === BLANK) return null
   return { text, version: version(String(stat.writtenBy)), session: stat.owner === 0n ? null : String(stat.owner) }
@@ -54,7 +54,7 @@ export function asListing({ zxid, found }: Nodes): Listing {
   return { revision: String(zxid), keys: keys.filter(({ to }) => to !== null) }
 }
 
-/** Not all that was asked for could be read. `sent`, `lost`: as `Asked` has it. */
+/** A read has failed. `code` is ZooKeeper's error, or `null` if the answer was lost. */
 export class Unread extends Error {
   readonly code: number | null
 
@@ -101,8 +101,8 @@ export class NodeReader {
 
   /**
    * All keys of the cluster.
-   * @param watch the server tells of the next change of each of them, and of a new one
-   * @param groups those of the clusters in folders with a number too
+   * @param watch the server reports the next change of each of them, and a new key
+   * @param groups also reads the Citus groups, whose folders have a number
    * @throws {Unread}
    */
   async all({ watch = false, groups = false } = {}): Promise<Nodes> {
@@ -153,7 +153,7 @@ export class NodeReader {
   }
 }
 
-/** Keys that lie in folders. */
+/** The folders that contain keys. */
 const FOLDERS = [KEYS.members, KEYS.legacyOptime].map((key) => key.replace(/\/.*/, ''))
 
 function orNone<T>(asked: Asked<T>): { readonly zxid: bigint; readonly value: T | null } {

@@ -42,14 +42,14 @@ test('3.5 TLS is used when asked for, also by a text; verified unless that is sw
   assert.equal(options({ hosts: 'a', use_ssl: true, verify: 'off' }).tls?.verify, false)
 })
 
-test('3.6 Exhibitor: its hosts, its port and how often it is asked', () => {
+test('3.6 the section exhibitor gives its hosts, its port and its poll interval', () => {
   const { servers } = options({ hosts: ['a', 'b'], port: '8181', poll_interval: 60 }, 'exhibitor')
   assert.deepEqual(servers, { hosts: ['a', 'b'], port: 8181, pollMs: 60_000 })
   const usual = options({ hosts: 'a', port: 8181 }, 'exhibitor').servers
   assert.ok('pollMs' in usual && usual.pollMs === 300_000)
 })
 
-test('what cannot be used is named with its key', () => {
+test('an invalid setting is reported with its key', () => {
   const table: readonly [JsonObject, string, string][] = [
     [{}, 'zookeeper.hosts', 'None names no server, such as db1:2181'],
     [{ hosts: 'a:x' }, 'zookeeper.hosts', "'a:x' is not of the form host[:port]"],

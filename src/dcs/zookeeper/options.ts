@@ -12,13 +12,13 @@ export interface ServerAddress {
   readonly port: number
 }
 
-/** The section `zookeeper` or `exhibitor` as understood (spec dcs.md 3.5, 3.6). */
+/** The parsed section `zookeeper` or `exhibitor` (spec dcs.md 3.5, 3.6). */
 export interface ZooKeeperOptions {
   readonly servers: readonly ServerAddress[] | ExhibitorOptions
-  /** `''`, or what stands before each path: `/chroot`. */
+  /** The prefix of each path, such as `/chroot`. It may be empty. */
   readonly chroot: string
   readonly tls: { readonly files: TlsClientFiles; readonly verify: boolean } | null
-  /** Of every node that we make. */
+  /** The ACL of every znode that the agent creates. */
   readonly acl: readonly Right[]
   readonly credentials: readonly { readonly scheme: string; readonly credential: string }[]
 }
@@ -53,7 +53,7 @@ export function parseZooKeeperOptions(section: JsonObject, name: 'zookeeper' | '
   return reader.problems.length > 0 ? { kind: 'problems', problems: reader.problems } : { kind: 'options', options }
 }
 
-/** `host1:2181,host2,[::1]:2181/chroot`, or a list of such. */
+/** Reads `host1:2181,host2,[::1]:2181/chroot`, or a list of such addresses. */
 function ensemble(
   section: JsonObject,
   reader: SectionReader,

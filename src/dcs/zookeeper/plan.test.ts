@@ -61,7 +61,7 @@ test('a key is written in the way that its node allows', () => {
   for (const [what, actual, expected] of table) assert.equal(actual, expected, what)
 })
 
-test('what decided an election is looked at in the same step, also where there is none', () => {
+test('the keys that decided an election are checked in the same step, even if they are missing', () => {
   const when: Condition[] = [
     { kind: 'absent', key: 'leader' },
     { kind: 'version', key: 'status', version: version('9') },
@@ -71,6 +71,6 @@ test('what decided an election is looked at in the same step, also where there i
     steps('leader', own('a'), { status: node('s') }, when),
     'check /status 3, create /sync lasting, delete /sync -1, create /leader ephemeral',
   )
-  // An emptied key counts as none, and is held to that.
+  // An emptied key counts as missing, and its version is checked.
   assert.match(steps('leader', own('a'), { status: node('s'), sync: node('{}') }, when), /check \/sync 3/)
 })

@@ -5,7 +5,7 @@ import { ANY_VERSION, type Right, type Step } from './wire/protocol.ts'
 
 interface Terms {
   readonly path: (key: string) => string
-  /** Of ours; what lives on it is made by it. */
+  /** This agent's session, which owns the ephemeral znodes that it creates. */
   readonly session: bigint | null
   readonly acl: readonly Right[]
 }
@@ -18,8 +18,8 @@ interface Terms {
 export const WITNESS = KEYS.initialize
 
 /**
- * The steps of a write whose `conditions` hold for the nodes as they were `found`: refused together if one of these nodes is
- * another one by now.
+ * The steps of a write whose `conditions` hold for the znodes as they were `found`. ZooKeeper refuses all steps if one of these znodes has
+ * changed since.
  */
 export function stepsFor(
   { key, to, strictVersion }: Pick<Write, 'key' | 'to' | 'strictVersion'>,
@@ -50,12 +50,12 @@ export function stepsFor(
     const counted: Step[] = strictVersion ? [{ kind: 'set', path: at, text: to.text, version: ANY_VERSION }] : []
     return [...checks, ...remake, { kind: 'create', path: at, text: to.text, ephemeral: owner !== 0n, acl }, ...counted]
   }
-  // Members of other programs run a cycle for each change of the leader's node, also for one that changes nothing.
+  // Patroni members run a cycle for each write of the leader's znode, even for one that changes nothing.
   if (to.onSession && node.text === to.text && !strictVersion) return [...checks, { kind: 'check', path: at, version }]
   return [...checks, { kind: 'set', path: at, text: to.text, version }]
 }
 
-/** There is no check for a node that is not there: but it can be made, and taken away in the same step. */
+/** ZooKeeper cannot check that a znode is missing, but the znode can be created and deleted in the same step. */
 function unchanged(path: string, node: Node | undefined, acl: readonly Right[]): readonly Step[] {
   if (node) return [{ kind: 'check', path, version: node.stat.version }]
   return [

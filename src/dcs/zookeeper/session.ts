@@ -17,7 +17,7 @@ export interface SessionDeps {
   readonly log: Log
   readonly timing: () => DcsTiming
   readonly ensemble: Ensemble
-  /** Read from the files at each connection; `null`: without TLS. */
+  /** The TLS files are read again for each connection; `null`: TLS is off. */
   readonly tls: () => TlsOutcome | null
   readonly credentials: ZooKeeperOptions['credentials']
 }
@@ -46,7 +46,7 @@ export class Session {
   #connecting: Promise<Connection | string> | null = null
   #neededAt: Instant = LONG_AGO
   #lastAnswerAt: Instant = LONG_AGO
-  /** The newest change that any server has told of: one that is behind it refuses us, so we never go back in time. */
+  /** The newest zxid that any server has reported. A server that is behind it refuses the session, so reads never go back in time. */
   #lastSeen = 0n
   /** Why there was no connection the last time there was none. */
   #trouble = 'no time is left'
@@ -57,7 +57,7 @@ export class Session {
     this.#deps = deps
   }
 
-  /** As nodes name their owner. */
+  /** The session id, as an ephemeral znode names its owner. */
   get id(): bigint | null {
     return this.#held?.id ?? null
   }
@@ -66,28 +66,28 @@ export class Session {
     return this.#closing.signal
   }
 
-  /** Of a request that the majority has carried out on this connection. */
+  /** The lease after a request that a quorum has carried out on this connection. */
   lease(sentAt: Instant): Lease {
     return this.#held?.lifetime.lease(sentAt) ?? { sentAt, lastsMs: 0 }
   }
 
-  /** For how long the servers keep it after our last word. */
+  /** How long the servers keep the session after its last request. */
   get timeoutMs(): number {
     return this.#held?.lifetime.timeoutMs ?? 0
   }
 
-  /** How long the leader of the servers may take to hear that we are alive. */
+  /** How long the ZooKeeper leader may take to learn of this session's activity. */
   get reportMs(): number {
     return this.#held?.lifetime.reportMs ?? 0
   }
 
-  /** The agent is at work: its keys shall stay. */
+  /** Notes that the agent is still at work, so that pings keep its keys alive. */
   need(): void {
     this.#neededAt = this.#deps.clock.now()
   }
 
   /**
-   * A connection with a session in it: the one there is, or the first that can be had.
+   * Returns the present connection with its session, or else the first one that can be opened.
    * @param effort `once`: one round through the servers
    * @returns why there is none within the budget
    */
@@ -110,7 +110,7 @@ export class Session {
     return reason ?? this.#trouble
   }
 
-  /** One request; `read` takes the answer apart. */
+  /** Sends one request, and parses the answer with `read`. */
   async ask<T>(
     connection: Connection,
     type: number,
@@ -132,7 +132,7 @@ export class Session {
     }
   }
 
-  /** @param leave the session ends at once, instead of by its time */
+  /** @param leave ends the session at once, instead of letting it expire */
   async close(leave: boolean): Promise<void> {
     const connection = this.#connection
     if (leave && connection)
@@ -146,9 +146,9 @@ export class Session {
     const { clock, timing, ensemble, log } = this.#deps
     this.#connection?.close('a new session is needed')
     const { ttlMs, retryTimeoutMs } = timing()
-    // What is on the old session is moved by those who need it.
+    // A new ttl needs a new session. The next write of each key moves it there.
     if (this.#held?.askedMs !== ttlMs) this.#held = null
-    // The servers may have been restored from a backup: then none has seen what we have seen.
+    // The servers may have been restored from a backup, and then all would refuse the remembered zxid.
     if (elapsedMs(this.#lastAnswerAt, clock.now()) > ttlMs) this.#lastSeen = 0n
     const servers = await ensemble.servers(this.#closing.signal)
     if (typeof servers === 'string') return servers
@@ -222,15 +222,15 @@ export class Session {
   }
 
   /**
-   * Pings as long as the session is needed, and gives up a server that owes an answer for too long. A lease is counted from a word that
-   * the leader of the servers has heard of: one is sent in time before the next renewal, and one halfway there.
+   * Pings as long as the session is needed, and gives up a server whose answer is overdue. A lease counts from a request that the ZooKeeper
+   * leader has heard of, so one ping is sent in time before the next renewal, and one halfway there.
    */
   async #beat(connection: Connection, lifetime: Lifetime): Promise<void> {
     const { clock, timing } = this.#deps
     const pauseMs = Math.min(1000, lifetime.timeoutMs / 10)
     let pingedAt = clock.now()
     while (connection.ended === null) {
-      // Half a pause for the answer.
+      // The answer gets half a pause to arrive.
       const lastCallMs = timing().loopWaitMs - lifetime.reportMs - pauseMs / 2
       const lastCall = later(this.#neededAt, lastCallMs)
       const leftMs = elapsedMs(clock.now(), lastCall)

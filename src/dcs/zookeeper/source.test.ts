@@ -12,7 +12,9 @@ import { FAULT, REQUEST } from './wire/protocol.ts'
 
 const TIMING = { ttlMs: 5000, loopWaitMs: 1000, retryTimeoutMs: 2000 }
 
-/** As much of a server as a follower needs. What it holds changes when a test wants it, also between question and answer. */
+/**
+ * A fake server with as much of the protocol as a watcher needs. A test can change its znodes at any time, even between a request and its answer.
+ */
 class PretendedServer {
   readonly nodes = new Map<string, { readonly text: string; readonly at: number }>()
   readonly asked: number[] = []
@@ -122,7 +124,7 @@ test('a change that comes while another is read is not missed', async (t) => {
   assert.equal(mirror.cache.get('members/a'), null)
 })
 
-test('a server without lasting watches is followed by those that it has', async (t) => {
+test('a server without persistent watches is followed with one-time watches', async (t) => {
   const server = new PretendedServer()
   server.hasLastingWatch = false
   server.nodes.set('/s/c/config', { text: '{}', at: 50 })

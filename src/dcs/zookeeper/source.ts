@@ -16,12 +16,12 @@ interface Deps {
 }
 
 /**
- * Follows the nodes of the cluster: by one watch on all of them, after each event of which the changed node is read. Servers
- * before 3.6 have only watches that tell of one change: there everything is read anew after each, with new watches.
+ * Follows the znodes of the cluster with one persistent watch, and reads the changed znode after each event. Servers before 3.6 have only
+ * one-time watches, so there everything is read again after each event, with new watches.
  */
 export class NodeSource implements Source {
   readonly #deps: Deps
-  /** A server that does not know the lasting watch ends the connection as well: it is asked for once. */
+  /** A server that does not know persistent watches also closes the connection, so the agent asks for one only once. */
   #hasLastingWatch = true
 
   constructor(deps: Deps) {
@@ -50,7 +50,7 @@ export class NodeSource implements Source {
   async #follow(connection: Connection, news: News, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
     const lasting = this.#hasLastingWatch ? await this.#watch(connection, signal) : false
     if (typeof lasting === 'string') return trouble(lasting)
-    // From here on each change is told, by this list or after it.
+    // From here on each change is reported, by this listing or after it.
     let listing = await this.#within(signal, (budget) => this.#list(connection, budget, !lasting))
     if (typeof listing === 'string') return signal.aborted ? DROPPED : trouble(listing)
     sink.listed(listing)
@@ -94,8 +94,8 @@ export class NodeSource implements Source {
   }
 
   /**
-   * What has become of the nodes that events have named. While they are read others may change, earlier than these reads tell: then
-   * all of them are read again, since whoever takes over a change believes to know everything before it.
+   * Reads the znodes that events have named. Another znode may change meanwhile, at an earlier zxid than these reads show. Then all of them
+   * are read again, because the cache assumes that it knows everything before a change that it applies.
    */
   #changes(
     connection: Connection,
@@ -123,7 +123,7 @@ export class NodeSource implements Source {
   }
 }
 
-/** Paths that the server has told of and that nobody has looked at yet. */
+/** The paths that the server has reported, and that have not been read yet. */
 class News {
   readonly unsubscribe: () => void
   readonly #ended: readonly AbortSignal[]
@@ -161,7 +161,7 @@ class News {
   }
 }
 
-/** Reading ends with an exception where the connection does, or the server refuses. */
+/** Turns the exception of a failed read, after a lost connection or a refusal, into its reason. */
 export async function orReason<T>(read: () => Promise<T>): Promise<T | string> {
   try {
     return await read()

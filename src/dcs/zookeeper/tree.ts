@@ -14,7 +14,7 @@ import type { Session } from './session.ts'
 import { orReason } from './source.ts'
 import type { Writer } from './writer.ts'
 
-/** What a store on ZooKeeper is made of. */
+/** The components of the ZooKeeper adapter. */
 export interface Parts {
   readonly clock: Clock
   readonly log: Log
@@ -23,7 +23,7 @@ export interface Parts {
   readonly writer: Writer
   /** The path of the cluster's node. */
   readonly base: string
-  /** Of a member; a client has none. */
+  /** Only a member has a mirror; it is `null` for a client. */
   readonly mirror: Mirror | null
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly follow: () => void
@@ -80,7 +80,7 @@ export class ZooKeeperTree implements Tree {
     return this.#latest(budget, async (reader) => (await reader.paths()).map((path) => path.slice(base.length + 1)))
   }
 
-  /** As the majority of the servers has it; once more where the connection is lost. */
+  /** Reads the state that a quorum has, and repeats the read if the connection is lost. */
   async #latest<T extends object>(budget: Budget, read: (reader: NodeReader) => Promise<T>): Promise<StoreOutcome<T>> {
     const { session, base } = this.#parts
     for (;;) {
@@ -105,7 +105,7 @@ export class ZooKeeperTree implements Tree {
     }
   }
 
-  /** Whether the session lives is said by its connection; whether the lock does, only by the majority of the servers. */
+  /** The connection shows whether the session lives, but only a quorum can confirm the lock. */
   async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
     const { session, writer, mirror, clock } = this.#parts
     if (!mirror) return { kind: 'not-held' }
@@ -117,7 +117,7 @@ export class ZooKeeperTree implements Tree {
     }
     const kept = await writer.prove(held, budget)
     if (kept.kind !== 'kept' || !held.always) return kept
-    // After a pause of the agent the servers know of no word from it that is young enough: a moment later they do.
+    // After a stall of the agent, the ZooKeeper leader has heard of no recent request, so the lease is short. A moment later it has.
     const { lastsMs, sentAt } = kept.lease
     const waitMs = session.reportMs
     if (lastsMs > session.timeoutMs / 2 || elapsedMs(sentAt, clock.now()) + waitMs * 2 > timeLeftMs(clock, budget))

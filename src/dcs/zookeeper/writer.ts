@@ -17,7 +17,7 @@ interface Deps {
   readonly mirror: Mirror | null
 }
 
-/** How often one write is put together anew because something has changed since it was read. */
+/** How often one write is attempted while its znodes keep changing between the read and the write. */
 const ROUNDS = 8
 /** A server ends the connection on which a longer request comes, unless it was configured otherwise. */
 const LONGEST = 1_048_000
@@ -25,7 +25,7 @@ const LONGEST = 1_048_000
 const SESSION_FAULTS: readonly number[] = [FAULT.sessionExpired, FAULT.sessionMoved]
 const FORBIDDEN: readonly number[] = [FAULT.noAuth, FAULT.invalidAcl, FAULT.authFailed, FAULT.noChildrenForEphemerals]
 
-/** Writes under conditions: reads what they are about, and changes it in one step that is refused if that is no longer so. */
+/** Makes conditional writes. It reads the znodes of the conditions, and then writes in one transaction that fails if they have changed. */
 export class Writer {
   readonly #deps: Deps
 
@@ -53,8 +53,8 @@ export class Writer {
   }
 
   /**
-   * Has the majority confirm that the node is there, and reads on the same connection whose it is: as of that moment or later. A
-   * change that changes nothing wakes nobody.
+   * Has a quorum confirm that the znode exists, and then reads its owner on the same connection, which is at least as new. The confirmation
+   * changes nothing, so it wakes no watcher.
    */
   async prove({ key, text }: Pick<Held, 'key' | 'text'>, budget: Budget): Promise<KeepOutcome> {
     const { session } = this.#deps
@@ -63,7 +63,7 @@ export class Writer {
       if (typeof connection === 'string') return { kind: 'unknown', reason: connection }
       const check: Step = { kind: 'check', path: this.#path(key), version: ANY_VERSION }
       const confirming = session.ask(connection, REQUEST.multi, multi([check]), readMulti, budget)
-      // A server answers a session in order: what it reads after this change is no older.
+      // A server answers a session in order, so this read is no older than the confirmation.
       const read = await this.#read(connection, [key], budget, { catchUp: false })
       const confirmed = await confirming
       if (confirmed.kind === 'answer' && confirmed.value.kind === 'refused') {
@@ -145,7 +145,7 @@ export class Writer {
     return this.#send(write, steps, { node, connection, doubtful, budget })
   }
 
-  /** What a member says of itself: nobody else writes that, so it need not be read first. */
+  /** Only this member writes its own key, so an unconditional write need not read it first. */
   #isOnlyOurs({ key, to, when }: Write): boolean {
     const { mirror, session } = this.#deps
     const known = mirror?.ready && to?.onSession ? mirror.cache.get(key) : null
@@ -250,14 +250,14 @@ export class Writer {
 }
 
 interface Sending {
-  /** As it was read; left out: it was not. */
+  /** The znode as it was read; it is absent if it was not read. */
   readonly node?: Node | undefined
   readonly connection: Connection
   readonly doubtful: boolean
   readonly budget: Budget
 }
 
-/** Put it together anew. `doubtful`: this attempt may have been carried out, or may still be. */
+/** The write has to be built again. `doubtful`: this attempt may have been carried out, or may still be. */
 interface Again {
   readonly kind: 'again'
   readonly doubtful: boolean

@@ -101,7 +101,7 @@ describe('zookeeper, three servers', { skip }, () => {
     for (const server of servers) {
       const held = await view(a)
       server.freeze()
-      // Where it led the others, they choose another one first.
+      // If it was the ZooKeeper leader, the others elect another one first.
       await until('a renews', async () => (await a.renew(held, budget(5000))).kind === 'done', 30_000)
       server.thaw()
       await server.serves()

@@ -18,7 +18,7 @@ export interface Server {
 export type Reply =
   | {
       readonly kind: 'reply'
-      /** 0: none. */
+      /** The error code; 0 if there is none. */
       readonly fault: number
       /** The last change that the server knew of. */
       readonly zxid: bigint
@@ -40,14 +40,14 @@ interface Waiting {
 
 interface Deps {
   readonly clock: Clock
-  /** An answer: the last change that the server knew of, and when the request had left. */
+  /** This is called for each answer, with the server's newest zxid and the time at which the request was sent. */
   readonly onAnswer?: (from: Connection, zxid: bigint, sentAt: Instant) => void
 }
 
-/** Numbers that stand for no request of ours. */
+/** The reserved xids, which belong to no ordinary request. */
 const XID = { event: -1, ping: -2, auth: -4 } as const
 
-/** One connection to one server. Answers come in the order of the requests; the first that makes no sense ends it. */
+/** One connection to one server. Answers come in the order of the requests, and the first malformed one closes the connection. */
 export class Connection {
   readonly server: string
   /** Why there is no connection any more. */
@@ -121,7 +121,7 @@ export class Connection {
     return () => this.#watchers.delete(watcher)
   }
 
-  /** Where the budget ends first the answer is `lost`, and the connection stays. */
+  /** If the budget ends first, the answer counts as `lost`, and the connection stays open. */
   call(type: number, body: Buffer, budget: Budget): Promise<Reply> {
     if (budget.signal.aborted) return Promise.resolve({ kind: 'lost', reason: 'no time is left', sent: false })
     this.#lastXid = (this.#lastXid % 0x7ffffff0) + 1
@@ -142,7 +142,7 @@ export class Connection {
     this.#socket.write(new JuteWriter().int(XID.ping).int(REQUEST.ping).frame())
   }
 
-  /** Whoever waits for an answer learns that there will be none. */
+  /** Closes the connection, and fails every request that still waits for its answer. */
   close(reason: string): void {
     if (this.ended !== null) return
     this.ended = reason
@@ -155,7 +155,7 @@ export class Connection {
     this.#end.abort()
   }
 
-  /** Ends the session too: what lives on it is gone at once. */
+  /** Ends the session too, so its ephemeral znodes vanish at once. */
   async leave(budget: Budget): Promise<void> {
     await this.call(REQUEST.closeSession, Buffer.alloc(0), budget)
     this.close('closed by us')
@@ -201,7 +201,7 @@ export class Connection {
   #answer(body: JuteReader): void {
     const [xid, zxid, fault] = [body.int(), body.long(), body.int()]
     if (xid === XID.event) {
-      // What kind of change, and the state of the session.
+      // The kind of the change and the state of the session are not needed.
       body.int()
       body.int()
       const path = body.text()

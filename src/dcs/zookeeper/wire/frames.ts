@@ -1,6 +1,6 @@
 import { Malformed } from './jute.ts'
 
-/** Longer than any answer that a server gives: it ends connections over 1 MiB, unless it was told otherwise. */
+/** This is longer than any answer, because a server closes the connection at over 1 MiB unless it is configured otherwise. */
 const LONGEST = 16 * 1024 * 1024
 
 /** Cuts what arrives into records, each of which has its length in front. */

@@ -39,7 +39,7 @@ export class JuteWriter {
     return this
   }
 
-  /** With the length of all of it in front, as it goes over the wire. */
+  /** The bytes with their length in front, as they are sent. */
   frame(): Buffer {
     const body = this.bytes()
     const length = Buffer.alloc(4)
@@ -88,7 +88,7 @@ export class JuteReader {
     return this.buffer().toString()
   }
 
-  /** Bounded by what is there: each text takes four bytes at least. */
+  /** The count is checked against the record's size, because each text takes at least four bytes. */
   texts(): string[] {
     const count = this.int()
     if (count > this.#bytes.length / 4) throw new Malformed(`a list of ${count}`)

@@ -18,7 +18,7 @@ export const REQUEST = {
   closeSession: -11,
 } as const
 
-/** What a server says instead of an answer. */
+/** The error codes of a server. */
 export const FAULT = {
   inconsistency: -2,
   unimplemented: -6,
@@ -36,19 +36,19 @@ export const FAULT = {
 
 const NAMES = new Map<number, string>(Object.entries(FAULT).map(([name, code]) => [code, name]))
 
-/** For people: `noAuth (-102)`. */
+/** Prints an error code for the log, as in `noAuth (-102)`. */
 export function faultText(code: number): string {
   return `${NAMES.get(code) ?? 'error'} (${code})`
 }
 
 /** What the server knows about a node. */
 export interface Stat {
-  /** The change that made it, and the one that last wrote it. */
+  /** The zxid that created the znode, and below it the one that last wrote it. */
   readonly createdBy: bigint
   readonly writtenBy: bigint
-  /** Begins at 0 again when a node is deleted and created: `writtenBy` does not. */
+  /** This starts at 0 again when a znode is deleted and created, which `writtenBy` does not. */
   readonly version: number
-  /** The session that it lives on; 0: none. */
+  /** The session that owns an ephemeral znode; 0 for a persistent one. */
   readonly owner: bigint
 }
 
@@ -74,7 +74,7 @@ export interface Right {
   readonly id: string
 }
 
-/** `-1` as a version: whatever it is. */
+/** This version matches any. */
 export const ANY_VERSION = -1
 
 export type Step =
@@ -96,7 +96,7 @@ const STEP_TYPES = {
   check: REQUEST.check,
 } as const
 
-/** All of the steps, or none. */
+/** Encodes a transaction, of which ZooKeeper applies all steps or none. */
 export function multi(steps: readonly Step[]): Buffer {
   const writer = new JuteWriter()
   for (const step of steps) {
@@ -115,12 +115,12 @@ function writeRights(writer: JuteWriter, acl: readonly Right[]): JuteWriter {
 }
 
 export type MultiOutcome =
-  /** `written`: of each step that set something. */
+  /** `written` has the result of each step that set a value. */
   | { readonly kind: 'applied'; readonly written: readonly Stat[] }
   /** `step`: the one that was refused. */
   | { readonly kind: 'refused'; readonly step: number; readonly fault: number }
 
-/** A refused `multi` has no error in its head: each step says what became of it, and the others of one say -2 or 0. */
+/** A refused `multi` has no error in its header. The failed step has the error code, and the other steps have -2 or 0. */
 export function readMulti(reader: JuteReader): MultiOutcome {
   const written: Stat[] = []
   const faults: number[] = []
@@ -140,12 +140,12 @@ export function readMulti(reader: JuteReader): MultiOutcome {
   return { kind: 'applied', written }
 }
 
-/** A first word to a server: a new session, or one that goes on. */
+/** The handshake, which creates a session or resumes one. */
 export interface Hello {
   readonly sessionId: bigint
   readonly password: Buffer
   readonly timeoutMs: number
-  /** Servers that are behind this change refuse. */
+  /** A server that is behind this zxid refuses the handshake. */
   readonly lastSeen: bigint
 }
 
@@ -156,7 +156,7 @@ export function hello({ sessionId, password, timeoutMs, lastSeen }: Hello): Buff
   return writer.bool(false).frame()
 }
 
-/** `timeoutMs`: what the server grants; 0 or less: that session is no more. */
+/** `timeoutMs` is what the server grants. With 0 or less, the session has expired. */
 export type Welcome = Omit<Hello, 'lastSeen'>
 
 export function readWelcome(bytes: Buffer): Welcome {
@@ -175,7 +175,7 @@ export function pathAndWatch(path: string, watch: boolean): Buffer {
   return new JuteWriter().text(path).bool(watch).bytes()
 }
 
-/** A watch that stays, on a node and all below it: servers from 3.6 on. */
+/** Requests a persistent watch on a znode and all below it, which servers have from 3.6 on. */
 export function recursiveWatch(path: string): Buffer {
   return new JuteWriter().text(path).int(1).bytes()
 }
