@@ -6,15 +6,15 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { until } from '../harness/wait.ts'
 
-/** A busy machine takes its time, and what hangs must not hold up the others for ever. */
+/** The limits allow for a busy machine, but keep a hanging command from blocking the other tests forever. */
 const BOOT_MS = 120_000
 const COMMAND_MS = 180_000
-/** Twice what they took: 1.6 GB of files, and their processes. */
+/** This is twice what the hosts were measured to use: 1.6 GB of files, plus their processes. */
 const NEEDED_MB = 5000
 
 export interface Outcome {
   readonly status: number
-  /** What the commands printed, errors among it. */
+  /** Standard output and standard error of the commands. */
   readonly output: string
 }
 
@@ -26,7 +26,7 @@ export interface Kind {
   readonly prepare: string
   /** A script for the first process. */
   readonly first: string
-  /** Succeeds when the host is up; `null`: whoever asked for it finds that out. */
+  /** A command that succeeds when the host is up. With `null`, the caller has to find that out itself. */
   readonly isUp: string | null
 }
 
@@ -45,7 +45,7 @@ export function debian(archive: string): Kind {
 export class DebianHost {
   readonly name: string
   readonly #pid: number
-  /** Of its first process, once that has ended. */
+  /** The exit status of the host's first process, once that has ended. */
   exitStatus: number | null = null
 
   constructor(name: string, pid: number) {
@@ -57,7 +57,7 @@ export class DebianHost {
     return `/proc/${this.#pid}/root${path}`
   }
 
-  /** Runs a script of bash as root, as if somebody had logged in. @param input for its standard input */
+  /** Runs a bash script as root, with the environment of a login. @param input the script's standard input */
   tryTo(script: string, input: string | Buffer = ''): Promise<Outcome> {
     const environment = [
       'HOME=/root',
@@ -112,16 +112,16 @@ export class Hosts {
 
   /**
    * @param addresses by name
-   * @returns a text where this machine does not let us: the reason
+   * @returns the reason as a string if this machine cannot start the hosts
    */
   static async boot(kind: Kind, addresses: Readonly<Record<string, string>>): Promise<Hosts | string> {
-    // Of the whole machine, and of the container that we may be in.
+    // Both the free memory of the machine and the limit of a container around this test count.
     const ofMachine = Number(/^MemAvailable: +(\d+)/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) / 1000
     const freeMb = Math.round(Math.min(ofMachine, process.availableMemory() / 1e6))
     if (freeMb < NEEDED_MB) return `their disks are in memory and need ${NEEDED_MB} MB; ${freeMb} MB are free`
     const folder = await mkdtemp(join(tmpdir(), 'matriarch-hosts-'))
     const named = Object.entries(addresses).map(([name, address]) => `${name}=${address}`)
-    // However we end, so do they.
+    // The hosts are killed when this process ends, however it ends.
     const namespaces = ['--pid', '--mount', '--net', '--cgroup']
     const separate = ['--pdeathsig', 'KILL', 'unshare', ...namespaces, '--kill-child', '--fork']
     const { archive, prepare, first } = kind
@@ -168,14 +168,14 @@ export class Hosts {
     return [...this.#hosts.values()]
   }
 
-  /** All that they were made of ends with the process that made them. */
+  /** Kills the process that created the hosts, which ends their namespaces and everything in them. */
   async close(): Promise<void> {
     if (this.#process.exitCode === null && this.#process.signalCode === null) {
       const ended = new Promise((resolve) => this.#process.once('exit', resolve))
       this.#process.kill('SIGKILL')
       await ended
     }
-    // Groups outlive their processes, and those take a moment to end.
+    // Cgroups outlive their processes, and the processes take a moment to exit.
     const tidy = `mount -t cgroup2 cgroup2 "$0"
       for i in $(seq 120); do
         find "$0" -depth -type d -path "$0/\${0##*/}-*" -exec rmdir {} + 2>/dev/null && break; sleep 0.5

@@ -8,7 +8,7 @@ import { type DebianHost, Hosts } from './hosts.ts'
 
 type Variables = Readonly<Record<string, string>>
 
-/** Both have to be linked statically, or for Debian 12: they run in the containers. */
+/** Both programs run in the containers, so they must be linked statically or built for Debian 12. */
 const programs = ['wal-g', 'weed'].map((name) =>
   spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim(),
 )
@@ -90,7 +90,7 @@ function stories(tool: string): void {
 
   test(`${tool}: a clone of a moment before the first backup is not made`, async () => {
     const copy = await start({ ...clone, CLONE_TARGET_TIME: '2020-01-01T00:00:00Z' })
-    // It ends with the container, which takes its log along. On this file system tail polls, by default once a second.
+    // tail ends with the container, whose log is then gone. On this file system tail polls, by default once a second.
     const following = copy.tryTo('tail -s 0.01 -n +1 -F /container.log')
     await eventually(copy, 'it has ended', async () => copy.exitStatus !== null)
     assert.notEqual(copy.exitStatus, 0)

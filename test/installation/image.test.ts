@@ -98,7 +98,7 @@ test('containers that are given a few variables become a cluster, and one that i
   assert.equal((await execute(primary, 'ps -eo uid= | sort -u')).trim(), '101')
   assert.equal(await execute(primary, 'cat /tmp/cron-user'), '101\n')
 
-  // `docker stop`
+  // This is what `docker stop` does.
   await primary.tryTo('kill -TERM 1')
   await until('the container has ended', HEAL_MS, async () => primary.exitStatus !== null)
   assert.equal(primary.exitStatus, 0)

@@ -26,7 +26,7 @@ before(async () => {
 
 after(() => hosts?.close())
 
-/** A test that needs those before it. */
+/** Declares a test that depends on the tests before it. */
 function story(title: string, act: () => Promise<void>): void {
   test(title, async (t) => {
     if (reason !== '') return t.skip(reason)

@@ -24,7 +24,7 @@ const DB4 = '    db4: {ansible_host: 192.0.2.14}\n'
 const home = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
 let hosts: Hosts | string = './check --only installation makes the packages'
 let hasFailed = false
-/** Of every run of Ansible. */
+/** The output of all Ansible runs. */
 let log = ''
 const host = (name: string): DebianHost => (hosts as Hosts).get(name)
 const all = (): readonly DebianHost[] => (hosts as Hosts).all
@@ -76,7 +76,7 @@ after(async () => {
   rmSync(home, { recursive: true, force: true })
 })
 
-/** A test that needs those before it. */
+/** Declares a test that depends on the tests before it. */
 function story(title: string, act: () => Promise<void>): void {
   test(title, async (t) => {
     if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)
@@ -188,7 +188,7 @@ story("no secret is in Ansible's output with -vvv and --diff, or in a log of the
   const logs = await Promise.all(all().map((one) => one.tryTo('journalctl -o cat; cat /var/log/postgresql/*')))
   const everything = log + logs.map(({ output }) => output).join('')
   assert.match(log, /ESTABLISH SSH CONNECTION/)
-  // The last is how a .tar.gz begins in Base64.
+  // The last string is the beginning of a .tar.gz in Base64.
   assert.deepEqual(
     [...secrets, 'PRIVATE KEY', 'H4sIA'].filter((secret) => everything.includes(secret)),
     [],

@@ -10,7 +10,7 @@ import type { DebianHost, Hosts } from '../hosts.ts'
 
 const { MATRIARCH_DEB: deb = '' } = process.env
 const REGION = 'test-region-1'
-/** Each host resolves it to its own loopback address, and has no route out of the hosts' network. */
+/** Each host resolves this name to its own loopback address, and has no route out of the hosts' network. */
 const S3_DOMAIN = `s3.${REGION}.amazonaws.com`
 const S3_HOST = `${BUCKET}.${S3_DOMAIN}`
 export const PASSWORD = 'GeneratedBySecretsManager0123456'
@@ -25,7 +25,7 @@ const STACK_ID = 'arn:aws:cloudformation:test-region-1:000000000000:stack/stack/
 
 /** What the template's resources give an instance, on local hosts. See aws-mock.sh. */
 export class Account {
-  /** Has the clients' view, and the `aws` command. */
+  /** This host sees the cluster as a client does, and has the `aws` command. */
   readonly client: DebianHost
   readonly #unused: DebianHost[]
   readonly #instances = new Map<number, DebianHost>()
@@ -58,7 +58,7 @@ export class Account {
     this.#authority.remove()
   }
 
-  /** The member's other volumes lose their tag. */
+  /** Creates a volume for the member, and removes the tag from its other volumes. */
   async newVolume(member: number): Promise<void> {
     const image = `/srv/aws/volumes/vol-0${this.#volumes.length}`
     this.#volumes.push({ member, image })

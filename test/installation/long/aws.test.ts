@@ -12,7 +12,7 @@ const PAGE = 'docs/aws.md'
 const MEMBERS = [1, 2, 3]
 const ADDRESSES = {
   client: '192.0.2.200',
-  // One for each instance that the cases launch.
+  // There is one host for each instance that the cases launch.
   ...Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`host${i}`, `192.0.2.${100 + i}`])),
 }
 /** The first start installs packages, creates the cluster, restarts it, takes a backup and tests it. */
@@ -25,7 +25,7 @@ after(async () => {
   if (typeof booted !== 'string') await booted.close()
 })
 
-/** Each look starts programs, which compete with the members for the CPU. */
+/** Polls slowly, because each probe starts programs that compete with the members for the CPU. */
 function eventually<T>(what: string, probe: () => Promise<T>): Promise<T> {
   return until(what, WAIT_MS, async () => {
     await sleep(2000)

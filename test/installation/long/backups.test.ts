@@ -10,7 +10,7 @@ import { changeMembers, HEAL_MS, hostsWithPackage, QUICK_START, settled, start }
 const { MATRIARCH_LATER_DEBS: debs = '' } = process.env
 const RECOVERY = 'docs/disaster-recovery.md'
 const ADDRESSES = Object.fromEntries([1, 2, 3, 4, 5, 6, 7].map((n) => [`db${n}`, `192.0.2.1${n}`]))
-/** With it the members have a secret to hand to each other. */
+/** With a passphrase, the members have a secret that they must pass to each other. */
 const PASSPHRASE = 'a-passphrase'
 
 let booted: Hosts | string = 'they have not booted'

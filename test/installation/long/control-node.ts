@@ -25,7 +25,7 @@ export async function prepareAnsible(home: string, hosts: Hosts, server: DebianH
   prepareControlNode(home)
   for (const one of hosts.all)
     await one.do('mkdir -p .ssh; cat > .ssh/authorized_keys', readFileSync(join(home, 'id.pub')))
-  // It has the proxy of the machine that made the archive.
+  // This file names the proxy of the machine that built the archive.
   for (const one of hosts.all) await one.do('rm -f /etc/apt/apt.conf.d/99mmdebstrap')
   // Debian has no sudo if it was installed with a root password.
   for (const one of hosts.all) await one.do('rm -f /usr/bin/sudo')

@@ -28,7 +28,7 @@ ExecStart=sh /usr/local/bin/serial-shell
 [Install]
 WantedBy=multi-user.target
 `
-/** Debian's own cluster, and what only takes processor time. */
+/** These units are masked: Debian's own PostgreSQL cluster, and services that would only use CPU time. */
 const MASKED = [
   'postgresql.service',
   'getty.target',
@@ -54,7 +54,7 @@ export interface Contents {
   readonly archive: string
   /** A package to install. */
   readonly deb: string
-  /** By absolute path. */
+  /** The contents of additional files, by absolute path. */
   readonly files: Readonly<Record<string, string>>
 }
 

@@ -18,7 +18,7 @@ const { MATRIARCH_BOOTABLE_DEBIAN: archive = '', MATRIARCH_DEB: deb = '', ETCD: 
 const skip = archive === '' && './check --only installation makes the packages'
 const FILE = '/etc/matriarch/patroni.yml'
 const HOST_MB = 4096
-/** With the default `ttl` and `safety_margin`. */
+/** The watchdog timeout that results from the default `ttl` and `safety_margin`. */
 const TIMEOUT_S = 25
 const RESET = /softdog: Initiating system reboot/
 
@@ -75,7 +75,7 @@ test('on a real kernel', { skip }, async (t) => {
   const host = await EmulatedHost.create(folder, place, { archive, deb, files })
   running.push(() => host.powerOff())
 
-  /** Each look costs the host processor time. */
+  /** Polls slowly, because each probe costs the emulated host CPU time. */
   const eventually = (what: string, probe: () => Promise<boolean>): Promise<unknown> =>
     until(what, SLOW_MS, () => sleep(1000).then(() => host.endedAt !== null || probe())).then(() =>
       assert.equal(host.endedAt, null, `the host was reset before ${what}`),
@@ -214,7 +214,7 @@ test('on a real kernel', { skip }, async (t) => {
   })
 
   await step('an agent that was killed and comes back as a replica disarms the watchdog that it left', async () => {
-    // Frozen first, so that its successor cannot be back before the failover.
+    // The agent is frozen first, so that the restarted agent cannot be back before the failover.
     await host.do(`kill -STOP ${AGENT}`)
     await leads('n2')
     await host.do(`kill -KILL ${AGENT}`)

@@ -8,7 +8,7 @@ const { MATRIARCH_DEBIAN: archive = '', MATRIARCH_DEB: deb = '' } = process.env
 export const QUICK_START = 'docs/quick-start.md'
 export const HEAL_MS = 240_000
 
-/** Hosts with the package, as step 2 of the quick start leaves them. @returns a text: why there are none */
+/** Hosts with the package, as step 2 of the quick start leaves them. @returns the reason as a string if there are none */
 export async function hostsWithPackage(addresses: Readonly<Record<string, string>>): Promise<Hosts | string> {
   if (archive === '') return './check --only installation makes the packages'
   const hosts = await Hosts.boot(debian(archive), addresses)

@@ -42,7 +42,7 @@ before(async () => {
 })
 after(() => (typeof hosts === 'string' ? undefined : hosts.close()))
 
-/** Needs the steps before it. Afterwards a commit reaches all of these hosts, which have all earlier ones too. */
+/** Each step depends on those before it. Afterwards a commit must reach all of these hosts, and they must have all earlier commits. */
 function step(title: string, members: readonly [number, ...number[]], act: () => Promise<void>): void {
   test(title, async (t) => {
     if (typeof hosts === 'string') return t.skip(`no Debian hosts can be started here: ${hosts}`)

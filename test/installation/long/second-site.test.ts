@@ -36,7 +36,7 @@ async function createAndSwap(hosts: Hosts): Promise<void> {
   await db1.do(stepOf(PAGE, '## Two servers and a witness')[0] ?? '')
   await Promise.all(Object.keys(EAST).map((name) => start(db1, hosts.get(name), `orders/${name}`)))
   await settled(db1, 2)
-  // What the directory of the first day does not know.
+  // These changes are not in the directory that `matriarch init` wrote on the first day.
   await db1.do(
     `matriarchctl edit-config --force -s loop_wait=2 -p work_mem=7MB -p 'archive_command=cp %p /srv/east/%f'`,
   )

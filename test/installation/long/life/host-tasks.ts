@@ -30,7 +30,7 @@ export async function firstDay(life: Life): Promise<void> {
   await setUpBackups(life)
 }
 
-/** Each time in a new location. */
+/** Sets up backups, each time in a new location. */
 export async function setUpBackups(life: Life): Promise<void> {
   const location = `/srv/backups-${life.state.steps.length}`
   const at = life.random('backups').pick(life.active.servers)
@@ -49,7 +49,7 @@ export async function withCa(life: Life, at: string, act: (ca: string) => Promis
   await life.type(at, `rm -r ${ca}`)
 }
 
-/** Nothing answers at its address, and nothing on it gets the time to say so. */
+/** Simulates a power loss: the host's address stops answering before any process can close its connections. */
 export async function powerOff(life: Life, name: string): Promise<void> {
   life.typed.push(`(${name} loses power)`)
   await life.host(name).do('ip link set eth0 down; systemctl kill -s KILL matriarch; systemctl stop matriarch')

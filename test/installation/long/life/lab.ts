@@ -12,7 +12,7 @@ export const EAST = ['db1', 'db2', 'db3']
 export const WEST = ['west1', 'west2', 'west3']
 export const SPARES = ['db4', 'db5', 'db6']
 
-/** As in the manual. `app` runs the application, and keeps the CA off the database hosts. */
+/** The addresses are those of the manual. `app` runs the application, and keeps the CA off the database hosts. */
 export function addressOf(name: string): string {
   return name === 'app' ? '192.0.2.100' : `192.0.2.${name.startsWith('db') ? 1 : 2}${name.at(-1)}`
 }
@@ -30,7 +30,7 @@ export function laterInstallation(): string {
   return `ln -sfn ${postgres} /usr/lib/postgresql/${NEW_MAJOR} && ln -sf ${pgbackrest} /usr/bin/pgbackrest`
 }
 
-/** @returns a text: why there are no hosts */
+/** @returns the hosts, or the reason as a string if there are none */
 export function bootFor(plan: readonly Step[]): Promise<Hosts | string> {
   if (archive === '') return Promise.resolve('./check --only installation makes the packages')
   const joining = plan.filter((step) => step === 'add-host' || step === 'replace-host').length

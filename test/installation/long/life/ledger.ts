@@ -14,7 +14,7 @@ export interface Row {
   readonly started: string
 }
 
-/** By design the database went on at the row `resumed` without the rows from `first` on. Both are positions in the ledger. */
+/** An intended loss: the database resumed at the row `resumed` without the rows from `first` on. Both are positions in the ledger. */
 export interface Loss {
   readonly first: number
   readonly resumed: number

@@ -1,4 +1,4 @@
-// What a life has come to, and the means to act on its hosts.
+// The state of a cluster's life so far, and the methods that act on its hosts.
 import assert from 'node:assert/strict'
 import { sleep } from '../../../harness/wait.ts'
 import { Rng } from '../../../simulation/engine/random.ts'
@@ -7,7 +7,7 @@ import { EAST, OLD_MAJOR, SPARES } from './lab.ts'
 import type { Loss } from './ledger.ts'
 
 const LIMIT_MS = 150_000
-/** Not through Debian's wrapper, which costs more CPU than the query. */
+/** This bypasses Debian's psql wrapper, which costs more CPU than the query. */
 export const PSQL = `/usr/lib/postgresql/${OLD_MAJOR}/bin/psql -XAtq -v ON_ERROR_STOP=1`
 
 export interface Site {
@@ -24,7 +24,7 @@ interface State {
   readonly losses: Loss[]
   /** How many rows there were before the last change of the passwords. */
   rowsWithOldPasswords: number
-  /** The last is under way. */
+  /** The steps so far. The last one is in progress. */
   readonly steps: string[]
 }
 
@@ -65,7 +65,7 @@ export class Life {
     return host
   }
 
-  /** For what the administrator does. What only the test does goes to `host` directly. @returns what it printed */
+  /** Runs and records an administrator's command. Commands that only the test needs use `host` directly. @returns the output */
   async type(name: string, command: string, answers = '', wanted = 0): Promise<string> {
     const began = performance.now()
     const index = this.typed.push(`${name}# ${command}`) - 1
@@ -79,7 +79,7 @@ export class Life {
     await Promise.all(names.map((name) => this.type(name, command)))
   }
 
-  /** As `scp -r` between the home directories. */
+  /** Copies between the home directories, like `scp -r`. */
   async copy(from: string, to: string, paths: string): Promise<void> {
     this.typed.push(`${from}# (copies ${paths} to ${to})`)
     await this.host(to).do('base64 -d | tar -x', await this.host(from).do(`tar -c ${paths} | base64`))

@@ -65,7 +65,7 @@ export async function checkStatus(life: Life, site: Site, away: readonly string[
       if (server && !isLeader)
         assert.deepEqual([name, upstream, syncState], [name, leader.name, leader.standbys?.[name]])
     }
-    // What `status` asks for after a rewind. The ledger has shown that only rows discarded by design are among these.
+    // `status` asks for this cleanup after a rewind. The ledger has shown that this WAL holds only rows that were meant to be lost.
     for (const [, directory] of JSON.stringify(problems).matchAll(/diverged WAL is saved in (\S+)\. /g))
       await life.typeOnAll(site.servers, `rm -rf ${directory}`)
     const warnings = problems.filter(({ severity }) => severity !== 'note')
