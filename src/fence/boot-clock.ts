@@ -2,9 +2,9 @@ import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 
 /**
- * Translates moments of the agent's monotonic clock, which stands still while the machine sleeps, to the clock that
- * does not. The distance between the two only ever grows, by the time slept. The distance as it was at the translation
- * before is used: after a sleep in between, the result is too early by that sleep, never too late.
+ * Translates a moment of the agent's monotonic clock, which stands still while the host sleeps, to the boot clock, which does not. The
+ * distance between the two only grows, by the time slept. Each translation uses the distance of the previous one, so after a sleep in
+ * between the result is too early by that sleep, and never too late.
  */
 export class BootClock {
   readonly #clock: Clock

@@ -4,13 +4,13 @@ import { basename, join } from 'node:path'
 import { isOurs } from '../files/own-file.ts'
 import { type LeaseRecord, parseLeaseRecord, RECORD_BYTES } from './lease-file.ts'
 
-/** How the guard's programs are called: `guard-linux-x64`. */
+/** The name of the guard's program, such as `guard-linux-x64`. */
 const PROGRAM = /^guard-linux-\w+$/
 
 /**
- * Guards that watch over a server. An earlier agent may have left one with a file that nobody would find again: one that was
- * removed since, or that an older version put elsewhere. Nobody renews such a lease: the guard would kill a healthy server.
- * @returns process numbers, those of guards that are still needed included
+ * Finds the guards that watch a server. An earlier agent may have left one whose lease file cannot be found again, because it was removed
+ * or an older version put it elsewhere. No agent renews such a lease, so that guard would kill a healthy server.
+ * @returns their process ids, including those of guards that are still needed
  */
 export async function earlierGuards(server: Pick<LeaseRecord, 'pid' | 'startTicks'>): Promise<readonly number[]> {
   const found: number[] = []
@@ -22,7 +22,7 @@ export async function earlierGuards(server: Pick<LeaseRecord, 'pid' | 'startTick
   return found
 }
 
-// Processes end while they are looked at.
+// A process may exit while it is being examined.
 const factsOf = (path: string): Promise<Stats | null> => stat(path).catch(() => null)
 
 async function isGuard(pid: string): Promise<boolean> {
@@ -32,7 +32,7 @@ async function isGuard(pid: string): Promise<boolean> {
   return found !== null && isOurs(found)
 }
 
-/** By its own open file: the name may be gone. */
+/** Reads the lease through the guard's own file descriptor, because the file's name may be gone. */
 async function watchedBy(pid: string): Promise<LeaseRecord | null> {
   const folder = `/proc/${pid}/fd`
   for (const descriptor of await readdir(folder).catch(() => [])) {

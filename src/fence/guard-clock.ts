@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 const ANSWER_MS = 2000
 /** The least time between two starts of the program. */
 const PAUSE_MS = 1000
-/** `Date.now` is rounded. */
+/** This allows for the rounding of `Date.now`. */
 const ROUNDING_MS = 2
 
 const monotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6

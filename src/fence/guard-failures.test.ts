@@ -1,4 +1,4 @@
-// The guard's program itself, while the system keeps it from its server.
+// Tests the guard's program itself, while the system keeps it from reaching its server.
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -22,7 +22,7 @@ interface Server {
   readonly startTicks: number
 }
 
-/** At a line of input it becomes a process of `GUARD_USER`. */
+/** The fake server becomes a process of `GUARD_USER` when it gets a line of input. */
 async function fakeServer(t: TestContext): Promise<Server> {
   const script = `echo up; read -r line; exec setpriv --reuid ${GUARD_USER} sleep 60`
   const child = spawn('sh', ['-c', script], { stdio: ['pipe', 'pipe', 'ignore'] })

@@ -2,8 +2,8 @@
 export type Ioctl = (descriptor: number, request: number, argument: Buffer) => void
 
 /**
- * The system call itself. Node has none for it; koffi, an optional dependency, reaches it.
- * @returns `null` where koffi is not installed or does not know this machine
+ * Loads the `ioctl` system call. Node.js has no binding for it, so it comes from koffi, an optional dependency.
+ * @returns `null` if koffi is not installed or does not support this machine
  */
 export async function systemIoctl(): Promise<Ioctl | null> {
   try {

@@ -37,7 +37,7 @@ export class FenceLayers implements Fence {
     return this.#guard.activate(leaseEnd, termMs)
   }
 
-  /** Also replaces a guard that has died: beside a watchdog, during a long action or in failsafe mode no cycle calls `activate`. */
+  /** This also replaces a guard that has died, because no cycle calls `activate` beside a watchdog, during a long action or in failsafe mode. */
   async keepAlive(leaseEnd: Instant, termMs: number): Promise<void> {
     const isGuardMissing = this.#isActivated && !this.#guard.isRunning
     await Promise.all([
@@ -52,7 +52,7 @@ export class FenceLayers implements Fence {
 
   async disable(): Promise<void> {
     this.#isActivated = false
-    // Where a kill fails, only a reset of the host ends the server.
+    // If the kill has failed, only a reset of the host ends the server, so the watchdog stays armed.
     if (!(await this.endLostServer())) return
     await this.#watchdog.disable()
     await this.#guard.disable()

@@ -3,20 +3,20 @@ import { openOwn } from '../files/own-file.ts'
 
 /** What the guard knows of the server and its lease; the layout is that of `struct record` in fence/guard.c. */
 export interface LeaseRecord {
-  /** Each guard gets a higher one; an older guard retires when it sees that. */
+  /** Each new guard gets a higher generation, and an older guard exits when it sees that. */
   readonly generation: number
-  /** On the clock that counts from boot and goes on while the machine sleeps; 0: there is nothing to guard. */
+  /** The deadline on the boot clock, which goes on while the host sleeps. 0 means that there is nothing to guard. */
   readonly deadlineMs: number
   readonly pid: number
   /** Start of the process in clock ticks since boot, as in /proc/PID/stat. */
   readonly startTicks: number
   readonly sequence: number
-  /** Wall clock, for people. */
+  /** The wall-clock time of the write, which is only for an operator to read. */
   readonly writtenMs: number
 }
 
 const MAGIC = 0x4752544d
-/** What the guard writes stands behind it. */
+/** The size of the lease record. The guard writes its own record after it. */
 export const RECORD_BYTES = 56
 
 export function printLeaseRecord(record: LeaseRecord): Buffer {
@@ -48,7 +48,7 @@ export function parseLeaseRecord(buffer: Buffer, magic = MAGIC): LeaseRecord | n
 
 /** The peer lease of fast failover: the same layout under another magic number, so that neither guard takes the other's file. */
 export interface PeerRecord extends Pick<LeaseRecord, 'deadlineMs' | 'pid' | 'startTicks'> {
-  /** So long after the deadline the suspended server is killed. */
+  /** The suspended server is killed this long after the deadline. */
   readonly killAfterMs: number
 }
 
@@ -62,7 +62,7 @@ export function printPeerRecord(record: PeerRecord): Buffer {
   return buffer
 }
 
-/** Changes the deadline of a printed record in place: each heartbeat does, and printing costs more than the write. */
+/** Changes the deadline of a printed record in place, because each heartbeat does so and printing costs more than the write. */
 export function moveDeadline(record: DataView, deadlineMs: number): void {
   const deadline = BigInt(Math.floor(deadlineMs))
   const check = record.getBigUint64(RECORD_BYTES - 8, true) ^ record.getBigUint64(8, true) ^ deadline
@@ -82,24 +82,24 @@ function checkOf(buffer: Buffer): bigint {
 }
 
 /**
- * The file that agent and guard share. Guards of earlier agents have it open: it is never replaced once it is there. Who
- * can write it decides how long a server takes writes, so it must be ours alone.
+ * The file that the agent and the guard share. It is never replaced once it exists, because guards of earlier agents have it open. Any user
+ * who can write it decides how long a server takes writes, so it must belong to the agent's user alone.
  */
 export class LeaseFile {
   readonly #find: () => Promise<string>
   #open: { readonly path: string; readonly handle: FileHandle } | null = null
 
-  /** @param find where it lies */
+  /** @param find returns the path of the file */
   constructor(find: () => Promise<string>) {
     this.#find = find
   }
 
-  /** Where it lies; `null` before it was read or written. */
+  /** The path of the file; `null` before it was read or written. */
   get path(): string | null {
     return this.#open?.path ?? null
   }
 
-  /** `null`: there is none, or nothing in it that can be understood. @throws ForeignFileError */
+  /** `null`: the file is missing, or has no valid record. @throws ForeignFileError */
   async read(): Promise<LeaseRecord | null> {
     this.#open ??= await this.#existing()
     if (!this.#open) return null
@@ -108,7 +108,7 @@ export class LeaseFile {
     return parseLeaseRecord(buffer.subarray(0, bytesRead))
   }
 
-  /** One write of the whole record at the beginning: a reader sees the old one or the new one. */
+  /** The whole record goes into one write, so that a reader sees either the old record or the new one. */
   async write(record: LeaseRecord): Promise<void> {
     this.#open ??= (await this.#existing()) ?? (await this.#made())
     await this.#open.handle.write(printLeaseRecord(record), 0, RECORD_BYTES, 0)
@@ -136,7 +136,7 @@ export class LeaseFile {
       try {
         return { path, handle: await openOwn(path, 'create') }
       } catch (error) {
-        // An agent that ended at this moment took the empty folder away.
+        // An agent that exited at this moment has removed the empty folder.
         if (!isMissing(error) || attempt === 3) throw error
       }
     }

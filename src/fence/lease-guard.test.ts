@@ -29,7 +29,7 @@ const PROGRAM = resolve(`fence/guard-linux-${process.arch}`)
 const skip = LeaseGuard.isAvailable(PROGRAM) ? false : `no lease guard for ${process.platform} ${process.arch}`
 const quiet: Log = { debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 
-/** As the agent knows it; `null` when it has ended. */
+/** The postmaster as the agent knows it; `null` when it has exited. */
 function postmaster(pid: number): { readonly pid: number; readonly startTicks: number } | null {
   return existsSync(`/proc/${pid}`) ? { pid, startTicks: startTicks(pid) } : null
 }
@@ -39,7 +39,7 @@ function startTicks(pid: number): number {
   return Number(fields[19])
 }
 
-/** A "server": a shell with two children that a polite signal does not end. One of them does `work`. */
+/** Starts a fake server: a shell with two children that a polite signal does not end. One of them does `work`. */
 async function fakeServer(
   t: TestContext,
   work = 'sleep 60',
@@ -108,7 +108,7 @@ test('a lease that is not renewed ends the server, busy children included, and n
   assert.equal(await server.exited, 'SIGKILL')
   const after = systemClock.now() - from
   assert.ok(after >= 680, `ended after ${after} ms`)
-  // The mark is left after all of them were killed; that they are gone takes the kernel another moment.
+  // The guard records the kill after it has signalled all of them, and the kernel needs another moment to remove them.
   const strike = await untilStruck(file)
   for (let i = 0; i < 100 && living(server.pid) > 0; i++) await systemClock.sleep(10, AbortSignal.timeout(5000))
   assert.equal(living(server.pid), 0)
@@ -117,7 +117,7 @@ test('a lease that is not renewed ends the server, busy children included, and n
   assert.equal(await takeStrike(file), null, 'it is told once')
 })
 
-/** The mark is left after the deed. */
+/** The guard writes its record only after the kill. */
 async function untilStruck(file: string): Promise<Strike> {
   for (;;) {
     const strike = await takeStrike(file)
@@ -149,7 +149,7 @@ test('a lease that becomes shorter ends the server at its new end, not at the ol
   assert.ok(after >= 1980, `ended after ${after} ms`)
 })
 
-test('a guard that is switched off never strikes', { skip }, async (t) => {
+test('a disabled guard never kills the server', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 1000))
@@ -158,7 +158,7 @@ test('a guard that is switched off never strikes', { skip }, async (t) => {
   assert.ok(living(server.pid) >= 3)
 })
 
-test('a number that belongs to another process now is left alone', { skip }, async (t) => {
+test('a process id that belongs to another process now is left alone', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard, file } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 2000))
@@ -304,7 +304,9 @@ test('a guard whose file is damaged stays armed if the kill of its server fails'
   assert.equal(guard.isRunning, false)
 })
 
-test('a guard whose file cannot be found any more is ended, for nobody would renew its lease', { skip }, async (t) => {
+test('a guard whose file cannot be found any more is ended, because no agent would renew its lease', {
+  skip,
+}, async (t) => {
   const server = await fakeServer(t)
   for (const next of ['renewed', 'no primary any more'] as const) {
     const { guard: earlier, file: lost } = setUp(t, server)
@@ -373,7 +375,7 @@ test('the guard is small', { skip }, async (t) => {
   assert.ok(Number(rss) < 1024, `${rss} kB resident`)
 })
 
-test('a record reads back as it was written; a damaged one is none', () => {
+test('a record reads back as it was written, and a damaged one is refused', () => {
   const record = {
     generation: 3,
     deadlineMs: 123456789,
@@ -418,7 +420,7 @@ test('a lease file that another user could have written keeps no server and kill
   assert.ok(living(server.pid) >= 3)
 })
 
-test('no place for the lease file: there is no guard, the log says so once, and the tables of members as long', {
+test("without a place for the lease file no guard runs, which the log says once and the member's problem for as long as it lasts", {
   skip,
 }, async (t) => {
   const server = await fakeServer(t)
@@ -475,7 +477,7 @@ test('another user who takes the name of the folder neither stops the guard nor 
   })
 })
 
-test('a file that guards something, or tells of a kill, stays at the end of an agent; an idle one goes', async (t) => {
+test('a lease file that guards a server or records a kill outlasts its agent, and an idle one is removed', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'guard-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'own', 'lease')

@@ -14,9 +14,9 @@ import { LeaseFile, type LeaseRecord } from './lease-file.ts'
 export interface LeaseGuardOptions {
   /** The guard's program. */
   readonly program: string
-  /** Finds the file shared with it, on a file system in memory. */
+  /** Finds the file that the agent shares with the guard, on a file system in memory. */
   readonly file: () => Promise<string>
-  /** So long before the end of the lease the server is killed. */
+  /** The server is killed this long before the end of the lease. */
   readonly safetyMarginMs: number
 }
 
@@ -34,7 +34,7 @@ export interface LeaseGuardDeps {
   } | null
   /** Kills a server that the lease file names, if it still runs. @returns whether it cannot run again */
   readonly kill?: (server: Server) => Promise<boolean>
-  /** The guard died although there is something to guard. */
+  /** This is called when the guard has died although there is a server to guard. */
   readonly onDeath: () => void
 }
 
@@ -46,10 +46,10 @@ function isSame(one: Server, other: Server | null): boolean {
 const READY_MS = 2000
 
 /**
- * A small process of its own that kills PostgreSQL when the lease runs out, whatever has become of the agent
- * (fence/guard.c). It outlives the agent: a new agent starts its own guard, and the old one retires.
+ * A small separate process that kills PostgreSQL when the lease expires, whatever has become of the agent (fence/guard.c). It outlives the
+ * agent: a new agent starts its own guard, and the old one exits.
  *
- * What it cannot cover: a machine on which no process gets to run, and a server that is started again by somebody else.
+ * It cannot cover a host on which no process gets to run, nor a server that another program starts again.
  */
 export class LeaseGuard implements Fence {
   readonly isHealthy = true
@@ -60,9 +60,9 @@ export class LeaseGuard implements Fence {
   readonly #boot: BootClock
   #child: ChildProcess | null = null
   #firesAt: Instant | null = null
-  /** What the guard of this agent goes by, if the file cannot be read any more. */
+  /** The last record that this agent wrote. Its guard goes by that even if the file cannot be read any more. */
   #written: LeaseRecord | null = null
-  /** A killed server can hang in I/O for long, and each kill would wait for it. */
+  /** The server that was already killed. It can hang in I/O for long, and each further kill would wait for it. */
   #killed: Server | null = null
   #generation = 0
   #sequence = 0
@@ -76,7 +76,7 @@ export class LeaseGuard implements Fence {
     this.#file = new LeaseFile(options.file)
     this.#guardClock = new GuardClock(options.program)
     this.#boot = new BootClock(deps.clock, () => this.#guardClock.now())
-    // A standby says so too, before it has to lead.
+    // A standby reports the problem too, before it has to lead.
     this.#tell(this.#guardClock.problem())
   }
 
@@ -93,7 +93,7 @@ export class LeaseGuard implements Fence {
     return this.#child ? this.#firesAt : null
   }
 
-  /** Two that ask at once must not end up with two guards. */
+  /** Two concurrent callers must not end up with two guards. */
   activate(leaseEnd: Instant): Promise<boolean> {
     this.#activating ??= this.#activate(leaseEnd).finally(() => {
       this.#activating = null
@@ -114,13 +114,13 @@ export class LeaseGuard implements Fence {
     return true
   }
 
-  /** It is tried again in each cycle; the log says it once, the tables of members as long as it is so. */
+  /** The start is retried in each cycle. The log has the problem once, and the member key for as long as it lasts. */
   #tell(problem: string | null): void {
     const text = `There is no lease guard, the agent alone ends a primary whose lease has run out: ${problem}`
     if (this.#deps.problems.report('no_lease_guard', problem === null ? null : text)) this.#deps.log.error(text)
   }
 
-  /** @returns why there is no guard; `null`: there is */
+  /** @returns why no guard runs; `null`: one does */
   async #begin(leaseEnd: Instant): Promise<string | null> {
     const cannotRun = this.#guardClock.problem()
     if (cannotRun !== null) return cannotRun
@@ -136,8 +136,8 @@ export class LeaseGuard implements Fence {
   }
 
   /**
-   * Once, when it is decided what watches over the server from now on; nobody waits for it. Guards that share our file retire
-   * by themselves.
+   * Kills the guards of earlier agents. It runs once, in the background, when it is decided what guards the server from now on. Guards that
+   * share this agent's file exit by themselves.
    */
   async #endEarlierGuards(): Promise<void> {
     const server = this.#deps.postmaster()
@@ -145,7 +145,7 @@ export class LeaseGuard implements Fence {
     if (this.#sawEarlier || !server || server.isLaunchedHere) return
     this.#sawEarlier = true
     for (const pid of await earlierGuards(server)) {
-      // Ours may have been started meanwhile.
+      // This agent's own guard may have been started meanwhile.
       if (pid === this.#child?.pid) continue
       this.#deps.log.info(`Ending the lease guard of an earlier agent (pid ${pid})`)
       process.kill(pid, 'SIGKILL')
@@ -167,7 +167,10 @@ export class LeaseGuard implements Fence {
     })
   }
 
-  /** A new agent cannot find a server whose data directory has moved or cannot be read, and takes it for stopped. */
+  /**
+   * Kills a guarded server that the agent has lost track of. A new agent cannot find one whose data directory has moved or cannot be read,
+   * and takes it for stopped.
+   */
   async endLostServer(): Promise<boolean> {
     if (this.#activating) await this.#activating
     if (this.#isDisabled) return true
@@ -182,7 +185,7 @@ export class LeaseGuard implements Fence {
     return true
   }
 
-  /** Also of a guard that an earlier agent left behind. */
+  /** This also disarms a guard that an earlier agent has left behind. */
   async disable(): Promise<void> {
     // That also waits for a guard that is still starting, which would stay armed.
     if (!(await this.endLostServer())) return
@@ -247,7 +250,7 @@ export class LeaseGuard implements Fence {
         settle(false)
         if (this.#child !== child) return
         this.#child = null
-        // One that cannot start would be tried again at once, and again.
+        // A guard that cannot start is not reported as dead, or it would be restarted at once, again and again.
         if (wasReady) this.#deps.onDeath()
       }
       child.stdout.once('data', () => {

@@ -6,12 +6,12 @@ import { checkOwnFolder } from '../files/own-folder.ts'
 import { type OwnPlace, ownPlace, usualFolder } from '../files/own-place.ts'
 import type { Log } from '../ports/log.ts'
 
-/** In memory first, so that a disk that hangs delays neither the renewal nor the guard. */
+/** A file system in memory comes first, so that a hung disk delays neither the renewal nor the guard. */
 const FOLDERS = ['/dev/shm', '/tmp']
 
 /**
- * Where the lease file for a data directory lies: always the same, because an agent that starts has to find the file that
- * the guard of the agent before still watches.
+ * The place of the lease file for a data directory. It is always the same, because a new agent has to find the file that the previous
+ * agent's guard still watches.
  */
 export class LeasePlace {
   readonly #name: string
@@ -28,7 +28,7 @@ export class LeasePlace {
 
   /** @throws where there is no folder for it */
   async path(): Promise<string> {
-    // Another user who makes very many folders could hide a random one from the next search.
+    // The path is kept, because another user who creates very many folders could hide a randomly named one from the next search.
     if (this.#found !== null && (await checkOwnFolder(dirname(this.#found)).catch(() => null))) return this.#found
     this.#found = await this.#search()
     return this.#found
@@ -57,18 +57,18 @@ export class LeasePlace {
   }
 }
 
-/** At last one that each data directory has, and whose content neither pg_basebackup nor pg_rewind copies. */
+/** The last resort is a folder that each data directory has, and whose content neither pg_basebackup nor pg_rewind copies. */
 export function leaseFolders(dataDir: string): readonly string[] {
   return [...FOLDERS, join(dataDir, 'pg_stat_tmp')]
 }
 
-/** Where the file lies if no other user took the name of its folder; for whoever removes what killed agents left. */
+/** The path of the file if no other user has taken the name of its folder. It is for code that removes what killed agents have left. */
 export function leaseFilePath(dataDir: string, uid?: number): string {
   return join(usualFolder(FOLDERS.find((one) => existsSync(one)) ?? '', uid), fileName(dataDir))
 }
 
 function fileName(dataDir: string): string {
   const hash = createHash('sha256').update(dataDir).digest('hex').slice(0, 16)
-  // For people: which server it is about.
+  // The readable part tells an operator which server the file belongs to.
   return `${dataDir.replace(/\W+/g, '-').slice(-80)}-${hash}.lease`
 }

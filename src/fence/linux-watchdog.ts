@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Ioctl } from './ioctl.ts'
 import { type OpenWatchdog, WatchdogFile } from './watchdog-device.ts'
 
-/** Numbers of linux/watchdog.h; the same on every architecture we run on. */
+/** These ioctl numbers come from linux/watchdog.h, and are the same on every supported architecture. */
 const GET_SUPPORT = 0x80285700
 const SET_TIMEOUT = 0xc0045706
 const GET_TIMEOUT = 0x80045707
@@ -13,7 +13,7 @@ const INFO_BYTES = 40
 const CAN_SET_TIMEOUT = 0x80
 const CAN_BE_CLOSED = 0x100
 
-/** `/dev/watchdog` is an old name of `/dev/watchdog0`, with numbers of its own. */
+/** `/dev/watchdog` is an old name of `/dev/watchdog0`, with device numbers of its own. */
 const OLD_NAME = { major: 10, minor: 130 }
 
 /** A watchdog of the Linux kernel (Documentation/watchdog/watchdog-api.rst). */
@@ -44,15 +44,15 @@ async function openWithCalls(path: string, ioctl: Ioctl): ReturnType<OpenWatchdo
       close: () => file.close(),
     }
   } catch (error) {
-    // What was opened ticks: without this the machine would end although nobody uses the watchdog.
+    // An open device counts down, so without this it would reset the host although the agent does not use it.
     await file.close()
     throw error
   }
 }
 
 /**
- * Without system calls the device can be fed and closed, and the kernel shows its timeout, which stays as it is: to be
- * set by `timeout` of the kernel module or of the boot loader.
+ * Without `ioctl` the device can still be fed and closed, and sysfs shows its timeout. The agent cannot change that timeout, so it has to
+ * be set with the parameter `timeout` of the kernel module or in the boot loader.
  */
 async function openWithWrites(path: string): ReturnType<OpenWatchdog> {
   const folder = await sysfsFolder(path)
@@ -86,7 +86,7 @@ export async function isCountingDown(path: string): Promise<boolean> {
 
 async function sysfsFolder(path: string): Promise<string> {
   const { rdev } = await stat(path)
-  // As glibc takes a device number apart.
+  // The device number is split in the same way as glibc does it.
   const major = (rdev >> 8) & 0xfff
   const minor = (rdev & 0xff) | ((rdev >> 12) & 0xfff00)
   if (major === OLD_NAME.major && minor === OLD_NAME.minor) return '/sys/class/watchdog/watchdog0'

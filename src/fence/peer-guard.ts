@@ -17,22 +17,22 @@ type Deps = Pick<LeaseGuardDeps, 'clock' | 'log' | 'postmaster'>
 interface Binding {
   readonly path: string
   readonly file: FileHandle
-  /** From the agent's clock to the guard's. It is never measured again: after a sleep of the host the lease stays expired. */
+  /** The offset from the agent's clock to the guard's. It is never measured again, so that the lease stays expired after a sleep of the host. */
   readonly offsetMs: number
   record: PeerRecord
-  /** The record as it was last written; `null`: by an earlier agent, or as an order. Such a lease is never extended. */
+  /** The record as it was last written. It is `null` if an earlier agent wrote it, or if it is an order, and such a lease is never extended. */
   printed: DataView | null
   watcher: ChildProcess | null
-  /** Carries out the last order, and repeats a kill until it succeeds. */
+  /** The process that carries out the last order, and repeats a kill until it succeeds. */
   executor?: ChildProcess
 }
 
 const START_MS = 2000
-/** The terms are JSON, behind all that a guard or an agent of any release reads or writes. */
+/** The terms are stored as JSON, after all the bytes that a guard or an agent of any release reads or writes. */
 const TERMS = { at: 512, maxBytes: 128 * 1024 }
-/** How far our reading of the guard's clock may be behind. */
+/** How far the agent's reading of the guard's clock may be behind. */
 const TICK_MS = 10
-/** Of fence/guard.c: nothing to guard any more, the server was killed. */
+/** The exit codes of fence/guard.c for "nothing to guard any more" and "the server was killed". */
 const GOOD_EXITS: readonly (number | null)[] = [0, 3]
 
 /**
@@ -91,7 +91,7 @@ export class PeerLeaseGuard implements PeerGuard {
       binding.watcher = await this.#run(binding, 'ready')
       return null
     } catch (error) {
-      // A guard that starts late finds nothing to do.
+      // The deadline is cleared, so that a guard that starts late finds nothing to do.
       await this.#end({ deadlineMs: 0 }, false).catch(() => this.#discard())
       return errorText(error)
     }
@@ -169,7 +169,7 @@ export class PeerLeaseGuard implements PeerGuard {
     return `${await this.#options.file()}.peer`
   }
 
-  /** The file is its standard input: the name may have been removed, as systemd's RemoveIPC does. */
+  /** The guard gets the file as its standard input, because its name may have been removed, as by systemd's RemoveIPC. */
   #run(binding: Binding, until: 'ready' | 'exit'): Promise<ChildProcess> {
     const { program } = this.#options
     const { file } = binding
@@ -203,7 +203,7 @@ function exists(pid: number): boolean {
   }
 }
 
-/** Synchronous: the file is in memory, and the thread pool may be waiting for a disk. */
+/** The write is synchronous, because the file is in memory and the thread pool may be waiting for a disk. */
 function write(binding: Binding, changes: Partial<PeerRecord>): void {
   const record = { ...binding.record, ...changes }
   const bytes = printPeerRecord(record)

@@ -5,17 +5,17 @@ import { parseLeaseRecord, RECORD_BYTES } from './lease-file.ts'
 
 /** The lease guard has killed a server. */
 export interface Strike {
-  /** Wall clock, milliseconds since 1970. */
+  /** The wall-clock time of the kill, in milliseconds since 1970. */
   readonly atMs: number
-  /** Of the postmaster. */
+  /** The process id of the postmaster. */
   readonly pid: number
 }
 
 const MAGIC = 0x5352544d
-/** `struct strike` in fence/guard.c, behind the record of the lease. */
+/** The size of `struct strike` in fence/guard.c, which follows the lease record. */
 const BYTES = 32
 
-/** What the guard left in the lease file, at most once: it is taken out of the file. `null`: it killed nobody. */
+/** Reads the guard's record of a kill and removes it from the lease file, so that it is reported at most once. `null`: there was no kill. */
 export async function takeStrike(leaseFile: string): Promise<Strike | null> {
   const file = await openOwn(leaseFile, 'update').catch(() => null)
   if (!file) return null
@@ -32,10 +32,10 @@ export async function takeStrike(leaseFile: string): Promise<Strike | null> {
   }
 }
 
-/** Takes the file away where it guards nothing and tells nothing: a guard that still has it open sees that, and ends. */
+/** Removes the file if it guards no server and records no kill. A guard that still has it open sees that, and exits. */
 export async function removeIdleLease(leaseFile: string): Promise<void> {
   if (await isIdle(leaseFile)) await rm(leaseFile, { force: true })
-  // Other members of this user may have theirs beside it: then the folder stays.
+  // The folder stays if other members of this user have their files in it.
   await rmdir(dirname(leaseFile)).catch(() => undefined)
 }
 

@@ -1,9 +1,9 @@
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 
-/** An open watchdog: from now on it ends the machine unless it is fed. */
+/** An open watchdog, which resets the host unless it is fed. */
 export interface WatchdogDevice {
-  /** For the log, as in `Linux watchdog /dev/watchdog (iTCO_wdt)`. */
+  /** The name for the log, such as `Linux watchdog /dev/watchdog (iTCO_wdt)`. */
   readonly description: string
   /** Whether closing it switches it off. Some devices and kernels (`nowayout`) never stop. */
   readonly canBeDisabled: boolean
@@ -12,16 +12,16 @@ export interface WatchdogDevice {
    * @throws when the device does not say which timeout is in force
    */
   setTimeout(seconds: number): Promise<number>
-  /** The timeout begins anew. @throws what the system says */
+  /** Restarts the timeout. @throws the error of the system */
   keepAlive(): Promise<void>
   /** Switches it off where that is possible. */
   close(): Promise<void>
 }
 
-/** @throws with a reason in words: no such device, no permission, in use by somebody else */
+/** @throws with the reason in words: the device is missing, the permission is denied, or another process uses it */
 export type OpenWatchdog = (path: string) => Promise<WatchdogDevice>
 
-/** Anything written counts as a sign of life, except this character just before the end: then the watchdog stops. */
+/** Any write feeds the watchdog. Writing this character just before closing the device stops it (magic close). */
 const MAGIC_CLOSE = 'V'
 const SIGN_OF_LIFE = '1'
 
@@ -35,7 +35,7 @@ export class WatchdogFile {
     this.path = path
   }
 
-  /** Never waits, not for a reader of a FIFO either. */
+  /** The open never blocks, not even for the reader of a FIFO. */
   static async open(path: string): Promise<WatchdogFile> {
     const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_APPEND
     return new WatchdogFile(await open(path, flags), path)

@@ -138,14 +138,14 @@ test('what keeps a watchdog from being used counts only where it is required', a
   }
 })
 
-test('off: no device is touched', async () => {
+test('with the mode off no device is touched', async () => {
   const { watchdog, told } = setUp({ mode: 'off' })
   assert.equal(await watchdog.activate(), true)
   assert.equal(watchdog.isRunning, false)
   assert.deepEqual(told, [])
 })
 
-test('another ttl, device or driver is applied at the next sign of life; off at once', async () => {
+test('another ttl, device or driver is applied at the next keepalive, and the mode off at once', async () => {
   const { watchdog, told, change, log } = setUp()
   await watchdog.activate()
   change({ ttl: 40 })
@@ -166,11 +166,11 @@ test('another ttl, device or driver is applied at the next sign of life; off at 
   assert.equal(watchdog.isRunning, false)
 })
 
-test('where the store grants less than ttl the machine ends before that is over, not before ttl is', async () => {
+test('if the DCS grants less than ttl, the watchdog fires before that shorter lease ends', async () => {
   const { watchdog, told, log } = setUp()
   await watchdog.activate(LEASE_END, 24_000)
   assert.deepEqual(told.splice(0), ['open /dev/watchdog', 'timeout 19'])
-  // Another server of the store takes the session over, and grants less.
+  // Another DCS server takes the session over, and grants less.
   await watchdog.keepAlive(LEASE_END, 20_500)
   await watchdog.keepAlive(LEASE_END, 20_500)
   assert.deepEqual(told.splice(0), ['alive', 'timeout 15', 'alive'])
@@ -184,21 +184,21 @@ test('where the store grants less than ttl the machine ends before that is over,
   assert.equal(log.lines.length, 2)
 })
 
-test('a sign of life never follows the farewell, whatever the order in which both are asked for', async () => {
+test('a keepalive never follows the magic close, whatever the order in which both are requested', async () => {
   const { watchdog, told } = setUp()
   await watchdog.activate()
   await Promise.all([watchdog.keepAlive(), watchdog.disable(), watchdog.keepAlive()])
   assert.deepEqual(told.slice(-2), ['alive', 'close'])
 })
 
-test('when a device is left that cannot be switched off, a warning says what follows', async () => {
+test('closing a device that cannot be switched off warns that the host will reset', async () => {
   const { watchdog, log } = setUp({}, fakeDevice({ canBeDisabled: false }))
   await watchdog.activate()
   await watchdog.disable()
   assert.equal(log.lines.filter((line) => line.startsWith('WARNING')).length, 1)
 })
 
-test('health: always good unless required; then slack must not be negative and the device writable', () => {
+test('a watchdog is always healthy unless it is required, and then only with enough slack and a writable device', () => {
   const healthy = (changes: Partial<WatchdogSettings>): boolean => setUp(changes).watchdog.isHealthy
   assert.equal(healthy({ device: '/nowhere' }), true)
   assert.equal(healthy({ mode: 'required' }), true)
@@ -217,7 +217,7 @@ test('where there are no watchdogs, required is never healthy and automatic does
   assert.equal(await on('automatic').activate(), true)
 })
 
-test('the testing driver writes timeouts, signs of life and the farewell to a FIFO, and needs its reader', async (t) => {
+test('the testing driver writes timeouts, keepalives and the magic close to a FIFO, and needs its reader', async (t) => {
   const fifo = join(folder(t), 'fifo')
   execFileSync('mkfifo', [fifo])
   await assert.rejects(openTestingWatchdog(fifo), /ENXIO/)
@@ -255,7 +255,7 @@ test('a Linux device is asked for what it can, given its timeout and fed by syst
   assert.equal(readFileSync(path, 'latin1'), 'V')
 })
 
-test('a Linux device that refuses a call is closed again with its farewell', async (t) => {
+test('a Linux device that refuses a call is closed again with the magic close', async (t) => {
   const path = join(folder(t), 'device')
   writeFileSync(path, '')
   const refuses: Ioctl = () => {

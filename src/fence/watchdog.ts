@@ -6,7 +6,7 @@ import type { Fence } from '../ports/fence.ts'
 import type { Log } from '../ports/log.ts'
 import type { OpenWatchdog, WatchdogDevice } from './watchdog-device.ts'
 
-/** What is configured now; read anew at each call. */
+/** The current settings, which are read again at each call. */
 export interface WatchdogSettings extends WatchdogConfig {
   /** Seconds. */
   readonly ttl: number
@@ -20,7 +20,7 @@ export interface WatchdogDeps {
   readonly driver: (driver: WatchdogConfig['driver']) => OpenWatchdog | null
   readonly log: Log
   readonly now: () => Instant
-  /** Whether a device may be written to; given in tests. */
+  /** Whether a device may be written to. Tests replace this. */
   readonly isWritable?: (path: string) => boolean
   /** Whether the device counts down, and an earlier agent of this member ended without disarming its fence. */
   readonly isLeftArmed?: (path: string) => Promise<boolean>
@@ -33,8 +33,8 @@ export interface WatchdogTiming {
 }
 
 /**
- * `timeout` as wanted: the machine ends before others may take the lock.
- * @param termMs what the store grants of `ttl`
+ * The wanted `timeout` resets the host before another member may take the lock.
+ * @param termMs how much of `ttl` the DCS grants
  */
 export function watchdogTiming({ ttl, safetyMargin, loopWait }: WatchdogSettings, termMs = Infinity): WatchdogTiming {
   const term = Math.min(ttl, Math.floor(termMs / 1000))
@@ -46,27 +46,26 @@ interface Open {
   readonly device: WatchdogDevice
   readonly path: string
   readonly driver: WatchdogConfig['driver']
-  /** What was asked for, seconds. */
+  /** The timeout that was requested, in seconds. */
   wanted: number
   /** The timeout is below `wanted` until the next renewal. */
   isShortened?: boolean
 }
 
 /**
- * A device that ends the whole machine when the agent does not feed it: right after each confirmed renewal of the lock,
- * and never otherwise. Its calls are made one after the other: a sign of life that came after the
- * farewell would take the farewell back.
+ * A device that resets the whole host unless the agent feeds it. The agent does so right after each confirmed renewal of the lock, and
+ * never otherwise. The calls run one after the other, because a keepalive after the magic close character would cancel it.
  */
 export class Watchdog implements Fence {
   readonly #deps: WatchdogDeps
   #open: Open | null = null
   #last: Promise<unknown> = Promise.resolve()
-  /** What the store has granted of `ttl`. */
+  /** How much of `ttl` the DCS has granted. */
   #termMs = Infinity
   /** When the device was last fed, and the timeout that it has confirmed, in seconds. */
   #fedAt: Instant = LONG_AGO
   #timeout = 0
-  /** The reason for which it could not be used, told once. */
+  /** Why the device could not be used, so that the log says it only once. */
   #told: string | null = null
   /** Until this agent has opened the device or looked at it, the countdown of a killed agent may be running. */
   #mayInherit = true
@@ -154,7 +153,7 @@ export class Watchdog implements Fence {
     }
   }
 
-  /** The configuration has changed. Off takes effect now, everything else at the next sign of life. */
+  /** Applies a changed configuration. The mode `off` takes effect now, and every other change at the next keepalive. */
   async reconfigured(): Promise<void> {
     if (this.#deps.settings().mode === 'off') await this.disable()
   }
@@ -176,7 +175,7 @@ export class Watchdog implements Fence {
     }
     const reason = await this.#setTimeout(device, wanted.timeout, settings, 'activated')
     this.#open = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
-    // An open device counts down, whether it is of use or not.
+    // An open device counts down even if it is of no use.
     if (reason !== null) await this.#close()
     return reason
   }
@@ -224,7 +223,7 @@ export class Watchdog implements Fence {
     }
   }
 
-  /** Another device or driver, or another timeout, while it runs. */
+  /** Applies another device, driver or timeout while the watchdog runs. */
   async #applyChanges(): Promise<void> {
     const open = this.#open
     const settings = this.#deps.settings()
@@ -264,7 +263,7 @@ export class Watchdog implements Fence {
     return this.#termMs < ttl * 1000 ? `, of which the DCS grants ${Math.floor(this.#termMs / 1000)}` : ''
   }
 
-  /** A watchdog that is merely welcome may be missing without a word louder than others. */
+  /** A watchdog that is not required may be missing, so its failure is logged only at the debug level. */
   #tell(text: string, mode: WatchdogConfig['mode']): void {
     if (this.#told === text) return
     this.#told = text
