@@ -91,7 +91,7 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<
   const early = await sample()
   const released = [...(await sample())].filter((one) => early.has(one))
 
-  /** As the packages do it: PostgreSQL goes on. */
+  /** Replaces the agent as a package upgrade does, while PostgreSQL keeps running. */
   const upgrade = async (member: Member): Promise<void> => {
     const postmaster = member.postmasterPid()
     member.signalAgent('SIGKILL')
@@ -118,7 +118,7 @@ async function upgradeMemberByMember(cluster: Cluster, commit: string): Promise<
   }
   assertNothingLost(await writer.account())
   assert.deepEqual(await stored(), storedBefore)
-  // Only journals that the release wrote know the first switchover.
+  // The first switchover is recorded only in journals that the release wrote.
   assert.match(await command(cluster, newCtl, 'why', '--since', '1h'), new RegExp(`${first.name} to ${second.name}`))
   for (const ctl of [oldCtl, newCtl]) {
     await until('the public interface is complete', HEAL_MS, async () => {

@@ -36,7 +36,7 @@ async function settled(both: SideBySide, mode: string): Promise<void> {
   })
 }
 
-/** One member after the other, so that the first leads and the second is its synchronous standby. */
+/** Starts the members in turn, so that the first leads and the second is its synchronous standby. */
 async function start(both: SideBySide, mode: string, agents: readonly string[]): Promise<void> {
   const { cluster, patroni } = both
   const release = join(cluster.folder, 'release')

@@ -44,7 +44,7 @@ async function restoreMixedCluster(cluster: Cluster): Promise<void> {
   assert.equal(code, 0, stdout + stderr)
   assert.match(stdout, /n2 has an agent older.*n3 has a delayed or paused replay.*Success: kept is as it was/s)
   for (const replica of [older, delayed]) {
-    // The first copy is that of the bootstrap. A rewind may begin before the second, but must not have the last word.
+    // The first base backup is that of the bootstrap. A rewind may begin before the second one, but none may follow it.
     assert.match(replica.logSince(), /(created using basebackup.*){2}/s)
     assert.doesNotMatch(replica.logSince().split('created using basebackup').at(-1) ?? '', /running pg_rewind/)
     await until(`${replica.name} streams the new timeline`, LIMIT_MS, async () => {

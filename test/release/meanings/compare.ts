@@ -22,7 +22,7 @@ async function newCluster(t: TestContext): Promise<Cluster> {
     members: ['n1', 'n2'],
     timing: { ttl: 900, loopWait: 2, retryTimeout: 60 },
     purpose: 'release',
-    // Without it, doctor exits with 2 in every state.
+    // Without `fsync`, doctor exits with 2 in every state.
     parameters: { fsync: 'on' },
   })
   t.after(() => cluster.destroy())
@@ -62,7 +62,7 @@ function assertNone(subject: string, lines: readonly string[]): void {
   assert.ok(lines.length === 0, `${subject}:\n${lines.join('\n')}\n`)
 }
 
-/** The clusters run side by side and are read until they agree: a value that is still settling passes later, and a changed one never. */
+/** The clusters run side by side and are read until they agree. A value that is still settling agrees later, and a changed one never does. */
 export function compareWithReleases(commits: readonly string[]): void {
   const skip = commits.map(lacksCommit).find(Boolean) ?? false
   test("scripts read the same values and exit codes from today's build as from a release", {

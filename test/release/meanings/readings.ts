@@ -28,7 +28,7 @@ const HEALTH_CHECKS = [
   'readiness',
 ]
 
-/** Of these, only the type is compared. */
+/** For paths that match these patterns, only the type of the value is compared. */
 const VARYING = [
   // Sentences for people.
   /\.(text|todo|remedy|words|sentence|because|unknown|ifLeaderIsLost|failed)$/,
@@ -36,7 +36,7 @@ const VARYING = [
   /(\.at|MsAgo|(silentFor|leaseLeft)Ms|for_ms|_time|_timestamp|_cycles_total|_last_seen|_seconds(_sum|_count|_bucket|_total)?)(\{.*)?$/,
   // WAL positions and disk space.
   /(lsn|LSN|wal_end|location|(free|total|held)Bytes|_(free|size|held)_bytes)(\{.*)?$/,
-  // What tells two installations apart.
+  // Values that differ between two installations.
   /(\.(port|Host|address|api_url|apiUrl|database_system_identifier|version)|(patroni|matriarch)_version)(\{.*)?$/,
 ]
 
@@ -46,7 +46,7 @@ const VARYING = [
  */
 const LEFT_OUT = /\.(fullInMs|last|replayed_timestamp|vote\.(replayed|heard_timeline))$/
 
-/** An item is found by what it is about, so that an added item moves no other. */
+/** A list item is identified by its subject instead of its index, so that an added item does not shift the others. */
 function labelOf(item: Readonly<Record<string, unknown>>): string {
   if ('severity' in item) return [item['member'] ?? 'cluster', item['severity']].join(' ')
   return (

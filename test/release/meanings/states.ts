@@ -34,7 +34,7 @@ export const STATES = {
   async 'standby lost'(cluster: Cluster): Promise<void> {
     const leader = cluster.member('n1')
     await cluster.member('n2').killHost()
-    // This stands for the end of its lease, which is long so that no lease ends on a slow machine.
+    // Deleting the key simulates the expiry of its lease. The lease is long, so that none expires on a slow machine.
     await cluster.store.delete(cluster.key('members/n2'))
     // The client gives up, and its commit goes on waiting.
     leader.sql('CREATE TABLE waiting ()').catch(() => undefined)

@@ -9,7 +9,7 @@ export const PATRONI = 'patroni'
 
 /**
  * @param agent `TODAY`, `PATRONI` or the commit of a release
- * @returns what lets that agent run a member, from its next start on
+ * @returns a function that makes this agent run a member, from the member's next start on
  */
 export async function provide(agent: string, cluster: Cluster): Promise<(member: Member) => void> {
   if (agent === TODAY) return (member) => member.useAgent([cluster.programs.agent, '{cfg}'])

@@ -65,7 +65,7 @@ function assertOnlyListed(one: Steps, other: Steps, list: readonly Difference[])
 const listFor = ({ name }: Scenario, list: readonly Difference[]): readonly Difference[] =>
   list.filter(({ scenarios }) => scenarios.includes(name))
 
-/** Defaults and contexts of parameters change between major versions. On another one than the recording's, the release runs first. */
+/** Defaults and contexts of parameters change between major versions. If the recording is of another one, the release is run first. */
 async function compare(scenario: Scenario): Promise<void> {
   const recording = load(scenario, RELEASE)
   const released = recording.postgresql === installedMajor() ? recording.steps : await play(scenario, RELEASE_5_3)

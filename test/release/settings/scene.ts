@@ -12,7 +12,7 @@ import { eventually, STEP_MS } from '../../runbooks/rows.ts'
 import { section } from '../../runbooks/site.ts'
 import { changes, type Facts, type Reading, read } from './facts.ts'
 
-/** By a member's name and a fact's, for example `n1 work_mem`. */
+/** The keys are a member's name followed by a fact's name, for example `n1 work_mem`. */
 export type Outcome = Facts
 /** The outcomes by the titles of their steps. */
 export type Steps = Readonly<Record<string, Outcome>>
@@ -28,9 +28,9 @@ export interface Scenario {
 const TIMING = { ttl: 120, loopWait: 1, retryTimeout: 30 }
 /** An agent sees a change in one cycle, and has acted on it when the next one begins. */
 const QUIET_CYCLES = 2
-/** An unexpected outcome is watched for so many quiet periods more, because a busy machine may be late with an effect. */
+/** An unexpected outcome is watched for this many more quiet periods, because an effect may come late on a busy machine. */
 const SECOND_LOOKS = 3
-/** After so many quiet periods in a row with a reload that changes nothing, waiting is of no use. */
+/** After this many consecutive quiet periods with a reload that changes nothing, the reloads count as endless. */
 const ENDLESS_RELOADS = 4
 
 interface Report {
@@ -178,7 +178,7 @@ export class Scene {
     })
   }
 
-  /** @throws while the member is visibly on its way to another state */
+  /** @throws while the member is visibly changing its state */
   async #read(member: Member): Promise<Reading> {
     const { name, dataDir } = member
     const { state, cluster_unlocked } = await reportOf(member)

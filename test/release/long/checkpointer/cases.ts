@@ -10,7 +10,7 @@ export interface Case {
   readonly mode: Mode
   readonly title: string
   readonly play: Play
-  /** Under the present code. */
+  /** The result that the current code must produce. */
   readonly expected: Result
   /** `status` names the problem `sync_not_enforced`. */
   readonly isReported?: true

@@ -14,7 +14,7 @@ import { provide } from '../../settings/agents.ts'
 export const STEP_MS = 90_000
 /** The test deletes the keys of a lost host, so no case waits for `ttl`. */
 const TIMING = { ttl: 40, loopWait: 1, retryTimeout: 10 }
-/** An agent that confirms commits itself does so sooner, and one that drops a silent standby does so later. */
+/** How long a commit must stay unconfirmed. An agent that confirms commits itself acts sooner, and one that drops a silent standby acts later. */
 const UNCONFIRMED_MS = 1500
 const INSERT = 'INSERT INTO orders DEFAULT VALUES'
 const INITDB = [{ encoding: 'UTF8' }, { locale: 'C' }, { 'wal-segsize': '1' }, 'data-checksums', 'no-sync']
@@ -29,13 +29,13 @@ export interface Result {
 
 export interface Roles {
   readonly primary: Member
-  /** It is in the `sync` key. */
+  /** The standby that the `sync` key names. */
   readonly successor: Member
   readonly standbys: readonly Member[]
 }
 
 export interface Watch {
-  /** After so long, a promotion or commit counts as waiting for the checkpointer. */
+  /** A promotion or commit that takes longer than this counts as waiting for the checkpointer. */
   readonly patienceMs: number
   /** Called at the moment when a DBA should be able to see what is coming. */
   readonly lookAtStatus: () => Promise<void>
@@ -190,7 +190,7 @@ export class Scene {
     }).catch(() => null)
   }
 
-  /** Asks both questions of the one of these members that is, or becomes, the primary. */
+  /** Measures safety and waiting on whichever of these members is, or becomes, the primary. */
   async measure(candidates: readonly Member[], { patienceMs }: Watch): Promise<Result> {
     const primary = await this.promoted(candidates, patienceMs)
     if (!primary) return { safety: 'no commit', waiting: 'promotion waits' }
@@ -256,7 +256,7 @@ async function synchronous(primary: Member): Promise<readonly unknown[]> {
   return rows.map((row) => row['application_name'])
 }
 
-/** Whether the commit is seen to wait for a standby, and is still not acknowledged so long after that. A slow commit does not count. */
+/** Whether the commit is seen to wait for a standby, and is still not acknowledged `forMs` later. A slow commit does not count. */
 async function isHeld(primary: Member, commit: Promise<unknown>, forMs: number): Promise<boolean> {
   let hasEnded = false
   const acknowledged = commit.then(() => false).finally(() => (hasEnded = true))
