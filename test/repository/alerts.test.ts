@@ -8,11 +8,11 @@ import { test } from 'node:test'
 const RULES = resolve('examples/monitoring/alerts.yml')
 const GB = 1e9
 
-/** Series of one member, as promtool writes them: a value for each quarter of a minute. */
+/** The series of one member in promtool's notation, with one value every 15 s. */
 type Series = Readonly<Record<string, string>>
 
 const always = (value: number): string => `${value}x480`
-/** Healthy for five minutes, then otherwise. */
+/** A series that has the value `before` for five minutes, and then the value `after`. */
 const then = (before: number, after: number): string => `${before}x19 ${after}x460`
 const gone = (before: number): string => `${before}x19 stale`
 
@@ -68,7 +68,7 @@ const TAKES_OVER: Series = {
   patroni_postgres_timeline: then(4, 5),
 }
 
-/** A healthy cluster of three in which something changes after five minutes, and all alerts that fire at a minute after. */
+/** In each case a healthy cluster of three changes after five minutes. `fire` lists all alerts that fire `at` minutes after that. */
 const CASES: readonly (readonly [
   name: string,
   changes: Readonly<Record<string, Series>>,

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 
-/** A machine of Debian's kind on which packages are installed: below a folder, by an apt-get that does as it is told. */
+/** Simulates a Debian machine in a temporary folder, with `aptGet` as the script of a fake apt-get. */
 function machine(t: TestContext, aptGet: string) {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-bootstrap-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))

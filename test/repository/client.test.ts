@@ -21,7 +21,7 @@ function withClient(tell: (client: MatriarchClient) => Promise<void>, agent = fa
   )
 }
 
-test('what a member says is read and typed', () =>
+test("the client returns a member's answers with their types", () =>
   withClient(async (client) => {
     const status = await client.status()
     assert.deepEqual([status.role, status.patroni.name, status.timeline], ['primary', 'n1', 1])
@@ -34,13 +34,13 @@ test('what a member says is read and typed', () =>
     assert.deepEqual([await client.isHealthy('/primary'), await client.isHealthy('/replica')], [true, false])
   }))
 
-test('what is asked of a member arrives, and its words come back', () =>
+test('a request reaches the member, and the client returns the text of its answer', () =>
   withClient(async (client) => {
     assert.deepEqual(await client.reload(), { status: 202, text: 'reload scheduled' })
     assert.equal((await client.restart()).text, 'restarted successfully')
   }))
 
-test('a refusal tells status and words', () =>
+test('a refusal carries the status code and the body of the answer', () =>
   withClient(async (client) => {
     await assert.rejects(client.switchover({ leader: 'nobody', candidate: 'n2' }), (error: RefusedError) => {
       return error instanceof RefusedError && error.status === 412 && /leader name does not match/.test(error.body)
@@ -53,7 +53,7 @@ test('wrong credentials are a refusal', () =>
     await assert.rejects(client.reload(), (error: RefusedError) => error.status === 401)
   }))
 
-test('nobody there, and nobody who answers in time, is said in one line', async () => {
+test('an unreachable member and a timeout are each reported as an error', async () => {
   await assert.rejects(new MatriarchClient('http://127.0.0.1:1').status(), UnreachableError)
   const agent = fakeAgent(statusOf())
   agent.look = () => new Promise(() => {})

@@ -21,7 +21,7 @@ const below = (folder: string): readonly string[] =>
 const TEXTS = ['README.md', 'CONTRIBUTING.md', ...below('docs')].filter((file) => file.endsWith('.md'))
 const read = (file: string): string => readFileSync(file, 'utf8')
 
-/** Those that RFC 5737 keeps for documents, and this machine: a file that is started unchanged talks to nobody else. */
+/** The addresses that RFC 5737 reserves for documentation, and local ones. An example that is started unchanged then reaches no other host. */
 const OURS = /^(127\.|0\.0\.0\.0$|192\.0\.2\.|198\.51\.100\.|203\.0\.113\.)/
 
 test('addresses in documents, examples and comments are kept for documentation, or those of this machine', () => {
@@ -35,7 +35,7 @@ test('addresses in documents, examples and comments are kept for documentation, 
   assert.deepEqual(found, [])
 })
 
-/** As GitHub makes it of a heading. */
+/** The anchor that GitHub generates for a heading. */
 const anchor = (heading: string): string =>
   heading
     .toLowerCase()
@@ -56,7 +56,7 @@ function relativeLinks(file: string): readonly { file: string; target: string; h
   })
 }
 
-/** In the .deb, the .rpm and the tarball. */
+/** The documents that the .deb, the .rpm and the tarball contain. */
 const PACKAGED = JSON.parse(read('packaging/documents.json')) as readonly string[]
 const { files: PACKED_BY_NPM } = JSON.parse(read('package.json')) as { readonly files: readonly string[] }
 
@@ -104,7 +104,7 @@ test('the tests that are cited for the guarantees exist, and say what is quoted'
   )
 })
 
-/** Blocks of code between ``` and ```, by what stands behind the first of them. */
+/** The fenced code blocks of a file that are marked with this language. */
 function blocks(file: string, language: string): readonly string[] {
   const all = [...read(file).matchAll(/^( *)```(\w*)\n([^]*?)^ *```$/gm)]
   return all
@@ -118,10 +118,10 @@ const GLOBAL = {
   observer: text('--observer', ''),
   strict: flag('--strict', ''),
 }
-/** A sentence may name a command without all that it needs. */
+/** A sentence may name a command without its required arguments. */
 const UNFINISHED = /^Missing argument|requires an argument|^no command $/
 
-/** @returns what our programs would say against this command line; `null`: nothing */
+/** @returns the error that our programs would report for this command line, or `null` if they accept it */
 async function objection(program: string, words: readonly string[]): Promise<string | null> {
   if (program === 'matriarch' && words[0] === 'adopt') {
     const read = readOptions(words.slice(1))

@@ -13,7 +13,7 @@ const skip = spawnSync('dpkg', ['--version']).status !== 0 && 'dpkg is not insta
 
 interface Release {
   readonly version: string
-  /** Of its only file. */
+  /** The name of the release's only file. */
   readonly name: string
   readonly machine?: string
   readonly published?: string

@@ -11,7 +11,7 @@ export interface RoomRule {
 }
 
 const PURE = ['cluster', 'ports']
-/** The parts of raft that do nothing by themselves. */
+/** The parts of raft that do no I/O. */
 const RAFT = ['raft/core', 'raft/kv', 'raft/replica']
 const BORDER = ['cluster', 'ports', 'files', 'config', 'http', 'log']
 
@@ -20,7 +20,7 @@ const BORDER = ['cluster', 'ports', 'files', 'config', 'http', 'log']
  * simulator; adapters never see each other; only agent/ knows them all.
  */
 export const ROOMS: Readonly<Record<string, RoomRule>> = {
-  // Of croner only the parser, which reads no clock.
+  // This room uses only the parser of croner, which reads no clock.
   'src/cluster': { rooms: [], packages: ['croner'] },
   'src/ports': { rooms: ['cluster'], packages: [] },
   'src/files': { rooms: [], packages: ['node:'] },
@@ -140,8 +140,8 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     ],
     packages: ['node:'],
   },
-  // A client of its Raft is the only way to look into a store that the members are themselves, and ZooKeeper has no other than ours.
-  // And it removes the files of lease guards, whose agents were killed.
+  // The harness needs our Raft client to inspect the embedded store, and our ZooKeeper client because it has no other.
+  // It needs `fence` to remove the files of lease guards whose agents were killed.
   'test/harness': {
     rooms: [...PURE, 'system', 'raft', 'fence', 'dcs/zookeeper/wire', 'scripts/provision'],
     packages: ['node:', 'pg', 'yaml'],

@@ -34,7 +34,7 @@ test('docs/development/surface.md names every command and every path of the REST
 test('every test that docs/development/surface.md names exists and speaks of what it is named for', () => {
   const silent = ROWS.filter(({ name, file }) => {
     if (!existsSync(file)) return true
-    // All paths that are described are asked for there, whatever they are.
+    // That test requests every path of the API description without naming any.
     if (file === 'src/api/openapi.test.ts') return false
     const word = name.split(' ').at(-1)?.replace('{path}', '') ?? name
     return !readFileSync(file, 'utf8').includes(word)

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'
 
-/** What is used of JSON Schema in docs/openapi.yaml. */
+/** The part of JSON Schema that docs/openapi.yaml uses. */
 interface Schema {
   readonly $ref?: string
   readonly type?: string | readonly string[]
@@ -51,7 +51,7 @@ function typeOf(schema: Schema, indent: string): string {
     .join(' | ')
 }
 
-/** Any text is one already. */
+/** String literals are dropped if `string` is among the alternatives, because it includes them. */
 function alternatives(types: readonly string[]): string {
   const kept = types.includes('string') ? types.filter((type) => !type.startsWith("'")) : types
   return kept.join(' | ')
@@ -101,7 +101,7 @@ function objectType({ properties, required = [], additionalProperties }: Schema,
 
 const literal = (value: unknown): string => (typeof value === 'string' ? `'${value}'` : String(value))
 
-/** As the formatter breaks it. */
+/** Breaks a long union into lines as the formatter would. */
 function union(words: readonly string[], indent: string): string {
   const line = words.join(' | ')
   return line.length + indent.length < 90 ? line : words.map((word) => `\n${indent}  | ${word}`).join('')

@@ -4,7 +4,7 @@ import { DYNAMIC, KEYS } from '../../../src/config/keys/all.ts'
 import type { Key } from '../../../src/config/keys/key.ts'
 import { configurationSchema } from '../../../src/config/validation/schema.ts'
 
-/** Title, the section whose keys it has, and what is to be said of them all. */
+/** Each chapter has a title, the section whose keys it lists, and an introduction. */
 const CHAPTERS: readonly (readonly [title: string, section: string, about: string])[] = [
   ['Top of the file', '', ''],
   ['etcd3', 'etcd3', ''],
@@ -78,13 +78,13 @@ const code = (text: string): string => `\`${text}\``
 
 function defaultOf({ default: value, otherwise, path }: Key, schema: JsonObject): string {
   if (otherwise !== undefined) return otherwise
-  // YAML 1.1 reads `off` as false, and so is the setting written.
+  // YAML 1.1 reads `off` as false, so the default is shown as `off`, the way that users write it.
   if (value === false && wordsOf(schemaAt(schema, path.split('.'))).includes('off')) return code('off')
   if (value !== undefined) return typeof value === 'string' ? code(value) : code(JSON.stringify(value))
   return isRequired(path.split('.'), schema) ? 'must be set' : ''
 }
 
-/** With all mappings around it; a store is asked for its keys only where it is used. */
+/** A key is required only if all mappings around it are too. The keys of an optional section are required where that section is used. */
 function isRequired(path: readonly string[], schema: JsonObject): boolean {
   return path.every((key, i) => {
     const required = schemaAt(schema, path.slice(0, i))['required']
@@ -113,7 +113,7 @@ function typeText(schema: JsonObject, fallback: Json | undefined): string {
   if (Array.isArray(options) && !('properties' in schema))
     return [...new Set(options.map((option) => typeText(object(option), undefined)))].join(' or ')
   const types = [schema['type'] ?? []].flat().map(String)
-  // A number may be written as text; the reader is told what is meant.
+  // The schema also accepts a number that is written as a string, but the reference shows only the intended type.
   if (types.includes('number') || (types.includes('integer') && typeof fallback === 'number'))
     return `${types.includes('integer') ? 'integer' : 'number'}${rangeText(schema)}`
   const names = types.map((type) => WORDS[type] ?? type)

@@ -22,7 +22,7 @@ export function crdReference(): string {
     .join('\n')
 }
 
-/** Their CRD has no schema: the operator validates them itself. */
+/** The CRD of the settings has no schema, because the operator validates them itself. */
 function settingsTable(): string {
   const rows = Object.entries(DEFAULT_SETTINGS).map(([name, value]) => [code(name), code(JSON.stringify(value))])
   return table(['Setting', 'Default'], rows)

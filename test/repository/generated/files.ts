@@ -17,7 +17,7 @@ interface GeneratedFile {
   readonly make: (current: string) => string
 }
 
-/** Everything after this line is made. */
+/** Everything after this line is generated. */
 const MARK =
   '<!-- Made from the sources: `npm run generate`. Change src/config/keys/ or src/cluster/settings/setting-table.ts instead. -->\n'
 

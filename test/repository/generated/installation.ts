@@ -6,7 +6,7 @@ import { textAt } from '../../../src/operator/core/fields.ts'
 const SOURCE = 'examples/operator/operator.yaml'
 const MARK = `# Made from ${SOURCE} and the sources: \`npm run generate\`.\n`
 
-/** The kind of the settings has a file of its own in the chart: Zalando's operator needs the defaults that its definition has. */
+/** The CRD of the settings has its own file in the chart, because Zalando's operator needs the defaults in its own definition of that kind. */
 export function definitionsFile(part: 'all' | 'settings' | 'others'): string {
   return (
     MARK +

@@ -6,10 +6,10 @@ interface Source {
   readonly text: string
 }
 
-/** Which rules there are, what each is for, and where it and its test are: two tables of Markdown. */
+/** Two Markdown tables that list the rules, the purpose of each, and the files with its code and its tests. */
 export function rulesReference(): string {
   const sources = ['src/ha', 'src/agent', 'test/acceptance'].flatMap(sourcesIn)
-  // The test of the messages names every rule, and shows none at work.
+  // The test of the messages is left out, because it names every rule but exercises none.
   const tests = sources.filter(({ path }) => path.endsWith('.test.ts') && path !== 'src/ha/messages.test.ts')
   const elections = tests.filter(({ path }) => path.startsWith(LEADERSHIP))
   const code = sources.filter(({ path }) => path.startsWith('src/') && !path.includes('test'))
@@ -63,12 +63,12 @@ function cycleResults() {
   return found
 }
 
-/** Of a log line, between its values: by this a test may know it. */
+/** The longest fixed text between the values of a log line. A test of the line probably contains it. */
 function longestPiece(line: string): string {
   return line.split(/<\w+>/).reduce((longest, piece) => (piece.length > longest.length ? piece : longest))
 }
 
-/** The files that hold one of these texts; two are enough to find the rest. */
+/** The first two files that contain one of these texts. Two are enough to find the rest. */
 function places(sources: readonly Source[], ...texts: readonly string[]): string {
   const found = sources
     .filter((source) => texts.some((text) => source.text.includes(text)))
@@ -76,7 +76,7 @@ function places(sources: readonly Source[], ...texts: readonly string[]): string
   return found.slice(0, 2).join(', ')
 }
 
-/** Not a link: the packages have this page, but no sources. */
+/** The path is no link, because the packages contain this page but not the sources. */
 function sourcePath(path: string): string {
   return `\`${path}\``
 }
