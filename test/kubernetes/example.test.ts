@@ -82,7 +82,7 @@ async function ask(text: string, values: readonly unknown[] = []): Promise<reado
 const isReady = ({ status }: PodObject): boolean =>
   status?.conditions?.some(({ type, status: holds }) => type === 'Ready' && holds === 'True') === true
 
-/** All are ready, one is labelled as the primary and takes writes, the Services lead there. @returns the primary's name */
+/** Waits until all pods are ready, one is labelled as the primary and takes writes, and the Services lead there. @returns its name */
 async function healthy(count: number, not: readonly string[] = []): Promise<string> {
   return until(`${count} pods are ready, and one of them leads`, LIMIT_MS, async () => {
     const all = await pods()
@@ -99,7 +99,7 @@ async function healthy(count: number, not: readonly string[] = []): Promise<stri
   })
 }
 
-/** A failed test says what the pods said last. */
+/** Declares a test whose failure includes the last log lines of the pods. */
 function story(title: string, tell: () => Promise<void>): void {
   test(title, { skip, timeout: 2 * LIMIT_MS }, async () => {
     try {
@@ -176,7 +176,7 @@ story(
   },
 )
 
-story('a killed PostgreSQL is started again in its pod, and what it leaves behind does not stay for ever', async () => {
+story('a killed PostgreSQL is started again in its pod, and leaves no zombie processes', async () => {
   const leader = await healthy(3)
   const container = lab.container(leader)
   const server = async (): Promise<string | null> =>
@@ -196,7 +196,7 @@ story('a killed PostgreSQL is started again in its pod, and what it leaves behin
   })
 })
 
-story('scaled to two and back to three, whoever led', async () => {
+story('the cluster is scaled to two pods and back to three, whichever pod leads', async () => {
   await lab.api.call('PATCH', STATEFUL_SET, { spec: { replicas: 2 } })
   await healthy(2)
   await lab.api.call('PATCH', STATEFUL_SET, { spec: { replicas: 3 } })

@@ -234,7 +234,7 @@ story('what cannot be done is refused on apply, with the name of its field', asy
   for (const [spec, message] of refused) await assert.rejects(orders.change(spec), message)
 })
 
-story('a mistake in the manifest is told, and changes nothing', async () => {
+story('a mistake in the manifest is reported in the status, and changes nothing', async () => {
   const set = (): Promise<string> =>
     kubectl(place.lab.api, ['get', 'statefulset/orders', '-o=jsonpath={.metadata.uid}'])
   const before = [await uids(), await set()]
