@@ -24,7 +24,7 @@ const { values: options } = parseArgs({
     arch: { type: 'string', multiple: true, default: ARCHITECTURES },
     out: { type: 'string', default: 'dist/packages' },
     fast: { type: 'boolean', default: false },
-    /** In place of that of package.json: a test of upgrades needs an older one. */
+    /** Overrides the version of package.json, because the test of upgrades needs a package with an older version. */
     version: { type: 'string' },
   },
 })
@@ -37,9 +37,9 @@ if (unknown.length > 0) {
   process.exit(2)
 }
 
-/** The time of the last change, on all files: the same sources make the same package. */
+/** All files get the time of the last commit, so that the same sources produce the same package. */
 process.env.SOURCE_DATE_EPOCH ??= run('git', ['log', '-1', '--format=%ct']).trim()
-// Files are for everybody to read, whatever this user's own are.
+// The packaged files must be readable by everybody, whatever this user's umask is.
 process.umask(0o022)
 
 const out = resolve(options.out)

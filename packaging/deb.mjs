@@ -11,7 +11,7 @@ const DESCRIPTION = `high availability for PostgreSQL
  One agent beside each PostgreSQL server, one lock, exactly one primary, and
  automatic failover. Uses the configuration, commands and REST API of Patroni.`
 
-/** @param about `architecture: null`: without Node.js, for every architecture @returns the file */
+/** With `architecture: null`, the package has no Node.js and serves every architecture. @returns the path of the package */
 export function buildDeb(root, { version, architecture, out, fast }) {
   const withNode = architecture !== null
   laySystem(root, withNode ? [architecture] : ['x64', 'arm64'], withNode)

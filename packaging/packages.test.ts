@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 
-/** Given by ./check: packages of each kind, hardly compressed. */
+/** ./check provides this directory, with a barely compressed package of each kind. */
 const { MATRIARCH_PACKAGES: packages = '' } = process.env
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-unpacked-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
@@ -18,7 +18,7 @@ const run = (command: string, ...args: readonly string[]): string =>
     stdio: ['ignore', 'pipe', 'pipe'],
   })
 
-/** What an ELF file says of the processor that it is for. */
+/** The architectures by the machine number in the ELF header. */
 const MACHINES: Readonly<Record<number, string>> = { 62: 'x64', 183: 'arm64' }
 
 function machineOf(path: string): string {

@@ -1,4 +1,4 @@
-// The folder of the program as every package has it: what `npm run build` made, and with `node` a Node.js of its own.
+// Lays out the program's folder, which every package has: the output of `npm run build` and, optionally, its own Node.js.
 import { chmodSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { unpackFromRegistry } from './registry.mjs'
@@ -12,13 +12,13 @@ const PROGRAMS = [
   'dashboard.html.gz',
   'kubectl-ui.html.gz',
 ]
-/** Native code for the watchdog and systemd: what `import()` needs of its package, without its sources. */
+/** koffi makes the native calls for the watchdog and systemd. Only the files that loading it needs are packaged. */
 const KOFFI = ['package.json', 'LICENSE.txt', 'index.js', 'src/koffi/index.js', 'src/koffi/src/static.js']
 
 /**
- * @param folder is made
+ * @param folder is created if it is missing
  * @param architectures `x64`, `arm64`
- * @param withNode whether Node.js goes in; then there is one architecture
+ * @param withNode whether to include Node.js, which requires a single architecture
  */
 export function layProgram(folder, architectures, withNode) {
   mkdirSync(folder, { recursive: true })

@@ -1,11 +1,11 @@
-// Files of packages of the npm registry, without installing them: those of another architecture cannot be installed here.
+// Unpacks files from npm packages without installing them, because npm cannot install those of another architecture here.
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { run } from './run.mjs'
 
-/** Outside of the checkout: an archive of Node.js has 50 MB, and is the same for all checkouts. */
+/** The cache is outside the checkout, because a Node.js archive has 50 MB and is the same for all checkouts. */
 const CACHE = join(homedir(), '.cache/matriarch/npm')
 
 /** The registry cannot be reached, or serves something else; nothing is wrong with the sources. */

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 
-/** @returns what the command wrote to standard output @throws with its last words, if it fails */
+/** @returns the command's standard output @throws with the end of its output if it fails */
 export function run(command, args, options = {}) {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     encoding: 'utf8',

@@ -1,11 +1,11 @@
-// The program, its units, manual pages and completions where a Linux system has them.
+// Lays out the program, its units, manual pages and completions in their places on a Linux system.
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { layProgram } from './program.mjs'
 import { run } from './run.mjs'
 
 const UNITS = ['matriarch.service', 'matriarch-router.service', 'matriarch-observe.service']
-/** In the examples the program is installed by hand. */
+/** The example units have the paths of a manual installation, which are replaced with those of the package. */
 const PLACES = [
   ['/usr/local/bin/', '/usr/bin/'],
   ['/opt/matriarch/', '/usr/share/matriarch/'],
@@ -64,7 +64,7 @@ export function layManual(folder) {
   run('gzip', ['-9n', join(folder, 'matriarch.1'), join(folder, 'matriarchctl.1')])
 }
 
-/** zsh loads the file when somebody completes for the first time, and wants an answer to that too. */
+/** zsh loads this file at the first completion, so its last line has to answer that first request too. */
 const forZsh = (script) =>
   `#compdef matriarchctl\nautoload -U +X bashcompinit && bashcompinit\n${script}_bash_complete -F _matriarchctl\n`
 

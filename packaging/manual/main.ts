@@ -39,7 +39,7 @@ async function toolPage(): Promise<string> {
   ])
 }
 
-/** Writes the manual pages into the folder that is named: made of what the programs say of themselves. */
+/** Generates the manual pages from the programs' own help texts, and writes them into the given folder. */
 async function main([folder = '.']: readonly string[]): Promise<void> {
   writeFileSync(join(folder, 'matriarch.1'), agentPage())
   writeFileSync(join(folder, 'matriarchctl.1'), await toolPage())

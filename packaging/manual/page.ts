@@ -1,4 +1,4 @@
-/** Text as roff takes it literally: no line of it is a request, and `-` stays the character that users type. */
+/** Escapes text for roff, so that no line is read as a request and `-` stays the character that users type. */
 export function literal(text: string): string {
   return text
     .replaceAll('\\', '\\e')
@@ -6,7 +6,7 @@ export function literal(text: string): string {
     .replaceAll(/^(?=[.'])/gm, '\\&')
 }
 
-/** A manual page. Sections: a title, and text that is roff already. */
+/** Builds a manual page. Each section is a title and a text that is already in roff. */
 export function manualPage(
   about: { readonly name: string; readonly summary: string; readonly version: string },
   sections: readonly (readonly [title: string, text: string])[],
@@ -17,12 +17,12 @@ export function manualPage(
   return `${[title, ...all.map(([heading, text]) => `.SH ${heading}\n${text}`)].join('\n')}\n`
 }
 
-/** What is written, in bold, and below it what it does. */
+/** A definition list, with each term in bold and its description below it. */
 export function definitions(rows: readonly (readonly [string, string])[]): string {
   return rows.map(([term, text]) => `.TP\n\\fB${literal(term)}\\fR\n${literal(text)}`).join('\n')
 }
 
-/** Lines that stay as they are. */
+/** Text whose line breaks roff must keep. */
 export function asTyped(text: string): string {
   return `.nf\n${literal(text.trimEnd())}\n.fi`
 }
