@@ -5,22 +5,22 @@ import type { Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
 import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
-/** What lies on the disk of this member, whether or not a server runs on it. */
+/** The data directory of this member, whether or not a server runs on it. */
 export interface DataDirectory {
   look(): Promise<DataDirectoryContent>
   controlData(signal: AbortSignal): Promise<ControlData | null>
-  /** Cached until `forgetSystemIdentifier`. `null`: pg_controldata has no valid one. */
+  /** The result is cached until `forgetSystemIdentifier`. `null`: pg_controldata shows no valid identifier. */
   systemIdentifier(signal: AbortSignal): Promise<string | null>
   forgetSystemIdentifier(): void
-  /** recovery.conf, recovery.signal or standby.signal. */
+  /** Whether recovery.conf, recovery.signal or standby.signal exists. */
   hasRecoverySignal(): Promise<boolean>
   hasBackupLabel(): Promise<boolean>
-  /** History of a timeline from pg_wal with the file's time (ISO 8601, local zone); `null` when unreadable. */
+  /** Reads the history file of a timeline from pg_wal, with its modification time (ISO 8601, local zone); `null` if it is unreadable. */
   timelineHistory(timeline: Timeline): Promise<TimelineHistory | null>
   /** Positions of the shutdown checkpoint of a stopped server; `null` when it is not cleanly shut down. */
   shutdownPositions(signal: AbortSignal): Promise<ShutdownPositions | null>
   remove(): Promise<void>
-  /** Renames it (WAL and tablespaces as well) to `<name>.failed`; not while a server runs on it. */
+  /** Renames the directory, its WAL and its tablespaces to `<name>.failed`. It does nothing while a server runs on it. */
   moveAside(): Promise<void>
 }
 
@@ -53,21 +53,21 @@ export interface TimelineHistory {
 
 /** Positions of a cleanly stopped primary. */
 export interface ShutdownPositions {
-  /** Start of the shutdown checkpoint record: what a successor must have received. */
+  /** The start of the shutdown checkpoint record, which a successor must have received. */
   readonly checkpoint: Lsn
-  /** Start of the WAL switch record before it, if archiving made one; else the same. What `status` publishes. */
+  /** The start of the WAL switch record before it, if archiving made one, and otherwise the same position. The `status` key publishes this one. */
   readonly previous: Lsn
 }
 
 /** Makes the first member of a new cluster (spec postgres.md 4). */
 export interface Bootstrap {
-  /** Whether the configuration says how. */
+  /** Whether the configuration has a section `bootstrap`. */
   isConfigured(): boolean
-  /** Who must be present and empty before a cluster is created: member names, or hosts of REST addresses. */
+  /** The members that must be present and empty before a cluster is created, by their names or the hosts of their REST addresses. */
   listedMembers(): readonly string[]
-  /** initdb or the custom method, then a start. @returns false: it failed, the state says where */
+  /** Runs initdb or the custom method, and starts the server. @returns false if that has failed; the server's state says at which step */
   create(signal: AbortSignal): Promise<boolean>
-  /** Users, `post_bootstrap`, and what must be done before the new cluster is open. @returns false: it must not be opened */
+  /** Creates the users, runs `post_bootstrap`, and does whatever else the new cluster needs before it opens. @returns false: it must not open */
   finish(signal: AbortSignal): Promise<boolean>
   /** After a failure: data of `create` that are still in the data directory are deleted, or marked so that no agent starts them. */
   abandon(): Promise<void>
@@ -77,9 +77,11 @@ export interface Bootstrap {
 export interface Copies {
   /** Whether some replica method needs no source (`no_leader`). */
   areMadeWithoutSource(settings: ClusterSettings): boolean
-  /** Whether this standby can do without a copy: asks for the WAL that it needs next. It ends in bounded time, and never rejects. */
+  /**
+   * Looks for the WAL that this standby needs next, which shows whether it can do without a new copy. It ends in bounded time, and never rejects.
+   */
   searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch>
-  /** Why `make` cannot work now, asked before data are given up for it; `null`: nothing known stands in the way. */
+  /** Why `make` cannot work now; `null`: no obstacle is known. The agent asks this before it gives up data for a copy. */
   obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null>
   /** Decides what becomes of the present data if they are replaced. It changes nothing, and may take as long as a base backup. */
   fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate>
@@ -87,7 +89,7 @@ export interface Copies {
   setOldDataAside(kind: 'replaced' | 'kept'): Promise<void>
   /** Reports `old_data_kept` if replaced data are still on the disk. */
   reportOldData?(): Promise<void>
-  /** Runs the replica methods in order; `null` source: those that need none. Leaves a stopped server. */
+  /** Runs the replica methods in order, and leaves a stopped server. Without a source it runs only the methods that need none. */
   make(request: CopyRequest, signal: AbortSignal): Promise<boolean>
 }
 
@@ -98,24 +100,24 @@ export type OldDataFate =
 
 export interface WalSearchRequest {
   readonly leader: Upstream
-  /** The standby that it follows instead; `null`: none. */
+  /** The standby that this member follows instead of the leader; `null`: there is none. */
   readonly upstream: Upstream | null
   /** `null`: the server is starting, and needs the first segment that `pg_wal` lacks. */
   readonly end: WalEnd | null
 }
 
 export interface ReplacementRequest extends CopyRequest {
-  /** The data may have commits that the source lacks and that cannot be saved apart. */
+  /** The data may have commits that the source lacks, and that cannot be saved separately. */
   readonly mayHoldRealData: boolean
 }
 
 export interface CopyRequest {
   readonly source: Upstream | null
-  /** Only pg_basebackup, from exactly this source (reinitialize from the leader). */
+  /** Only pg_basebackup is used, from exactly this source, as for a `reinit` from the leader. */
   readonly basebackupOnly?: boolean
   readonly methods?: readonly string[]
-  /** Written into the copy before it counts as finished. */
+  /** This doubt is written into the copy before the copy counts as finished. */
   readonly doubt?: WalDoubt | null
-  /** Of the cluster that is copied: what a method has made of another one is not used. */
+  /** The system identifier of the cluster that is copied. A copy with another one is not used. */
   readonly systemIdentifier?: string | null
 }

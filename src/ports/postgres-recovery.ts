@@ -4,13 +4,13 @@ import type { Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
 import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
-/** Taking a server that crashed or diverged back into the history of the cluster (spec postgres.md 6). */
+/** Brings a server that has crashed or diverged back into the history of the cluster (spec postgres.md 6). */
 export interface Recovery {
-  /** Why pg_rewind cannot be used here, for a person; `null`: it can. */
+  /** Why pg_rewind cannot be used here, in words for the operator; `null`: it can. */
   rewindObstacle(signal: AbortSignal): Promise<string | null>
   readonly removeOnRewindFailure: boolean
   readonly removeOnDivergedTimelines: boolean
-  /** `null`: cannot be known now. */
+  /** `null`: the position cannot be found out now. */
   localPosition(signal: AbortSignal): Promise<LocalPosition | null>
   /**
    * Reads `pg_wal` to its end, and changes nothing.
@@ -21,18 +21,18 @@ export interface Recovery {
   /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
   readDoubt(): Promise<WalDoubt | null>
   writeDoubt(doubt: WalDoubt | null): Promise<void>
-  /** A relation file of the stopped server that a crash may have left. With one it must neither follow nor be rewound. */
+  /** A relation file of the stopped server that a crash may have left. With such a file the server must neither follow a leader nor be rewound. */
   suspectFile(signal: AbortSignal): Promise<string | null>
-  /** Absent where no work is ever cut off. */
+  /** This is absent where no copy, bootstrap or rewind can be interrupted. */
   readonly unfinished?: UnfinishedData
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
-  /** The last record of a stopped primary that is more than its own bookkeeping; `null`: cannot be known. */
+  /** The last record of a stopped primary that is more than its own bookkeeping; `null`: it cannot be found out. */
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null>
   rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource>
-  /** Asks the server itself, whether or not an agent is with it. */
+  /** Asks the server itself, whether or not its agent runs. */
   roleOf(upstream: Upstream, signal: AbortSignal): Promise<ServerRole>
-  /** As `roleOf`, for a server that a DBA may have worked on. It takes a second question. */
+  /** Works like `roleOf`, for a server that a DBA may have worked on. It needs a second query to recognize a restore. */
   roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<RoleAfterPause>
   /**
    * Counts and saves the commits of the stopped server that the leader does not have. It ends in bounded time, and a failure is
@@ -40,17 +40,17 @@ export interface Recovery {
    */
   saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null>
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome>
-  /** Crash recovery in single-user mode: afterwards pg_rewind accepts the data. It recycles no WAL. */
+  /** Runs crash recovery in single-user mode, so that pg_rewind accepts the data. It recycles no WAL. */
   recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'>
   /** How many finished segments wait for `archive_command`. */
   countUnarchived(signal: AbortSignal): Promise<number>
-  /** Archives the segments that the stopped server had not. */
+  /** Archives the segments that the stopped server has left unarchived. */
   archiveBacklog(signal: AbortSignal): Promise<void>
   /** Whether this server archives its WAL, by its configuration. */
   isArchiving(signal: AbortSignal): Promise<boolean>
   /**
-   * Hands the segment with the last checkpoint of the stopped server to the archive: the server itself did not, the
-   * segment is not full. @returns whether it is there
+   * Archives the segment with the last checkpoint of the stopped server. The server has not done so, because the segment is not full.
+   * @returns whether the archive has it
    */
   archiveLatestCheckpoint(signal: AbortSignal): Promise<boolean>
 }
@@ -77,7 +77,7 @@ export interface DivergedWalRequest {
   readonly leader: Upstream
   /** What is about to discard the WAL. */
   readonly by: string
-  /** From the divergence check, in case the leader no longer answers. */
+  /** The fork that the divergence check found, in case the leader no longer answers. */
   readonly knownFork: Lsn | null
   /** The histories differ although their timelines have the same number. */
   readonly numberUsedTwice: boolean
@@ -89,22 +89,22 @@ export interface LastChange {
   readonly end: Lsn
 }
 
-/** How the prospective source of a rewind looks from here. */
+/** What the prospective source of a rewind answers to this member. */
 export type RewindSource =
-  /** `refused`: it answers, and does not let this member in. */
+  /** `refused`: the server answers, but refuses this member's login. */
   | { readonly kind: 'unreachable'; readonly reason: string; readonly refused?: true }
   | { readonly kind: 'in-recovery' }
   | {
       readonly kind: 'primary'
-      /** Absent: it did not say. */
+      /** This is absent if the server did not report it. */
       readonly systemIdentifier?: string
       readonly timeline: Timeline
-      /** Its WAL is flushed so far. */
+      /** The position up to which its WAL is flushed. */
       readonly lsn: Lsn
       readonly history: readonly TimelineSwitch[]
     }
 
-/** What a server answers about itself. `not-running`: nobody listens at its address. `unknown`: no answer, or a refusal to say. */
+/** What a server answers about itself. `not-running`: no process listens at its address. `unknown`: it does not answer, or refuses to say. */
 export type ServerRole = 'primary' | 'standby' | 'not-running' | 'unknown'
 
 /** `restoring`: it is in a recovery at whose end it opens for writes by itself. */
@@ -112,9 +112,12 @@ export type RoleAfterPause = ServerRole | 'restoring'
 
 export type RewindOutcome =
   | { readonly kind: 'done' }
-  /** Not tried now: the source is not ready, PostgreSQL still runs. Try again next cycle. */
+  /** The rewind was not tried, because the source is not ready or PostgreSQL still runs. The next cycle tries again. */
   | { readonly kind: 'postponed'; readonly reason: string }
-  /** `isFinal`: the source was lost, but pg_rewind has left data that no second one accepts. Only this or a healthy source counts against the data. */
+  /**
+   * `isFinal`: the source was lost, but pg_rewind has left data that a second run will not accept. A failure counts against the data only
+   * then, or if the source is healthy.
+   */
   | { readonly kind: 'failed'; readonly reason: string; readonly sourceHealthy: boolean; readonly isFinal?: true }
 
 /**
@@ -126,7 +129,7 @@ export type Replacements = 'leader' | 'backup' | 'none' | 'hands off'
 /** `setup`: a bootstrap has made a database, and has not finished its roles and `post_bootstrap`. */
 export type MarkedWork = 'copy' | 'rewind' | 'setup'
 
-/** The marker of a copy, a bootstrap or a rewind that was cut off. */
+/** The marker of a copy, a bootstrap or a rewind that was interrupted. */
 export interface UnfinishedData {
   isMarked(): Promise<boolean>
   /** pg_rewind has changed files and has not finished, whatever the control file says. */

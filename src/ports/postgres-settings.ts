@@ -7,13 +7,15 @@ import type { Upstream } from './upstream.ts'
 
 /** What the running server is configured with. */
 export interface ServerConfiguration {
-  /** The reasons why a restart is pending: parameter to old and new value. */
+  /** The parameters that wait for a restart, each with its old and new value. */
   readonly pendingRestart: PendingRestart
   /** What would have to be done to follow `upstream`; `none` while the server cannot be asked. */
   recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference>
-  /** A synchronous_standby_names of ALTER SYSTEM under which this primary has run, until it is forgotten; `null`: none. */
+  /**
+   * The `synchronous_standby_names` that ALTER SYSTEM has set while this primary ran. It stays until `forgetSyncOverride`; `null`: there is none.
+   */
   readonly syncOverride: string | null
-  /** Has no effect while a pause leaves the override in force. */
+  /** This has no effect while a pause leaves the override in force. */
   forgetSyncOverride(): void
   /** Whether the DBA has prepared or started a recovery, which the agent leaves alone. */
   isInManualRecovery?(): Promise<boolean>
@@ -32,14 +34,14 @@ export type RecoveryDifference = 'none' | 'reload' | 'restart'
 
 /** Replication slots of this server (spec postgres.md 7). */
 export interface ReplicationSlots {
-  /** The logical slots that this server could serve as a primary; `null`: there is no logical decoding, or no look yet. */
+  /** The logical slots that this server could serve as a primary; `null`: there is no logical decoding, or the slots were not read yet. */
   readonly states: SlotStates | null
-  /** For the leader, which opens a gap for each. */
+  /** The slots that the DCS has no record of. This member publishes them for the leader, which opens a gap for each. */
   readonly unrecorded?: UnrecordedSlots
   /**
    * What a leader publishes about logical slots and their gaps.
-   * @param known what the DCS has
-   * @param seen `null`: just before a promotion
+   * @param known the records that the DCS has
+   * @param seen it is `null` just before a promotion
    */
   records(
     known: SlotRecords,
@@ -57,7 +59,7 @@ export interface ReplicationSlots {
     signal: AbortSignal,
     keepsAll?: boolean,
   ): Promise<readonly string[]>
-  /** Copies them from the leader: stops the server, writes, starts it. */
+  /** Copies logical slots from the leader. It stops the server, writes the slots' files, and starts it again. */
   copyLogical(names: readonly string[], leader: Member, signal: AbortSignal): Promise<boolean>
   /** After a resume or restart the slots have to be read anew. */
   scheduleReload(): void

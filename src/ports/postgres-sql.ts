@@ -3,28 +3,31 @@ import type { ArchiverFacts } from '../cluster/wal/archiving.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 
-/** What the agent asks of its running server, and has it do, over connections of its own. */
+/** The queries and commands that the agent sends to its running server, over connections of its own. */
 export interface ServerSql {
-  /** e.g. 150018; 0 before it is known. */
+  /** The version as a number, such as 150018. It is 0 until it is known. */
   readonly serverVersion: number
-  /** One look per cycle: the answer is kept until `forgetObservation`. */
+  /** Queries the server once per cycle. The answer is kept until `forgetObservation`. */
   observe(signal: AbortSignal): Promise<ObservationOutcome>
   forgetObservation(): void
-  /** A fresh look on a connection of its own, beside the loop: leaves the cycle's observation as it is. For the REST server. */
+  /**
+   * Queries the server anew on a separate connection, and leaves the cycle's observation as it is. It is for work beside the loop, such as
+   * the REST server.
+   */
   look(signal: AbortSignal): Promise<ObservationOutcome>
   /** Timeline of a running standby by IDENTIFY_SYSTEM over a local replication connection; `null` when it fails. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null>
   checkpoint(signal: AbortSignal): Promise<'done' | 'failed'>
-  /** Those that began longest ago, the oldest first; `null`: the server does not answer. */
+  /** The oldest open transactions, with the oldest one first; `null`: the server does not answer. */
   openTransactions(signal: AbortSignal): Promise<readonly OpenTransaction[] | null>
-  /** Goes on with a replay that the server has paused for want of greater settings; not with one that somebody paused. */
+  /** Resumes a replay that the server has paused because its settings are lower than the primary's. One that a DBA has paused stays paused. */
   resumeReplay(signal: AbortSignal): Promise<void>
   /**
    * Terminates the sessions that replay waits for. @returns their process ids
    * @param when `always` also ends a pause of replay; `unless raised` does nothing where `max_standby_streaming_delay` is -1 or above its default
    */
   unblockReplay(signal: AbortSignal, when: 'always' | 'unless raised'): Promise<readonly number[]>
-  /** `null`: the server does not answer. Absent where nobody asks for a status, as in the simulator. */
+  /** `null`: the server does not answer. The method is absent where no status is asked for, as in the simulator. */
   commitSettings?(signal: AbortSignal): Promise<CommitSettings | null>
   /** Writes a little WAL without waiting for standbys, so that all of them report progress. */
   nudgeWal(signal: AbortSignal): Promise<void>
@@ -45,7 +48,7 @@ export interface OpenTransaction {
   readonly pid: number
   readonly user: string
   readonly application: string
-  /** As in pg_stat_activity: `active`, `idle in transaction`, … */
+  /** The state as pg_stat_activity shows it, such as `active` or `idle in transaction`. */
   readonly state: string
   readonly ageMs: number
 }
@@ -62,15 +65,15 @@ export type ObservationOutcome =
       readonly silent?: boolean
     }
 
-/** What one look into a running server shows. */
+/** What one query of a running server shows. */
 export interface Observation {
   readonly at: Instant
   readonly inRecovery: boolean
-  /** 0 in recovery. */
+  /** The timeline of a primary; 0 in recovery. */
   readonly timeline: Timeline
   /** Flush position of a primary; 0 in recovery. */
   readonly primaryLsn: Lsn
-  /** How far a primary has written in memory; 0 in recovery. Ahead of the flush position for long: the disk hangs. */
+  /** How far a primary has written in memory; 0 in recovery. If this stays ahead of the flush position for long, the disk hangs. */
   readonly insertLsn?: Lsn
   readonly receivedLsn: Lsn
   readonly replayedLsn: Lsn
@@ -80,23 +83,23 @@ export interface Observation {
   readonly replayDelayed?: true
   /** For how long the agent has seen this standby without a stream and without new WAL. */
   readonly withoutWalMs?: number
-  /** As PostgreSQL prints it. */
+  /** The time is kept as PostgreSQL prints it. */
   readonly postmasterStartTime: string
   readonly walReceiver: {
     readonly status: string
     readonly slotName: string | null
     readonly timeline: Timeline | null
     readonly latestEndLsn: Lsn | null
-    /** What the receiver really connected with, secrets blanked out by PostgreSQL. */
+    /** The connection string that the receiver really used. PostgreSQL has blanked out its secrets. */
     readonly conninfo?: string | null
-    /** The server that sends the WAL; `null`: it is not told. */
+    /** The server that sends the WAL; `null`: PostgreSQL does not show it. */
     readonly sender?: { readonly host: string; readonly port: string } | null
   } | null
   /** The server that `primary_conninfo` names; `null`: none. */
   readonly configuredSender?: { readonly host: string; readonly port: string } | null
   readonly walSenders: readonly WalSender[]
   readonly slots: readonly SlotFact[]
-  /** What clients wait for to have their commits done at this moment; `null` or not said: nothing. */
+  /** What the commits of clients are waiting for at this moment. If it is `null` or absent, none waits. */
   readonly commitsWaitFor?: 'disk' | 'standby' | null
   readonly activity?: ServerActivity
   /** Pages that were read with a wrong checksum since the statistics were reset. Absent: none, or not known. */
@@ -104,8 +107,8 @@ export interface Observation {
   readonly writeLimit?: WriteLimit
   readonly synchronousStandbyNames: string
   /**
-   * Why commits may not wait although there are names. `reload pending`: the server has run without names, and its checkpointer may
-   * not know of them yet. `unproven`: this agent has never seen it without.
+   * Why commits may not wait although there are names. `reload pending`: the server has run without names, and its checkpointer may not
+   * know of them yet. `unproven`: this agent has never seen it without names, so it cannot tell.
    */
   readonly syncDoubt?: 'reload pending' | 'unproven'
   /** The names are empty, but commits may still wait, because the checkpointer may not know of that yet. */
@@ -120,7 +123,7 @@ export interface Observation {
 
 /** What the processes of a server are doing. */
 export interface ServerActivity {
-  /** For roles without reserved connections. */
+  /** The connections that are left for roles without reserved ones. */
   readonly freeConnections: number
   /** A client is waiting for a read or a write. */
   readonly waitsForIo: boolean
@@ -149,11 +152,11 @@ export interface WalSender {
   readonly state: string
   readonly syncState: string
   readonly syncPriority: number
-  /** Of the last reply, by the clock of the standby. */
+  /** The time of the last reply, by the clock of the standby. */
   readonly repliedAt?: string | null
   readonly writeLsn: Lsn | null
   readonly flushLsn: Lsn | null
-  /** It may lack the beginning of this timeline, so its positions are given as the fork. */
+  /** The standby may lack the beginning of this timeline, so its positions are reported as the fork. */
   readonly mayLackFork?: boolean
   readonly replayLsn: Lsn | null
 }
@@ -171,7 +174,7 @@ export interface SlotFact {
   readonly catalogXmin: string | null
   readonly failover: boolean
   readonly synced: boolean
-  /** From 13 on: `reserved`, `extended`, `unreserved`, `lost`. */
+  /** From PostgreSQL 13 on this is `reserved`, `extended`, `unreserved` or `lost`. */
   readonly walStatus?: string | null
 }
 

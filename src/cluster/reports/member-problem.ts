@@ -5,13 +5,13 @@ import type { Problem } from './problem.ts'
 /** A row of docs/problems.md (`npm run generate`), in Markdown. */
 interface ManualRow {
   readonly meaning: string
-  /** Advises nothing destructive without saying what proves it safe. */
+  /** The remedy advises nothing destructive without saying what proves it safe. */
   readonly remedy: string
 }
 
 /**
- * What can be wrong with a member so that a person has to mend it. Published in the member key and by `GET /patroni`, as
- * `problems`; each code has one part of the agent that reports and clears it.
+ * The problems of a member that an operator has to fix. The member key and `GET /patroni` publish them as `problems`. For each code, one
+ * part of the agent reports and clears it.
  */
 export const PROBLEMS = {
   dynamic_configuration: {
@@ -371,7 +371,7 @@ export const PROBLEMS = {
 export type ProblemCode = keyof typeof PROBLEMS
 export const PROBLEM_CODES = Object.keys(PROBLEMS) as readonly ProblemCode[]
 
-/** The member serves as it should despite these, so checks and alerts that ask for a person do not count them. */
+/** A member serves as it should despite the two codes excepted here, so checks and alerts that call an operator do not count them. */
 export function needsAction(code: ProblemCode): boolean {
   return code !== 'backend_crashed' && code !== 'setting_ignored'
 }
@@ -379,25 +379,23 @@ export function needsAction(code: ProblemCode): boolean {
 /** The part that an agent publishes. */
 export type MemberProblem = Pick<Problem<ProblemCode>, 'code' | 'text'>
 
-/** All members read each key in every cycle: it stays small. */
+/** The text is short, because all members read each member key in every cycle. */
 const TEXT_MAX = 300
 
-/**
- * What is wrong with this member now. In the order of the codes, so that the same state always prints the same text.
- */
+/** The current problems of this member. They are kept in the order of the codes, so that the same state always prints the same text. */
 export class MemberProblems {
   #list: readonly MemberProblem[] = []
   /** The text of `setting_ignored`. It is not in the list, because earlier releases take each unknown code there for an error. */
   ignoredSettings: string | null = null
 
-  /** The list is replaced, never changed: it may be kept and compared. */
+  /** The list is replaced and never changed, so a caller may keep it and compare it later. */
   get list(): readonly MemberProblem[] {
     return this.#list
   }
 
   /**
-   * @param text `null`: all is well again
-   * @returns whether this is news: a problem that was not there, or has another text now
+   * @param text `null` clears the problem
+   * @returns whether the problem is new, or has another text now
    */
   report(code: ProblemCode, text: string | null): boolean {
     const shown = text === null ? null : inOneLine(text, TEXT_MAX)
@@ -409,12 +407,12 @@ export class MemberProblems {
   }
 }
 
-/** The part of a document about a member; nothing where all is well. */
+/** The `problems` field of a document about a member. It is left out if there are none. */
 export function problemsJson(problems: readonly MemberProblem[]): JsonObject {
   return problems.length === 0 ? {} : { problems: problems.map(({ code, text }) => ({ code, text })) }
 }
 
-/** Reads `problems` of a member key. What is no problem is left out; texts are cut to what a person reads. */
+/** Reads `problems` of a member key. Malformed entries are left out, and long texts are cut. */
 export function parseProblems(value: Json | undefined): readonly MemberProblem[] {
   if (!Array.isArray(value)) return []
   return (value as readonly Json[]).slice(0, PROBLEM_CODES.length).flatMap((one): MemberProblem[] => {
