@@ -68,7 +68,7 @@ const TAKES_OVER: Series = {
   patroni_postgres_timeline: then(4, 5),
 }
 
-/** In each case a healthy cluster of three changes after five minutes. `fire` lists all alerts that fire `at` minutes after that. */
+/** In each case a healthy cluster of three changes after five minutes. `fire` lists all alerts that fire at minute `at` of the case. */
 const CASES: readonly (readonly [
   name: string,
   changes: Readonly<Record<string, Series>>,
