@@ -114,7 +114,7 @@ function report(result: RunResult): void {
   say(`  ${result.configuration}`)
 }
 
-/** Runs it once more, with its log; before that it is made smaller. */
+/** Shrinks the failure, and runs it once more with its log. */
 async function explain(
   result: RunResult,
   request: RunRequest,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
-/** In a compiled module, a text that stands there once, and what replaces it. */
+/** An edit of a compiled module: a text that occurs there exactly once, and its replacement. */
 export type Edit = readonly [file: string, text: string, instead: string]
 
 const PARTS = [

@@ -44,7 +44,7 @@ class Replica {
     return this.scene.did('clone') && !this.scene.server.streams
   }
 
-  /** On any revision from the one that it saw last. */
+  /** Runs a cycle on a random revision that is not older than the last one that this replica saw. */
   async cycle(rng: Rng, pauseMs: number): Promise<void> {
     const { scene } = this
     this.#seen = rng.int(this.#seen, this.#revisions.length - 1)
@@ -59,7 +59,7 @@ class Replica {
   }
 }
 
-test('with views that lag, replicas are never rebuilt together, and each is rebuilt', async () => {
+test('with lagging views, no two replicas are rebuilt at once, and each one is rebuilt', async () => {
   for (let seed = 1; seed <= 200; seed++) {
     const rng = new Rng(String(seed))
     const revisions: Revisions = [Array.from({ length: REPLICAS }, () => '{}')]

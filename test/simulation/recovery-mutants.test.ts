@@ -7,7 +7,7 @@ import * as Run from './run.ts'
 
 const SEEDS = 3000
 
-/** Each takes away one way out. The first seed only shortens the search, which goes on when a change moves the schedules. */
+/** Each mutant removes one way to recover. The first seed only shortens the search, which goes on if a code change has moved the schedules. */
 const MUTANTS: readonly (readonly [name: string, firstSeed: number, Edit])[] = [
   // The agent decides this behind a port, so the mutant is in the port's model.
   ['a starting standby keeps its old upstream', 12, ['test/simulation/pg/adapter.js', '!isStartingStandby', 'true']],
@@ -36,7 +36,7 @@ function request(seed: number): Run.RunRequest {
   }
 }
 
-/** Only there does an election depend on one vote. */
+/** Only in such a cluster does an election depend on one vote. */
 function isQuorumOfThree(asked: Run.RunRequest): boolean {
   const { members, dynamicConfig } = swarm(new Rng(`swarm/${asked.seed}`), asked.seed, asked).options
   return (

@@ -10,7 +10,7 @@ const REQUEST = {
   store: null,
 }
 
-test('one seed is one history, to the last line of the log', async () => {
+test('the same seed gives the same history, down to the last line of the log', async () => {
   const [one, again, other] = [
     await runSeed({ ...REQUEST, seed: 'same' }),
     await runSeed({ ...REQUEST, seed: 'same' }),
@@ -21,7 +21,7 @@ test('one seed is one history, to the last line of the log', async () => {
   assert.notDeepEqual(one.trace, other.trace)
 })
 
-test('a fault that is left out does not happen, and the others stay what they were', async () => {
+test('a fault that is left out does not happen, and the next fault stays the same', async () => {
   const all = await runSeed({ ...REQUEST, seed: 'left out' })
   const [first, second] = all.faults
   assert.ok(first && second)

@@ -19,12 +19,12 @@ import { World } from './world/world.ts'
 export interface RunRequest {
   readonly seed: string
   readonly hours: number
-  /** Faults by number that are left out. */
+  /** The numbers of the faults that are left out. */
   readonly without: ReadonlySet<number>
   readonly traceLines: number
-  /** Names of invariants that are not looked at. */
+  /** The names of the invariants that are not checked. */
   readonly pardoned: ReadonlySet<string>
-  /** The store that all clusters have; `null`: each seed draws one. */
+  /** The DCS that all clusters use. `null`: each seed draws one. */
   readonly store: RealStore | null
   /** All clusters have `fast_failover` on. Their heartbeats make the run several times slower. */
   readonly fastFailover?: boolean
@@ -34,7 +34,10 @@ export interface RunRequest {
   readonly hasArchive?: boolean
   /** `member cloned` is among the faults. */
   readonly hasClones?: boolean
-  /** How many lost primaries, with further faults during the recovery, follow the hours of random faults. If any do, so do `LAST_DRILLS`. */
+  /**
+   * How many drills follow the hours of random faults. In each, the primary is lost and more faults hit the recovery. If there are any,
+   * `LAST_DRILLS` follow them.
+   */
   readonly recoveries?: number
 }
 
@@ -45,12 +48,12 @@ export interface RunResult {
   readonly faults: readonly PlannedFault[]
   readonly promotions: number
   readonly rows: number
-  /** How often it needed an operator who said which copy of the data counts. */
+  /** How often an operator had to say which copy of the data counts. */
   readonly orders: number
   readonly longestOutageMs: number
   readonly trace: readonly string[]
   readonly configuration: string
-  /** What kind of cluster it was, in words to be counted. */
+  /** Labels for the kind of cluster, which the totals count. */
   readonly traits: readonly string[]
   readonly coverage: Coverage
 }
@@ -62,7 +65,7 @@ const DRILL_CHANCE = 0.5
 /** Random faults reach these states rarely or never. */
 const LAST_DRILLS = [faultDuringRewind, restoreByHand, promoteByHand]
 
-/** One history: faults for ten minutes, then everything heals and must become whole, and again. */
+/** Runs one history. It repeats ten minutes of faults, after which all faults end and the cluster must recover. */
 export async function runSeed(request: RunRequest): Promise<RunResult> {
   const rng = new Rng(`swarm/${request.seed}`)
   const { options: drawn, kinds: usual } = swarm(rng, request.seed, request)

@@ -11,17 +11,17 @@ import type { Host } from './world/host.ts'
 import type { WorldOptions } from './world/options.ts'
 import { World } from './world/world.ts'
 
-/** One incident, told step by step, and the guard without which it ends badly. */
+/** One incident, step by step, and the guard without which it ends badly. */
 export interface Scenario {
-  /** A sentence: what happens. */
+  /** A sentence that says what happens. */
   readonly name: string
   readonly members?: readonly string[]
   readonly tags?: Readonly<Record<string, Tags>>
   readonly config?: JsonObject
   readonly options?: Partial<WorldOptions>
-  /** What always is between the code and its ports in this story. */
+  /** The filters between the code and its ports that apply with and without the guard. */
   readonly filters?: Partial<Filters>
-  /** What keeps this from going wrong, in words, and how it is taken out. */
+  /** The name of the safeguard that keeps this incident harmless, and the way to disable it. */
   readonly guard: {
     readonly name: string
     readonly out: { readonly options?: Partial<WorldOptions>; readonly filters?: Partial<Filters> }
@@ -31,7 +31,7 @@ export interface Scenario {
 
 export const FAST: JsonObject = { ttl: 20, loop_wait: 5, retry_timeout: 5 }
 
-/** What a scenario works with: the world, and shorter words for it. */
+/** The world of a scenario, with shorthands for it. */
 export class Stage {
   readonly world: World
   readonly scene: Scene
@@ -45,12 +45,12 @@ export class Stage {
     return this.world.host(name)
   }
 
-  /** Who takes writes now. */
+  /** The host that accepts writes now. */
   get primary(): Host | null {
     return primaryOf(this.world)
   }
 
-  /** Whom the leader key names. */
+  /** The member that the leader key names. */
   get holder(): string | undefined {
     return this.world.store.tree.keys.get(KEYS.leader)?.text
   }
@@ -61,7 +61,7 @@ export class Stage {
     return host
   }
 
-  /** Everybody but the primary. */
+  /** All hosts but the primary. */
   get standbys(): Host[] {
     const { leader } = this
     return [...this.world.hosts.values()].filter((host) => host !== leader)
@@ -71,13 +71,13 @@ export class Stage {
     return this.world.run(ms)
   }
 
-  /** Waits for something that has to come. */
+  /** Waits for a condition, and reports a violation if it does not hold in time. */
   async until(what: string, condition: () => boolean, limitMs = 60_000): Promise<void> {
     if (!(await this.world.until(condition, limitMs, 1)))
       this.expect(false, `within ${limitMs / 1000} s ${what}; instead ${illness(this.world) ?? 'all is well'}`)
   }
 
-  /** Whole: one primary with the lock, everybody streams. */
+  /** Waits until there is one primary, which has the lock, and all other members stream. */
   settled(limitMs = 180_000): Promise<void> {
     return this.until('the cluster is whole', () => illness(this.world) === null, limitMs)
   }

@@ -1,7 +1,7 @@
 import { Coverage, count } from './checks/coverage.ts'
 import type { RunResult } from './run.ts'
 
-/** What many seeds amount to. Results themselves are not kept: a long run has thousands. */
+/** The totals of many seeds. The results themselves are not kept, because a long run has thousands. */
 export class Total {
   readonly #faults = new Map<string, number>()
   readonly #traits = new Map<string, number>()

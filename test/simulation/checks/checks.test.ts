@@ -19,7 +19,7 @@ const writer = (number: number): PgServer =>
     files: { position: { branch: branch(number) } },
   }) as PgServer
 
-test('the older of two writers keeps no promise, where two of them were brought about and only then (seed 35050979)', () => {
+test('the commits of the older of two writers are unprotected only while two writers are exempted (seed 35050979)', () => {
   const scheduler = new Scheduler()
   const violations = new Violations(scheduler, new Set())
   const exemptions = new Exemptions(scheduler)
@@ -34,7 +34,7 @@ test('the older of two writers keeps no promise, where two of them were brought 
   assert.equal(checks.isOutrun(branch(10)), false, 'two writers are a violation themselves')
 })
 
-test('what wakes every member is a reason to try again, the status of the leader is none (seed 35054675)', () => {
+test("a change that wakes every member justifies another attempt, and the leader's status does not (seed 35054675)", () => {
   const scheduler = new Scheduler()
   const tree = new StoreTree(scheduler)
   const changes = new WakingChanges(tree, scheduler)

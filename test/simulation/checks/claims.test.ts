@@ -26,7 +26,7 @@ interface Answer {
   readonly wrong: readonly string[]
 }
 
-/** Records the truth from now on. @returns what asks all running agents, and judges their answers */
+/** Records the truth from now on. @returns a function that asks all running agents, and judges their answers */
 function watch({ world }: Stage, voters: readonly string[], misaddressed: readonly string[]): () => Promise<Answer[]> {
   const group = standInForRaft(world, voters, new Set())
   const truths: Truth[] = []

@@ -45,7 +45,7 @@ export interface Hearing {
   readonly recent: readonly Truth[]
   /** No primary, lock, agent or DCS has come or gone for several cycles. */
   readonly isLasting: boolean
-  /** The members that the teller can ask. */
+  /** The members that the asked agent can reach. */
   readonly reachable: readonly string[]
 }
 

@@ -2,10 +2,10 @@ import type { JournalEvent } from '../../../src/cluster/reports/journal-event.ts
 import { RULES, type RuleId } from '../../../src/ha/messages.ts'
 import type { CycleRecord } from '../../../src/ports/journal.ts'
 
-/** What the code under test was brought to do: how often each rule ended a cycle, and each step of the journal. */
+/** Counts how often each rule of the code under test ended a cycle, and how often each step was journaled. */
 export class Coverage {
   readonly rules = new Map<string, number>()
-  /** By outcome, or by the reason why no safe leader existed. */
+  /** The recoveries by outcome, or by the reason why no safe leader existed. */
   readonly recoveries = new Map<string, number>()
   readonly steps = new Map<string, number>()
 

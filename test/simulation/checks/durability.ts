@@ -5,7 +5,7 @@ import type { Exemptions } from './exemptions.ts'
 import type { Violations } from './violations.ts'
 
 export interface LossRule {
-  /** Synchronous or quorum mode: nothing may be lost. */
+  /** In synchronous or quorum mode no commit may be lost. */
   readonly lossless: boolean
   readonly maximumLagBytes: number
   /** The leader's last published position. */
@@ -13,15 +13,15 @@ export interface LossRule {
 }
 
 /**
- * Clients remember what was acknowledged to them. Whoever opens for writes must have it all. Per branch of WAL the
- * last acknowledged position says everything, since a history that holds it holds all before it.
+ * Remembers the commits that were acknowledged to clients. A server that opens for writes must have them all. It is enough to keep the last
+ * acknowledged position of each WAL branch, because a history that has it has all earlier ones.
  */
 export class Durability {
   readonly #violations: Violations
   readonly #exemptions: Exemptions
   readonly #rule: () => LossRule
   readonly #acknowledged = new Map<Branch, Lsn>()
-  /** Of a primary that gave up the lock as planned, until the next one opens. */
+  /** The branch of a primary that gave up the lock as planned, until the next primary opens. */
   #handedOver: Branch | null = null
   rows = 0
   lostBytes = 0
@@ -56,7 +56,7 @@ export class Durability {
       }
       const kept = sharedUpTo(position, branch) ?? branch.forkLsn
       if (kept >= end) continue
-      // What this server does not have is gone from now on, and is accounted for once.
+      // The commits that this server lacks are gone from now on, and are counted only once.
       this.#acknowledged.set(branch, kept)
       this.#lost(server, branch, kept, end)
     }
@@ -68,7 +68,7 @@ export class Durability {
     return [...this.#acknowledged].flatMap(([branch, lsn]) => (lsn > branch.forkLsn ? [{ branch, lsn }] : []))
   }
 
-  /** The cluster is whole: everybody has what this server has, and old timelines need no more watching. */
+  /** Call this when the cluster is healthy. Every member then has this server's WAL, and old timelines need no more watching. */
   settle(server: PgServer): void {
     this.opened(server)
     for (const branch of this.#acknowledged.keys())

@@ -1,6 +1,6 @@
 import type { Scheduler } from '../engine/scheduler.ts'
 
-/** What an operator may bring about by his own hand, and no program can prevent. */
+/** The harm that an operator can cause by hand, and that no program can prevent. */
 export type Exempted =
   | 'two writers'
   /** A paused primary runs again before its guard. It must acknowledge nothing that its successor lacks. */
@@ -13,10 +13,10 @@ export type Exempted =
   | 'timeline twice'
   | 'mixed histories'
   | 'two clusters'
-  /** That the cluster becomes whole without an operator who says which copy of the data counts. */
+  /** The cluster may need an operator who says which copy of the data counts, before it is healthy again. */
   | 'healing alone'
 
-/** Invariants that do not hold for a while: a paused cluster, a store that was wiped under a partition. */
+/** The invariants that are suspended for a while, as in a paused cluster or after the DCS was wiped during a partition. */
 export class Exemptions {
   readonly #scheduler: Scheduler
   readonly #until = new Map<Exempted, number>()

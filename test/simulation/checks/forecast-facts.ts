@@ -47,9 +47,9 @@ export function standInForRaft(
 }
 
 interface Asking {
-  /** The members whose keys the teller has seen expire. By default an agent knows them all in its first life, and none later. */
+  /** The members whose keys the asked agent has seen expire. By default an agent knows them all until its first restart, and none afterwards. */
   readonly lost?: readonly string[]
-  /** The published REST address of these members is a loopback address, so a question to them reaches the teller. */
+  /** The published REST address of these members is a loopback address, so a question to them reaches the agent that asks it. */
   readonly misaddressed?: readonly string[]
 }
 

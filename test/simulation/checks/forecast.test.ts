@@ -47,7 +47,7 @@ const OF_HOSTS: readonly FaultKind[] = [
   'reinitialize',
   'paused',
 ]
-/** Only with an external DCS, because the stand-in for Raft knows no network. They begin before the loop can have missed them. */
+/** These faults need an external DCS, because the stand-in for Raft has no network. They begin early enough for the loop to notice them. */
 const OF_NETWORK: readonly FaultKind[] = ['member isolated', 'member without store', 'store hangs']
 const NOTICED_MS = 9000
 
@@ -191,7 +191,7 @@ test('the forecast for the loss of a member or a witness is what then happens, o
   assert.ok(count('settled', 'continue') > 0 && count('settled', 'stop') > 0 && samples.length > STATES * 0.9)
 })
 
-/** A change of the simulator may give these numbers other stories. src/diagnostics/status/forecast.test.ts pins the rules. */
+/** A change of the simulator may make these numbers play other incidents. src/diagnostics/status/forecast.test.ts pins the rules. */
 for (const [state, story] of [
   [5482, 'a frozen former primary stays frozen while its successor is lost'],
   [5504, 'a standby that has just rejoined still reports its old timeline'],

@@ -5,12 +5,14 @@ import type { StoreTree } from '../store/tree.ts'
 import type { World } from '../world/world.ts'
 
 const WINDOW_MS = 10_000
-/** What fails is tried again after 1, 2, 4, 8 s; the rest is for what several faults at once may bring about. */
+/** A failed action is retried after 1, 2, 4 and 8 s. The rest of this allowance is for several faults at once. */
 const USUAL = 8
-/** Each cycle may try once, and sometimes something wakes it; each change of a key that wakes everybody does. */
+/**
+ * Each cycle may make one attempt, and each change of a key that wakes all members adds a cycle. This allows for other events that wake the loop.
+ */
 const BEYOND_CYCLES = 4
 
-/** Watches one agent: whatever an action comes to, it is not begun over and over without a pause. */
+/** Checks that one agent does not begin an action over and over without a pause, whatever the action's result is. */
 export class Haste {
   readonly #world: World
   readonly #host: string
@@ -40,7 +42,7 @@ export class Haste {
 /** A change of one of these wakes every member (src/ha/loop.ts). */
 const WAKING: readonly string[] = [KEYS.leader, KEYS.config, KEYS.failover, KEYS.sync, KEYS.initialize]
 
-/** When a key changed that everybody looks at at once. */
+/** Records when a key changed that wakes every member. */
 export class WakingChanges {
   readonly #scheduler: Scheduler
   #times: readonly number[] = []

@@ -6,8 +6,8 @@ import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 
 /**
- * What keeps the cluster from being whole; `null`: one primary with the lock, and everybody streams. In a standby
- * cluster the holder of the lock is one more standby, of the primary outside.
+ * Why the cluster is not healthy; `null`: one primary has the lock, and all other members stream. In a standby cluster the lock holder is
+ * one more standby, which streams from the remote primary.
  */
 export function illness(world: World, lost: Host | null = null): string | null {
   const writers = world.singleWriter.writers()

@@ -2,7 +2,7 @@ import type { JournalEvent } from '../../../src/cluster/reports/journal-event.ts
 import type { PgServer } from '../pg/server.ts'
 import type { Durability } from './durability.ts'
 
-/** Tells the account of commits when an agent gives up the lock as planned: in a switchover, or after any clean shutdown of its primary. */
+/** Tells `Durability` when an agent gives up the lock as planned: in a switchover, or after any clean shutdown of its primary. */
 export function watchPlannedStops(server: PgServer, durability: Durability): (step: JournalEvent) => void {
   let isSwitchover = false
   let isEnding = false

@@ -26,7 +26,7 @@ async function shownAsAble(stage: Stage, teller: Host, leader: Host): Promise<re
   return preview.filter(({ verdict }) => verdict === 'fit').map(({ member }) => member)
 }
 
-/** The leader is lost, and perhaps others with it. @returns what was shown before its lock ended, and what came */
+/** Loses the leader, and perhaps other hosts with it. @returns the members that were shown as able before its lock ended, and the successor */
 async function loseLeader(mode: boolean | 'quorum', seed: string) {
   const rng = new Rng(seed)
   const members = ['a', 'b', 'c', 'd', 'e'].slice(0, rng.int(2, 5))

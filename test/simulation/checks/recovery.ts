@@ -19,12 +19,12 @@ function ttlMs({ options }: World): number {
   return Number(options.dynamicConfig['ttl']) * 1000
 }
 
-/** The old lease, one wait of the election, and a crash recovery, replay and copy of the standby that commits wait for. */
+/** This covers the old lease, one wait of the election, and a crash recovery, replay and copy of the standby that commits wait for. */
 export function writesBoundMs(world: World): number {
   return 2 * ttlMs(world) + 30_000
 }
 
-/** The lease, some cycles, restarts and copies. */
+/** This covers the lease, some cycles, and the restarts and copies. */
 export function healingBoundMs(world: World): number {
   return 3 * ttlMs(world) + 150_000
 }

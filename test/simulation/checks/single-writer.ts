@@ -15,14 +15,14 @@ export class SingleWriter {
     this.#exemptions = exemptions
   }
 
-  /** A server that is frozen takes nothing; when it thaws it is looked at again. */
+  /** A frozen server takes no writes, so it is checked again when it thaws. */
   writers(): PgServer[] {
     return [...this.#servers.values()].filter((server) => server.isWritable && server.postmaster?.process.isRunning)
   }
 
   /**
-   * Whether two writers are what an operator has brought about, and another one has begun a newer timeline than this. Then
-   * nobody keeps what the older one still acknowledges: there is a guarantee for one writer only.
+   * Whether an operator has caused two writers, and the other one has begun a newer timeline than this branch. The commits that the older
+   * one still acknowledges are then unprotected, because the guarantee covers only one writer.
    */
   isOutrun({ timeline }: Branch): boolean {
     if (!this.#exemptions.allows('two writers')) return false

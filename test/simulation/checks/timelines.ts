@@ -15,8 +15,8 @@ export class Timelines {
   }
 
   /**
-   * The cluster is whole again after somebody took it back to an older state: timelines begun since then are nobody's
-   * any more, and their numbers are free.
+   * Call this when the cluster is healthy again after it was taken back to an older state. The timelines that were abandoned belong to no
+   * server any more, so their numbers are free.
    */
   settle(tip: Branch): void {
     const kept = new Set<Branch>()

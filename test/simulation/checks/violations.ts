@@ -34,7 +34,7 @@ export class Violations {
   readonly found: Violation[] = []
   readonly #pardoned: ReadonlySet<string>
 
-  /** @param pardoned invariants that are not looked at in this run */
+  /** @param pardoned the invariants that this run does not check */
   constructor(scheduler: Scheduler, pardoned: ReadonlySet<string>) {
     this.#scheduler = scheduler
     this.#pardoned = pardoned

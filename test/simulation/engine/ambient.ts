@@ -1,6 +1,6 @@
 /**
- * Decisions may be made from permitted inputs only: whoever asks the real clock, real timers or real randomness while
- * a world runs gets an exception, and so a violation.
+ * Decisions must get their inputs through the ports. Code that asks the real clock, real timers or real randomness during a run gets an
+ * exception, which counts as a violation.
  */
 export function forbidAmbientInputs(): void {
   const forbid = (what: string) => (): never => {

@@ -9,8 +9,8 @@ export interface Limit {
 }
 
 /**
- * A call of a port out of a process into the world. `begin` starts it and may finish at any later event; at the
- * deadline or when the signal aborts the call ends with `late()` instead, and the finish that comes after is nobody's.
+ * Makes a port's call from a process into the simulated world. `begin` starts it, and may finish it at any later event. At the deadline or
+ * when the signal aborts, the call ends with the result of `late` instead, and a later finish is ignored.
  */
 export function callWorld<T>(
   process: Process,

@@ -8,14 +8,14 @@ export const EPOCH_MS = 1767225600000
 
 const PASSED = new Error('the deadline has passed')
 
-/** The clocks of one host: a monotonic one that drifts a little, a wall clock that somebody may set. */
+/** The clocks of one host: a monotonic one that drifts a little, and a wall clock that a fault may set. */
 export class HostClock {
   readonly #scheduler: Scheduler
   readonly rate: number
   #bootedAt: number
   wallOffsetMs = 0
 
-  /** @param driftPpm how much faster than the world, in millionths */
+  /** @param driftPpm how much faster the clock runs than the simulation's time, in parts per million */
   constructor(scheduler: Scheduler, driftPpm: number, bootedAt: number) {
     this.#scheduler = scheduler
     this.rate = 1 + driftPpm / 1e6
@@ -30,7 +30,7 @@ export class HostClock {
     return EPOCH_MS + this.#scheduler.now + this.wallOffsetMs
   }
 
-  /** World milliseconds until this clock shows `instant`. */
+  /** How many simulated milliseconds pass until this clock shows `instant`. */
   msUntil(instant: Instant): number {
     return Math.max(0, (instant - this.now()) / this.rate)
   }

@@ -9,7 +9,7 @@ export const drainMicrotasks: (() => void) | null = findDrain()
 
 function findDrain(): (() => void) | null {
   try {
-    // The flag stays: V8 compiles the function when it is called, and again when it has thrown the code away.
+    // The flag stays set, because V8 compiles the function when it is called, and again after it has discarded the code.
     v8.setFlagsFromString('--allow-natives-syntax')
     return vm.runInThisContext('() => { %PerformMicrotaskCheckpoint() }') as () => void
   } catch {

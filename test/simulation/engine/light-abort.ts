@@ -7,7 +7,7 @@ type Listener = () => void
 class LightSignal {
   aborted = false
   reason: unknown = undefined
-  /** Most have one listener at a time. It came before all the others. */
+  /** Most signals have one listener at a time, so the earliest one is kept outside the set. */
   #first: Listener | null = null
   #others: Set<Listener> | null = null
 

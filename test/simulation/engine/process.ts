@@ -1,21 +1,21 @@
 import type { Scheduler, Timer } from './scheduler.ts'
 
 /**
- * An operating system process: it runs, is frozen (SIGSTOP, a swapped-out host), or is dead. Whatever reaches it goes
- * through `deliver`: while frozen it waits, after death it is lost. So a frozen agent sees its time-outs and the
- * answers of the world only when it thaws, and a killed one never.
+ * A process of the operating system, which runs, is frozen (SIGSTOP, a swapped-out host), or is dead. Every event reaches it through
+ * `deliver`: the event waits while the process is frozen, and is lost after its death. So a frozen agent sees its timeouts and answers only
+ * when it thaws, and a killed one never does.
  */
 export class Process {
   readonly #scheduler: Scheduler
   readonly #wakesCode: boolean
   #dead = false
-  /** How many reasons hold it: its own SIGSTOP, a frozen host. */
+  /** How many causes keep it frozen, such as its own SIGSTOP and a frozen host. */
   #freezes = 0
   readonly #backlog: { readonly run: () => void; readonly timer: boolean }[] = []
-  /** A process that gets little processor time: everything reaches it so much later. */
+  /** Every event reaches the process this much later, as if it got little CPU time. */
   slowMs = 0
 
-  /** @param options.wakesCode whether promises of code under test hang on this process */
+  /** @param options.wakesCode whether promises of the code under test wait for this process */
   constructor(scheduler: Scheduler, options: { readonly wakesCode: boolean }) {
     this.#scheduler = scheduler
     this.#wakesCode = options.wakesCode
@@ -47,7 +47,7 @@ export class Process {
     this.#freezes++
   }
 
-  /** What waited arrives now: in the order it came, or with everything that was timed first, as an event loop may. */
+  /** Delivers the events that have waited, either in the order of their arrival or with the timers first, as an event loop may. */
   thaw(options: { readonly timersFirst: boolean }): void {
     this.#freezes--
     if (this.#dead || this.#freezes > 0) return

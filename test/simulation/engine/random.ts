@@ -46,7 +46,7 @@ export class Rng implements Random {
     return low + Math.floor(this.next() * (high - low + 1))
   }
 
-  /** Mostly small, sometimes large: waiting times and durations. */
+  /** Draws waiting times and durations, which are mostly small and sometimes large. */
   exponential(mean: number): number {
     return -Math.log(1 - this.next()) * mean
   }
@@ -68,7 +68,7 @@ export class Rng implements Random {
   }
 }
 
-/** xmur3: text to a series of 32-bit numbers. */
+/** Turns a text into a series of 32-bit numbers (xmur3). */
 function hasher(text: string): () => number {
   let h = 1779033703 ^ text.length
   for (let i = 0; i < text.length; i++) {

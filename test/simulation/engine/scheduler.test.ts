@@ -54,7 +54,7 @@ test('a frozen process gets everything when it thaws, a killed one nothing', asy
   assert.deepEqual(seen, ['timer', 'answer'])
 })
 
-test('a process that two reasons hold goes on when both are over', async () => {
+test('a process that is frozen for two reasons goes on when both are over', async () => {
   const scheduler = new Scheduler()
   const process = new Process(scheduler, { wakesCode: false })
   process.freeze()

@@ -39,7 +39,7 @@ export class Scheduler {
     return entry
   }
 
-  /** To be called whenever a promise of the code under test was settled. */
+  /** Call this whenever a promise of the code under test was settled. */
   touch(): void {
     this.#touched = true
   }
@@ -52,7 +52,7 @@ export class Scheduler {
 
   #runAtOnce(until: number, stop: () => boolean, drain: () => void): Promise<void> {
     return new Promise((resolve, reject) => {
-      // In a macrotask of its own: from within a promise reaction nothing can be drained.
+      // This needs a macrotask of its own, because microtasks cannot be drained from within a promise reaction.
       setImmediate(() => {
         try {
           while (!stop() && this.#runNext(until)) if (this.#takeTouched()) drain()

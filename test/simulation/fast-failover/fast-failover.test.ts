@@ -15,7 +15,7 @@ async function assertClean(incident: Incident, seed?: string): Promise<void> {
   if (violation !== undefined) assert.fail(`${seed ?? ''} ${violation}`)
 }
 
-/** Virtual time: the timeout, the race and the promotion. */
+/** This virtual time covers the timeout, the race and the promotion. */
 const FAILOVER_MS = 3000
 
 function replaced(stage: Stage, old: Host, limitMs = FAILOVER_MS): Promise<void> {
@@ -160,7 +160,7 @@ for (const [name, leave] of Object.entries(LEAVINGS)) {
             async play(stage) {
               const { leader, standbys, world } = stage
               const { postmaster } = leader.server
-              // With the embedded Raft the second replica takes the majority along. Here it is gone even earlier.
+              // With the embedded Raft, the quorum is lost when the second replica leaves. Here the DCS is gone even earlier.
               let endOutage = (): void => {}
               for (const host of standbys) {
                 if (host === standbys.at(-1)) endOutage = cutFrom(stage, leader, [STORE])
@@ -229,7 +229,7 @@ test('embedded Raft: a primary that can only send is replaced within 3 s', () =>
     async play(stage) {
       await stage.run(20_000)
       const { leader: old, world } = stage
-      // Unanswered heartbeats occupy the connections to the voters, and TCP opens no new one. That to the DCS is idle.
+      // Unanswered heartbeats occupy the connections to the voters, and TCP opens no new one. The connection to the DCS is idle.
       cutFrom(stage, old, replicaNames(stage))
       world.network.cut(STORE, old.name)
       await replaced(stage, old)
@@ -312,7 +312,7 @@ test('a DCS snapshot from before the revocation does not resume the old primary'
     },
   }))
 
-test('nor does it if the old primary is still cut off from the replicas', () =>
+test('a DCS snapshot does not resume an old primary that is still cut off from the replicas', () =>
   assertClean({
     config: { synchronous_mode: true },
     async play(stage) {
@@ -412,7 +412,7 @@ test('a synchronous standby that has only lost its agent stays synchronous', () 
     },
   }))
 
-test('the primary and a voter lost together: the failover waits for ttl', () =>
+test('the failover waits for ttl if the primary and a voter are lost together', () =>
   assertClean({
     async play(stage) {
       const old = stage.leader
@@ -438,7 +438,7 @@ const OBSTACLES: Readonly<Record<string, (stage: Stage) => void>> = {
 }
 
 for (const [reason, arrange] of Object.entries(OBSTACLES)) {
-  test(`not armed, the member key says "${reason}", and a failover waits for ttl`, () =>
+  test(`a leader that cannot arm says "${reason}" in its member key, and a failover waits for ttl`, () =>
     assertClean({
       members: ['a', 'b'],
       async play(stage) {
@@ -456,7 +456,7 @@ for (const [reason, arrange] of Object.entries(OBSTACLES)) {
 }
 
 /** Each of 12 bits cuts one direction of a link; the low 6 are the primary's. MATRIARCH_PARTITIONS=all runs all 4,096. */
-test('partitions of three members and the DCS, one-way cuts included: one writer, no synchronous commit lost', async () => {
+test('partitions of three members and the DCS, including one-way cuts, leave one writer and lose no synchronous commit', async () => {
   const rng = new Rng('partitions')
   const masks =
     process.env['MATRIARCH_PARTITIONS'] === 'all'

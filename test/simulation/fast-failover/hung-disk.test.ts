@@ -7,7 +7,7 @@ import type { Stage } from '../scenario.ts'
 import { cutFrom, playArmed } from './incidents.ts'
 
 const MODES = [true, 'quorum'] as const
-/** Virtual time, with `loop_wait` 10. */
+/** This is virtual time, with a `loop_wait` of 10 s. */
 const OUTAGE_MS = 8000
 
 /** The world's own checks report a lost commit and a second writer. */

@@ -45,7 +45,7 @@ export async function playArmed(incident: Incident, seed = 'fast failover'): Pro
   return violations.map(({ invariant, text }) => [`${invariant}: ${text}`, ...trace].join('\n'))
 }
 
-/** @returns what ends the cut */
+/** @returns a function that ends the cut */
 export function cutFrom(stage: Stage, host: Host, others: readonly string[]): () => void {
   const ends = others.map((other) => stage.world.network.cutBothWays(host.name, other))
   return () => ends.forEach((end) => end())
@@ -58,7 +58,7 @@ export function restartAgent({ world }: Stage, host: Host): void {
   world.startAgent(host)
 }
 
-/** Every window is longer than a promotion, and the DCS lease ends nothing meanwhile. */
+/** With these settings every window of the protocol is longer than a promotion, and the DCS lease does not expire meanwhile. */
 const SLOW: JsonObject = { ttl: 150, retry_timeout: 60, fast_failover_timeout: 10 }
 const WATCH_MS = 30_000
 
@@ -84,7 +84,7 @@ const returns = (meanwhile: (stage: Stage, successor: Host) => void): Incident =
 const oneVoterLeft = (meanwhile: (stage: Stage, voter: Host) => void): Incident =>
   slow(async (stage) => {
     const [lost = '', left = ''] = replicaNames(stage)
-    // Else the race would be left to this voter, which has more WAL and still sees the primary.
+    // Without the tag, the race would be left to this voter, which has more WAL and still sees the primary.
     stage.host(left).tags = { nofailover: true }
     cutFrom(stage, stage.leader, [STORE, lost])
     await stage.run(7500)
@@ -93,10 +93,10 @@ const oneVoterLeft = (meanwhile: (stage: Stage, voter: Host) => void): Incident 
 
 export const FIVE = ['a', 'b', 'c', 'd', 'e']
 
-/** Of five members, the primary keeps so many voters. They and the primary reach neither the DCS nor the other voters. */
+/** Splits five members so that the primary keeps `kept` voters. They and the primary reach neither the DCS nor the other voters. */
 async function split(stage: Stage, kept: number): Promise<void> {
   const names = replicaNames(stage)
-  // Else the race would wait for their answers.
+  // Without the tag, the race would wait for their answers.
   for (const host of stage.standbys.slice(0, kept)) host.tags = { nofailover: true }
   await stage.run(12_000)
   for (const host of [stage.leader, ...stage.standbys.slice(0, kept)])

@@ -46,7 +46,7 @@ test('the loss of two voters of four neither suspends nor replaces the primary',
     async play(stage) {
       const { leader, standbys, world } = stage
       for (const host of standbys.slice(2)) crashHost(world, host)
-      // As with the embedded Raft, while it elects a leader.
+      // The DCS fails as the embedded Raft does while it elects a leader.
       const endOutage = world.store.trouble('*', { kind: 'error', reason: 'no leader', applies: false })
       await stage.run(5000)
       endOutage()
@@ -74,7 +74,7 @@ test('a primary of an earlier release renews with one voter, so all have to cons
     },
   }))
 
-/** There are 2^30 of them. MATRIARCH_PARTITIONS=all samples 2,000 pairs of each cluster. */
+/** There are 2^30 possible partitions, so these are samples. MATRIARCH_PARTITIONS=all samples 2,000 pairs for each cluster. */
 for (const [title, members, witness, samples] of [
   ['five members', FIVE, false, 16],
   ['four members, a witness', FIVE.slice(0, 4), true, 8],
@@ -120,10 +120,10 @@ test('a successor that was outvoted does not wait for the revoked primary', asyn
         async play(stage) {
           const { leader: old, standbys, world } = stage
           const [far = assert.fail(), ...near] = standbys
-          // The DCS tells it of the deleted key before a voter does.
+          // The DCS tells the far standby of the deleted key before a voter does.
           for (const { name } of near) world.network.degrade(name, far.name, { delayMs: 80, loss: 0 })
           await stage.run(30_000)
-          // It gets one more heartbeat, and the most WAL.
+          // The far standby gets one more heartbeat, and the most WAL.
           for (const { name } of near) world.network.cut(old.name, name)
           await stage.run(300)
           crashHost(world, old)

@@ -108,7 +108,7 @@ function simulatorWith(edits: readonly Edit[]): Promise<typeof Incidents> {
 const correct = await simulatorWith(NO_PROBES)
 
 for (const [name, incident, edit] of MUTANTS) {
-  test(`mutant: ${name}: two primaries, and one without the mutation`, async () => {
+  test(`there are two primaries if ${name}, and one without that mutation`, async () => {
     assert.deepEqual(await correct.playArmed(correct.INCIDENTS[incident]), [])
     const mutant = await simulatorWith([...NO_PROBES, edit])
     const [violation = 'none'] = await mutant.playArmed(mutant.INCIDENTS[incident])

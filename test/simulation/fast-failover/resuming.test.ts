@@ -1,4 +1,4 @@
-// Whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
+// Tests whether a primary resumes after a long suspension, when the DCS that confirms its key may have been restored.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS, memberNamed, viewFromKeys } from '../../../src/cluster/keys/view.ts'
@@ -71,7 +71,7 @@ async function returnToRestoredDcs(
 test('a new agent that hears one replica does not resume its primary on the word of a restored DCS', () =>
   assertClean({ members: FIVE, play: (stage) => returnToRestoredDcs(stage, new Map(stage.world.store.tree.keys)) }))
 
-test('nor does it where the earlier agent was of a release that left no voters behind', () =>
+test('a new agent does not resume its primary after a restore if the earlier release recorded no voters', () =>
   assertClean({
     members: FIVE,
     play(stage) {
@@ -80,7 +80,7 @@ test('nor does it where the earlier agent was of a release that left no voters b
     },
   }))
 
-/** It lists only the primary and the first replica. Afterwards all members are back. */
+/** Takes a snapshot that lists only the primary and the first replica. Afterwards all members are back. */
 async function snapshotOfTwo(stage: Stage, absentMs = 45_000): Promise<Stage['world']['store']['tree']['keys']> {
   const { world } = stage
   const far = stage.standbys.slice(1)
@@ -94,7 +94,7 @@ async function snapshotOfTwo(stage: Stage, absentMs = 45_000): Promise<Stage['wo
   return snapshot
 }
 
-test('nor does it where the snapshot lacks the members that have taken over', () =>
+test('a new agent does not resume its primary if the snapshot lacks the members that have taken over', () =>
   assertClean({
     members: FIVE,
     // The partition ends while the server is still suspended. Afterwards nothing would tell of the restore (docs/dcs-failures.md).
@@ -152,7 +152,7 @@ test('a member that is no voter has to answer too, because it may be the success
     },
   }))
 
-test('so does one that the snapshot lacks together with the only voter', () =>
+test('a member that is no voter has to answer even if the snapshot lacks it together with the only voter', () =>
   assertClean({
     async play(stage) {
       const { leader: old, standbys, world } = stage
@@ -202,7 +202,7 @@ test('a release that comes late does not resume a primary whose key was deleted 
     },
   }))
 
-/** @param begin a fault without a failover. It returns what ends it. */
+/** @param begin begins a fault that causes no failover, and returns the functions that end it */
 const resumesAfter = (ms: number, begin: (stage: Stage) => readonly (() => void)[]): Incident => ({
   async play(stage) {
     const { leader, world } = stage
@@ -236,10 +236,10 @@ for (const members of [2, 3])
       members: FIVE.slice(0, members),
     }))
 
-test('so it does after 7 s without an agent, in which the voters had no DCS', () =>
+test('the primary resumes after 7 s without an agent, in which the voters had no DCS', () =>
   assertClean(resumesAfter(7000, (stage) => [stopAgent(stage), ...cutFromDcs(stage)])))
 
-test('and where the cluster was paused just after its agent was killed', () =>
+test('the primary resumes if the cluster was paused just after its agent was killed', () =>
   assertClean(
     resumesAfter(7000, (stage) => {
       const start = stopAgent(stage)
@@ -286,7 +286,7 @@ for (const config of [{ synchronous_mode: true }, { synchronous_mode: 'quorum' }
         const { leader, standbys, world } = stage
         const { postmaster } = leader.server
         const unbind = leader.peerGuard.unbind.bind(leader.peerGuard)
-        // Longer than the agent waits for an answer of its PostgreSQL.
+        // The delay is longer than the agent waits for an answer of its PostgreSQL.
         leader.peerGuard.unbind = async () => {
           await leader.agent?.ha.clock.sleep(5000, new AbortController().signal)
           return unbind()
@@ -487,7 +487,7 @@ for (const mode of [false, true, 'quorum']) {
     }))
 }
 
-/** Kills the primary's agent, and cuts its voter off as the key is revoked. @returns what ends that cut */
+/** Kills the primary's agent, and cuts its voter off as the key is revoked. @returns the functions that end that cut */
 async function revokeAndCut(stage: Stage, voter: Host, unknown: readonly Host[], isSwitchoverAsked = false) {
   const { leader: old, world } = stage
   const ends: (() => void)[] = []
@@ -555,7 +555,7 @@ for (const request of [
       },
     }))
 
-test('without a restore that member takes over as late as without fast failover', () =>
+test('without a restore, a member that the suspended primary cannot know takes over as late as without fast failover', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {
@@ -566,7 +566,7 @@ test('without a restore that member takes over as late as without fast failover'
     },
   }))
 
-test('a manual failover to that member is carried out after ttl', () =>
+test('a manual failover to a member that the suspended primary cannot know is carried out after ttl', () =>
   assertClean({
     ...WITH_UNKNOWN,
     async play(stage) {
@@ -580,7 +580,7 @@ test('a manual failover to that member is carried out after ttl', () =>
     },
   }))
 
-test('where member keys do not expire, errors of the DCS do not prolong that wait', () =>
+test('where member keys do not expire, errors of the DCS do not prolong the wait for a suspended primary', () =>
   assertClean({
     options: { store: { ...REAL_STORES.kubernetes, tellsAll: false, watchDelayMs: 5 } },
     async play(stage) {

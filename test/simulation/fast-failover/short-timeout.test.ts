@@ -1,4 +1,4 @@
-// A timeout below 1 s, which is armed only on evidence, the default that stands in for it, and the silences that every timeout measures.
+// Tests a timeout below 1 s, which is armed only on evidence, the default that stands in for it, and the silences that every timeout measures.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
@@ -105,7 +105,7 @@ test('the probe of a host that answers nothing does not delay the revocation', (
         return receive(request)
       }
       await world.until(() => heartbeats > 0, 1000, 1)
-      // Until the other voter has that heartbeat too.
+      // This lets the other voter get that heartbeat too.
       await stage.run(20)
       const heal = isolate(world, old.name)
       stage.expect(await world.until(() => stage.holder !== old.name, 540, 1), 'the key is revoked')
@@ -140,7 +140,7 @@ test('a silence of over half the timeout arms the default for five minutes, with
     },
   }))
 
-test('the timeout that it advises is armed, and holds under the same pauses', () =>
+test('the timeout that the leader advises is armed, and holds under the same pauses', () =>
   assertClean({
     async play(stage) {
       const pauses = async (): Promise<void> => {
@@ -198,7 +198,7 @@ function hideRelease({ standbys: [host] }: Stage): void {
 const leavesShortTimeout = async (stage: Stage): Promise<void> =>
   stage.expect(await stage.world.until(() => !hasConfiguredTimeout(stage), 30_000, 1), 'the change begins')
 
-/** Each returns when the change begins, or up to 0.1 s before. */
+/** Each function returns when its change begins, or up to 0.1 s before. */
 const CHANGES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   'to the default after a stall': (stage) => pauseAgent(stage, 280),
   'to the default for an older member': (stage) => {
@@ -264,7 +264,7 @@ test('the setting changes between the default and a short timeout within one epo
     async play(stage) {
       const tickets = (): string => JSON.stringify(stage.leader.peerGuard.terms?.voters)
       const before = tickets()
-      // Each phase of the default's interval, which is longer than the silence that a short timeout allows.
+      // The change begins in each phase of the default's interval, which is longer than the silence that a short timeout allows.
       for (const afterMs of [0, 100, 200, 280]) {
         await stage.run(afterMs)
         await beginTrial(stage)

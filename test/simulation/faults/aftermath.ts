@@ -7,8 +7,8 @@ import { primaryOf } from './fault.ts'
 import { endPause, orderFailover } from './operator.ts'
 
 /**
- * What an operator finds when the faults are over, and no program can decide for him: a pause that is left, a cluster that
- * follows another site or does not although it is not that way any more, data of another cluster.
+ * Does what an operator would do after the faults, where no program can decide. It ends a leftover pause, corrects a wrong
+ * `standby_cluster`, and removes the data of another cluster.
  */
 export function putRight(world: World): void {
   endPause(world)
@@ -17,10 +17,10 @@ export function putRight(world: World): void {
 }
 
 /**
- * The members stand back, because what the store says of the last leader (it was put back from a backup, or wiped), whose
- * copy is left (a disk was lost) or how far the leader had got (`maximum_lag_on_failover`) does not show that anybody has
- * enough. Who is on call orders a failover to the best copy, also where its tags forbid it otherwise.
- * @returns whether there was something to order
+ * Orders a failover to the best copy, as the operator on call would, even if that member's tags forbid it. The members stand back when
+ * nothing shows that any of them has enough WAL: the DCS was restored or wiped, a disk was lost, or all lag by more than
+ * `maximum_lag_on_failover`.
+ * @returns whether there was a failover to order
  */
 export function sayWhichCopyCounts(world: World): boolean {
   const best = bestCopy(world)
@@ -41,7 +41,7 @@ function bestCopy(world: World) {
   return best ?? null
 }
 
-/** So much would be lost even with the best copy that the cluster's own limit says: not without a human being. */
+/** Whether even the best copy would lose more than the cluster's own limit allows, so that only an operator may decide. */
 function isTooFarBehind(world: World, lsn: number): boolean {
   const { config, status } = viewFromKeys(world.store.tree.keys)
   if (!config?.valid) return false
@@ -49,7 +49,7 @@ function isTooFarBehind(world: World, lsn: number): boolean {
   return status.lastLsn - lsn > (status.shutdownLsn === undefined ? maximumLagOnFailover : 0)
 }
 
-/** An old copy of the store has brought back `standby_cluster`, or taken it away: whoever changed it does so again. */
+/** A restored DCS may have brought `standby_cluster` back, or taken it away. The operator then repeats the change. */
 function endStandbyConfusion(world: World): void {
   const { config } = viewFromKeys(world.store.tree.keys)
   if (!config?.valid) return
@@ -62,8 +62,8 @@ function endStandbyConfusion(world: World): void {
 }
 
 /**
- * A store was wiped while the only member that was there had no data: it made a new cluster, and the others refuse to
- * start beside it. Which of the two is to stay is for a human being to say; here it is the one in the store.
+ * If the DCS was wiped while the only running member had no data, that member has created a new cluster, and the others refuse to start
+ * beside it. An operator has to say which cluster stays. Here it is the one in the DCS.
  */
 function removeForeignData(world: World): void {
   const { initialize } = viewFromKeys(world.store.tree.keys)

@@ -16,7 +16,7 @@ import { standbysOf } from './hosts.ts'
 import { writePause } from './operator.ts'
 import { killAgent, release } from './processes.ts'
 
-/** Longer than any `loop_wait` of the swarm, twice. */
+/** This is longer than two cycles at any `loop_wait` of the swarm. */
 const TWO_CYCLES_MS = 25_000
 
 /** The DBA restores a base backup on the primary's host, with `recovery.signal` and a `restore_command` in postgresql.auto.conf. */

@@ -9,7 +9,7 @@ import { holderOf, primaryOf, type Scene } from './fault.ts'
 import { powerFailure, standbysOf } from './hosts.ts'
 import { bootHost, crashHost } from './processes.ts'
 
-/** Longer than any `loop_wait` of the swarm, twice: the `sync` key and the slots are then those of the healed cluster. */
+/** This is longer than two cycles at any `loop_wait` of the swarm, so the `sync` key and the slots are then those of the healed cluster. */
 const SETTLE_MS = 25_000
 const POWER_OFF_MS = 60_000
 

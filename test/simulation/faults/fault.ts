@@ -61,7 +61,7 @@ export const FAULTS = [
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 
-/** One planned fault. Whom it hits is drawn when it happens, from a stream of its own. */
+/** One planned fault. Its victim is drawn when it happens, from a random stream of its own. */
 export interface PlannedFault {
   readonly index: number
   readonly kind: FaultKind
@@ -69,7 +69,7 @@ export interface PlannedFault {
   readonly lastsMs: number
 }
 
-/** Makes it happen. @returns what ends it, where it does not end by itself */
+/** Causes the fault. @returns a function that ends it, unless it ends by itself */
 export type Fault = (scene: Scene) => (() => void) | undefined
 
 export interface Scene {
@@ -77,7 +77,7 @@ export interface Scene {
   readonly rng: Rng
 }
 
-/** Mostly the leader, sometimes anybody: that is where it hurts. */
+/** The victim is mostly the leader, where a fault does the most harm, and otherwise any member. */
 export function victim({ world, rng }: Scene): Host {
   const primary = primaryOf(world)
   return primary && rng.chance(0.55) ? primary : rng.pick([...world.hosts.values()])
@@ -92,7 +92,7 @@ export function holderOf(world: World): Host | undefined {
   return world.hosts.get(world.store.tree.keys.get(KEYS.leader)?.text ?? '')
 }
 
-/** In a standby cluster who leads it. */
+/** In a standby cluster this is the standby leader. */
 export function primaryOf(world: World): Host | null {
   if (world.remote) return holderOf(world) ?? null
   return [...world.hosts.values()].find((host) => host.server.isWritable) ?? null

@@ -6,7 +6,7 @@ import type { Host } from '../world/host.ts'
 import type { World } from '../world/world.ts'
 import { type Fault, primaryOf, victim } from './fault.ts'
 
-/** A new disk: the server ends, and nothing is left of its data. Not the primary's unless everybody could take over. */
+/** The member gets a new disk, so its server ends and its data are gone. That hits the primary only if every other member could take over. */
 export const dataLost: Fault = (scene) => {
   const { server, name } = victim(scene)
   const { world } = scene
@@ -34,7 +34,7 @@ export const dataAway: Fault = (scene) => {
   return host.server.unmounted ? undefined : unmount(scene.world, host)
 }
 
-/** @returns what brings it back */
+/** @returns a function that mounts it again */
 export function unmount(world: World, { server, name }: Host): () => void {
   world.trace.add(name, '!!! its data directory is not accessible')
   server.kill()
@@ -66,11 +66,11 @@ export const prePromoteFails: Fault = ({ world, rng }) => {
   }
 }
 
-/** The guard has ended and cannot be started. Until the agent has noticed nobody stops the server in its place. */
+/** The guard has exited and cannot be started. Until the agent notices that, nothing would stop the server. */
 export const guardBroken: Fault = (scene) => {
   const { guard, name } = victim(scene)
   scene.world.trace.add(name, '!!! the lease guard is broken')
-  // Where commits wait for nobody, two writers lose what one of them takes.
+  // In asynchronous mode, the commits of one of two writers are lost.
   scene.world.handsIn(scene.world.isSynchronous ? ['two writers'] : ['two writers', 'lost rows'])
   guard.break()
   return () => {

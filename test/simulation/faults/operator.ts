@@ -14,7 +14,7 @@ function inAgent(host: Host, run: () => Promise<unknown>): void {
 }
 
 export function requestSwitchover(world: World, from: Host, to: Host | null): void {
-  // Where there are sites, "anybody" is somebody in another site.
+  // With sites, a switchover without a candidate goes to another site.
   const { sites = {} } = world.options
   const site = to ? undefined : Object.values(sites).find((one) => one !== sites[from.name])
   world.trace.add(from.name, `!!! switchover to ${to?.name ?? site ?? 'anybody'}`)
@@ -23,7 +23,7 @@ export function requestSwitchover(world: World, from: Host, to: Host | null): vo
   from.agent?.wake()
 }
 
-/** These standbys receive no WAL; their agents still reach every member. @returns what ends that */
+/** These standbys receive no WAL, but their agents still reach every member. @returns a function that ends the cut */
 export function cutReplication(world: World, standbys: readonly Host[]): () => void {
   const servers = standbys.flatMap(({ server }) => (server.postmaster?.receiver.link ? [server.postmaster] : []))
   for (const { receiver, server } of servers) {
@@ -43,7 +43,7 @@ export const switchover: Fault = ({ world, rng }) => {
   const others = [...world.hosts.values()].filter(
     (host) => host !== from && (sync.leader === null || sync.voters.includes(host.name)),
   )
-  // The candidate that is named gets the lock however far it is, if the leader is gone before it could refuse.
+  // If the leader is gone before it could refuse, the named candidate gets the lock however much it lags.
   if (!world.isSynchronous) world.handsIn(['unbounded loss'])
   requestSwitchover(world, from, others.length > 0 && rng.chance(0.6) ? rng.pick(others) : null)
   return cutReplication(
@@ -53,8 +53,9 @@ export const switchover: Fault = ({ world, rng }) => {
 }
 
 /**
- * Only in asynchronous mode: elsewhere it is an order to lose what the candidate does not have. A candidate that the failsafe
- * record does not name stands back by itself, and says for whom: the order would say that he is gone, so the operator looks.
+ * This happens only in asynchronous mode, because elsewhere it is an order to lose the commits that the candidate lacks. A candidate
+ * outside the failsafe record stands back by itself and names the possible primary. An order would claim that this primary is gone, so the
+ * operator checks that first.
  */
 export const manualFailover: Fault = ({ world, rng }) => {
   if (world.isSynchronous) return undefined
@@ -97,7 +98,7 @@ export const reinitialized: Fault = (scene) => {
   return undefined
 }
 
-/** In a paused cluster safety is the operator's business. */
+/** In a paused cluster the operator is responsible for safety. */
 export const paused: Fault = ({ world }) => {
   world.trace.add('store', '!!! paused')
   setPause(world, true)
@@ -108,8 +109,8 @@ export const paused: Fault = ({ world }) => {
 }
 
 /**
- * Whoever paused the cluster resumes it in the end, also where an old copy of the store has brought the pause back, or where
- * the store was wiped before the members had heard of the end of the pause: it is in force until they are told.
+ * The operator resumes the cluster in the end. That is also needed if a restored DCS has brought the pause back, or if the DCS was wiped
+ * before the members had read the end of the pause, which then stays in force for them.
  */
 export function endPause(world: World): void {
   const { config } = viewFromKeys(world.store.tree.keys)
@@ -134,7 +135,7 @@ function writeConfig(world: World, document: JsonObject): void {
   world.store.tree.put(KEYS.config, printJson(document), null, null)
 }
 
-/** Another site becomes the primary one: this cluster copies from there. It needs pg_rewind for that, which nothing replaces. */
+/** Another site becomes the primary site, and this cluster replicates from it. That needs pg_rewind, for which there is no substitute. */
 export const becomesStandbyCluster: Fault = ({ world }) => {
   const source = primaryOf(world)
   const { config } = viewFromKeys(world.store.tree.keys)
@@ -165,7 +166,7 @@ export const restartScheduled: Fault = (scene) => {
 
 export const FOREIGN_IDENTIFIER = '7999999999999999999'
 
-/** Somebody puts the identifier of another cluster into the store, and takes it back. */
+/** An operator writes the identifier of another cluster into the DCS, and later takes it back. */
 export const systemIdentifierOverwritten: Fault = ({ world }) => {
   const { tree } = world.store
   const before = tree.keys.get(KEYS.initialize)
@@ -180,8 +181,8 @@ export const systemIdentifierOverwritten: Fault = ({ world }) => {
 }
 
 /**
- * The site that was copied is lost; an operator makes the copy a cluster of its own. Not while every copy is just being
- * rewound from there: then everything is lost, and only a backup is left.
+ * The remote site is lost, and an operator promotes the standby cluster. That does not happen while every copy is being rewound from that
+ * site, because then all data would be lost and only a backup would be left.
  */
 export const standbyClusterPromoted: Fault = ({ world }) => {
   const { remote } = world

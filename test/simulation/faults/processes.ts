@@ -9,7 +9,7 @@ export const agentKilled: Fault = (scene) => {
   return () => release(scene.world, host)
 }
 
-/** SIGKILL. With `held` nobody starts it again before the fault ends. */
+/** Sends SIGKILL. With `held` the agent is not started again before the fault ends. */
 export function killAgent(world: World, host: Host, held: boolean): void {
   world.trace.add(host.name, '!!! agent killed')
   if (held) world.heldDown.add(host.name)
@@ -96,7 +96,7 @@ export function bootHost(world: World, host: Host): void {
   world.startAgent(host)
 }
 
-/** The whole machine stands still, guard included, and goes on as if nothing had been. */
+/** The whole machine stands still, including the guard, and then goes on as if nothing had happened. */
 export const hostFrozen: Fault = (scene) => {
   const host = victim(scene)
   const thaw = freezeHost(scene, host)

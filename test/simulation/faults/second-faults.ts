@@ -108,7 +108,7 @@ function stepsOfRecovery(world: World, first: Host): readonly (() => boolean)[] 
   ]
 }
 
-/** Usually the new leader. It may lose the DCS first, so that its PostgreSQL gets further than the keys show. */
+/** Loses another host, usually the new leader. It may lose the DCS first, so that its PostgreSQL gets further than the keys show. */
 async function loseAnother({ world, rng }: Scene): Promise<void> {
   const holder = holderOf(world)
   const host = holder?.isUp && rng.chance(0.7) ? holder : rng.pick([...world.hosts.values()])

@@ -33,8 +33,8 @@ export const storeLosesReplies: Fault = (scene) =>
 export const storeStale: Fault = (scene) => forSome(scene, { kind: 'stale', lagMs: scene.rng.exponential(4000) })
 
 /**
- * The store ends sessions long before their time: the agent of Consul on a host leaves, a server of etcd v2 sets its clock
- * ahead. Nobody has done anything to the members, and nothing may come of it as long as the leader can be asked.
+ * The DCS ends sessions long before their time, as when a host's Consul agent leaves or a server of etcd v2 sets its clock ahead. The
+ * members are unharmed, so no invariant may break as long as the leader can be reached.
  */
 export const sessionLost: Fault = ({ world, rng }) => {
   const { tree } = world.store
@@ -51,8 +51,8 @@ export const sessionLost: Fault = ({ world, rng }) => {
 }
 
 /**
- * A leader that is cut off from others does not hear that its lock is gone, and goes on until its lease ends. The others wait for
- * that only if they saw it renew a moment ago, which other faults can prevent. The museum has that case without this pardon.
+ * A leader that is cut off from the others does not hear that its lock is gone, and goes on until its lease ends. The others wait for that
+ * only if they saw it renew a moment ago, which other faults can prevent. A scenario of the museum has that case without this pardon.
  */
 function pardonWhileUnheard(world: World, leader: Host): void {
   const { scheduler, network, hosts } = world
@@ -68,7 +68,7 @@ function pardonWhileUnheard(world: World, leader: Host): void {
   look()
 }
 
-/** An operator's hand: what it does to safety is his, until the cluster is whole again. */
+/** An operator deletes the key, and is responsible for safety until the cluster is healthy again. */
 export const leaderKeyDeleted: Fault = ({ world }) => {
   world.trace.add('store', '!!! leader key deleted')
   world.handsIn(['two writers', 'lost rows'])
@@ -99,7 +99,7 @@ export const storeRestored: Fault = ({ world, rng }) => {
   world.trace.add('store', '!!! restored from a backup')
   // The members may wait for an operator, and a timeline number that no member is on any more is forgotten.
   world.handsIn(['healing alone', 'timeline twice'])
-  // With another configuration (a pause, a standby cluster, none yet) the operator has restored other promises.
+  // A backup with another configuration (a pause, a standby cluster, or none yet) comes with other guarantees.
   const isSameCluster = [KEYS.config, KEYS.initialize].every(
     (key) => backup.get(key)?.text === tree.keys.get(key)?.text,
   )
@@ -122,8 +122,8 @@ export const storeRestored: Fault = ({ world, rng }) => {
 const ELECTION_MS = 5000
 
 /**
- * After a restore only the members know what has happened since the snapshot. A member that is about to lead and cannot ask all
- * others may have no sign of it. Ends when the cluster has been whole for one `ttl`.
+ * After a restore only the members know what has happened since the snapshot. A member that is about to lead and cannot ask all others may
+ * have no sign of it. The pardon ends when the cluster has been healthy for one `ttl`.
  */
 function pardonBlindElection(world: World): void {
   const { scheduler, network, store } = world

@@ -8,7 +8,7 @@ import type { WorldOptions } from '../world/options.ts'
 import { REMOTE } from '../world/remote.ts'
 import { FAULTS, type FaultKind, type PlannedFault } from './fault.ts'
 
-/** What one seed is about: a cluster, the kinds of faults it meets, and when. */
+/** What one seed draws: a cluster, and the kinds of faults that it meets. */
 export interface Swarm {
   readonly options: WorldOptions
   readonly kinds: readonly FaultKind[]
@@ -23,7 +23,7 @@ const TIMINGS = [
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'] as const
 
-/** Rare by nature, or so strong that little else would be seen beside them. */
+/** These faults are rare by nature, or so strong that they would hide most others. */
 const SELDOM: ReadonlySet<FaultKind> = new Set([
   'store wiped',
   'manual failover',
@@ -78,7 +78,7 @@ export function swarm(
   }
 }
 
-/** One of the stores that there are, or one made of whatever weaknesses a store can have. */
+/** Draws either one of the real kinds of DCS, or a made-up one with any of the weaknesses that a DCS can have. */
 function storeStyle(rng: Rng, given: RealStore | null): StoreStyle {
   const surroundings = {
     tellsAll: rng.chance(0.5),
@@ -90,9 +90,9 @@ function storeStyle(rng: Rng, given: RealStore | null): StoreStyle {
   if (name !== null) return { ...REAL_STORES[name], ...surroundings }
   return {
     sessions: rng.fork('sessions').chance(0.7) ? 'shared' : 'per-key',
-    // Some stores look at one key at a time.
+    // Some DCSs can check only one key at a time.
     atomic: rng.fork('atomic').chance(0.25) ? [] : 'tree',
-    // Some end a lock sooner than they were asked to.
+    // Some DCSs grant a shorter lease than was requested.
     grantedShare: rng.fork('granted').pick([1, 1, 1, 0.8, 0.5]),
     ...surroundings,
   }
@@ -120,7 +120,7 @@ function standbyConfiguration(rng: Rng): JsonObject {
   return { ...rest, standby_cluster: { host: REMOTE, port: 5432 } }
 }
 
-/** Never so many that nobody could be promoted. */
+/** At most one member gets a tag, so that another one can always be promoted. */
 function memberTags(rng: Rng, members: readonly string[]): Record<string, Tags> {
   const last = members.at(-1)
   if (last === undefined || members.length < 3 || !rng.chance(0.35)) return {}
@@ -152,13 +152,13 @@ export function planFaults(
       atMs,
       lastsMs: rng.chance(0.5) ? rng.exponential(8000) : rng.exponential(60_000),
     })
-    // Troubles come together as often as alone.
+    // Faults come in bursts about as often as alone.
     atMs += rng.chance(0.4) ? rng.exponential(stretch.meanMs / 10) : rng.exponential(stretch.meanMs * 1.6)
   }
   return faults
 }
 
-/** What the seed drew, in words: so that it can be seen what was run how often. */
+/** Describes what the seed drew, so that the coverage report can show how often each trait was run. */
 export function traitsOf(options: WorldOptions): string[] {
   const { archive, members, dynamicConfig, removal = {}, rewind, standby, store, tags } = options
   const mode = dynamicConfig['synchronous_mode'] ?? false

@@ -13,7 +13,7 @@ function everybodyBut(world: World, name: string): readonly string[] {
   return [...outside, ...[...world.hosts.keys()].filter((other) => other !== name)]
 }
 
-/** Cut off from everybody and everything. */
+/** Cuts a host off from all other hosts and from the DCS. */
 export function isolate(world: World, name: string): () => void {
   world.trace.add(name, '!!! isolated')
   const others = everybodyBut(world, name)

@@ -11,8 +11,8 @@ const LATENCY_MS = 0.3
 const JITTER_MS = 0.7
 
 /**
- * Wires between nodes (hosts of members, the store, clients). A message that leaves or would arrive while its
- * direction is cut is lost; nobody is told. Cuts and troubles count, so faults may overlap.
+ * The links between the nodes: the members' hosts, the DCS and the clients. A message is silently lost if its direction is cut when it
+ * leaves or would arrive. Cuts and troubles are counted, so faults may overlap.
  */
 export class Network {
   readonly #scheduler: Scheduler
@@ -40,7 +40,7 @@ export class Network {
     return this.isOpenBothWays(a, b) && !this.#troubles.some(({ from, to }) => isBetween(from, to))
   }
 
-  /** Cuts one direction. @returns what undoes it */
+  /** Cuts one direction. @returns a function that undoes the cut */
   cut(from: string, to: string): () => void {
     const row = this.#cuts.get(from) ?? new Map<string, number>()
     this.#cuts.set(from, row)

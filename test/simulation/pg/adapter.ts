@@ -22,11 +22,11 @@ import { SimSql } from './sql.ts'
 
 /** The ports of PostgreSQL over a virtual server. */
 export interface SimPostgres extends PostgresPorts {
-  /** As the agent does before its first cycle. */
+  /** Adopts a running server, as the agent does before its first cycle. */
   adopt(signal: AbortSignal): Promise<void>
-  /** As the agent does after a cycle. */
+  /** Applies the settings, as the agent does after a cycle. */
   applySettings(): void
-  /** As the agent does on SIGHUP. */
+  /** Reloads the configuration, as the agent does on SIGHUP. */
   reload(): void
   close(): void
 }

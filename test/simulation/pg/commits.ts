@@ -65,7 +65,7 @@ export class CommitQueue {
     return !this.#waitsForStandbys && this.#rule.kind !== 'none'
   }
 
-  /** @returns what frees it again */
+  /** @returns a function that frees the checkpointer again */
   occupyCheckpointer(): () => void {
     this.#checkpointerJobs++
     return () => {
@@ -118,7 +118,7 @@ export class CommitQueue {
     this.#updateFlag()
   }
 
-  /** Connections are terminated: nobody hears an acknowledgement any more. */
+  /** The connections are terminated, so no client gets an acknowledgement any more. */
   drop(): void {
     this.#waiting.length = 0
   }

@@ -44,7 +44,7 @@ export async function waitUntil(local: Local, condition: () => boolean, limit: L
   return holds
 }
 
-/** A client of the server asks something; `null` when there is no answer: it is not up, it hangs, it ends meanwhile. */
+/** Sends a query to the server. The result is `null` without an answer, as when the server is down, hangs, or ends meanwhile. */
 export async function askServer<T>(
   local: Local,
   limit: Limit,

@@ -24,7 +24,10 @@ export function canReach(local: Local, source: PgServer): boolean {
   )
 }
 
-/** The connection of a program that reads another server. `waits`: a cut or a frozen server sends nothing, not even a reset. */
+/**
+ * The connection of a program that reads from another server. It `waits` if that server is cut off or frozen, because then nothing arrives,
+ * not even a reset.
+ */
 class SourceConnection {
   /** Why the agent has ended the program. */
   outage: string | null = null
@@ -60,7 +63,7 @@ class SourceConnection {
   }
 }
 
-/** Work of `ms` that goes on only while `possible`. @returns whether it came to its end; @param end runs with it */
+/** Works for `ms`, but only while `possible` allows it. @returns whether the work was completed @param end is called on completion */
 function work(
   local: Local,
   ms: number,
@@ -82,7 +85,7 @@ function work(
         if (!goesOn || server.disk.isHung) return finish(false)
         if (goesOn === 'waits') return void around.scheduler.after(LOOK_MS, step)
         if (left > 0) {
-          // A disk that is well again makes the rest go faster.
+          // When a slow disk recovers, the rest of the work goes faster.
           const { factor } = server.disk
           const part = Math.min(left * factor, LOOK_MS)
           left = part < LOOK_MS ? 0 : left - part / factor

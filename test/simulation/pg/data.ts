@@ -15,7 +15,7 @@ export type ClusterState =
 /** What is on the disk of one server. It outlives the postmaster, the agent and the host. */
 export interface DataFiles {
   readonly systemIdentifier: string
-  /** Flushed WAL. */
+  /** The end of the flushed WAL. */
   position: WalPosition
   /** A standby accepts connections from here on, and replays the rest of its WAL afterwards. */
   minRecoveryLsn: Lsn
@@ -34,9 +34,9 @@ export interface DataFiles {
   /** The agent's note in the data directory. */
   doubt: WalDoubt | null
   synchronousStandbyNames: string
-  /** Highest timeline of which a history file is known here. */
+  /** The highest timeline whose history file is known here. */
   newestTimeline: Timeline
-  /** A rewind was broken off: this directory cannot be started. */
+  /** A rewind was interrupted, so this directory cannot be started. */
   damaged: { readonly timeline: Timeline; readonly isSameBoot: boolean } | false
   /** `recovery.signal`, with the archive that the DBA restores from. */
   restore: Restore | null

@@ -1,6 +1,6 @@
 import type { Process } from '../engine/process.ts'
 
-/** The disk under one server: usual, slow by a factor, or hanging: then nothing that waits for it goes on. */
+/** The disk of one server. It is healthy, slow by a factor, or hung. While it hangs, everything that waits for it is blocked. */
 export class Disk {
   factor = 1
   /** What each fsync takes in addition. Reads stay fast. */
@@ -21,7 +21,7 @@ export class Disk {
     for (const resume of this.#waiting.splice(0)) resume()
   }
 
-  /** As `io`, for work that ends with an fsync. */
+  /** Like `io`, for work that ends with an fsync. */
   sync(process: Process, ms: number, then: () => void): void {
     this.io(process, ms + this.syncMs / this.factor, then)
   }

@@ -35,7 +35,7 @@ interface Others {
   readonly settings: () => ClusterSettings
 }
 
-/** Without a role, the files decide. */
+/** Without a `role`, the files in the data directory determine the role. */
 type Start = LaunchRequest & { readonly role?: Role }
 
 /** Starts, stops and promotes a virtual server. */
@@ -60,7 +60,7 @@ export class SimLifecycle implements ServerLifecycle {
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#local
     const takeRole = (role: Role): void => {
-      // A real agent finds the note that the one before has left with its request.
+      // A real agent finds the note that its predecessor wrote with the promotion request.
       const wasToldToPromote = server.postmaster?.isPromoting === true
       this.#postgres.becomes(adoptedRole({ role, isAlive: server.postmaster !== null, wasToldToPromote }))
     }

@@ -8,7 +8,7 @@ const KEEPALIVE_MS = 10_000
 /** `wal_sender_timeout` and `wal_receiver_timeout`. */
 const TIMEOUT_MS = 60_000
 
-/** One replication connection: a walsender there, a walreceiver here, and one message on its way at a time. */
+/** One replication connection between a walsender and a walreceiver. At most one message is in flight. */
 export class ReplicationLink {
   readonly upstream: Postmaster
   readonly standby: Postmaster
@@ -34,7 +34,7 @@ export class ReplicationLink {
     return this.#heardAt
   }
 
-  /** Sends what the standby lacks, unless a message is on its way already. */
+  /** Sends the WAL that the standby lacks, unless a message is already in flight. */
   pump(force = false): void {
     if (this.state === 'closed' || this.#inFlight || this.upstream.server.portBlocked) return
     const { files, process, server } = this.upstream

@@ -5,7 +5,7 @@ import { UNKNOWN_TIMELINE } from '../../../src/cluster/wal/timeline.ts'
 import type { Observation, WalSender } from '../../../src/ports/postgres-sql.ts'
 import type { Postmaster } from './postmaster.ts'
 
-/** One look into a running server, as its monitoring views tell it. */
+/** Observes a running server, as a query of its monitoring views would. */
 export function observation(postmaster: Postmaster, at: Instant): Observation {
   const { files, inRecovery, receiver } = postmaster
   const { lsn, branch } = files.position

@@ -16,7 +16,7 @@ export const CHECKPOINT_BYTES = 120
 const END_OF_RECOVERY_BYTES = 56
 const REPLAY_STEP_MS = 200
 
-/** One life of a postmaster with its children, from launch to end. */
+/** One run of a postmaster and its children, from launch to exit. */
 export class Postmaster {
   readonly server: PgServer
   readonly files: DataFiles
@@ -29,7 +29,7 @@ export class Postmaster {
   /** It has replayed the WAL that was on its disk at the start. Only then does it start a WAL receiver, or end a promotion. */
   hasReplayedLocalWal = false
   replayPaused = false
-  /** Fault: the postmaster alone hangs, in a process state that shows nothing. Open sessions go on. */
+  /** Fault: only the postmaster hangs, and its process state does not show it. Open sessions keep working. */
   isDeaf = false
   /** Fault: a query holds a lock that replay needs. */
   replayBlocked = false
@@ -107,7 +107,7 @@ export class Postmaster {
       this.hasReplayedLocalWal = true
       if (!this.#promoting) this.receiver.start()
     }
-    // On a slow disk it goes in steps, so that the rest is fast once the disk is well again.
+    // On a slow disk, replay proceeds in steps, so that the rest is fast once the disk has recovered.
     const replay = (leftMs: number): void => {
       const ms = disk.factor > 1 ? Math.min(leftMs, REPLAY_STEP_MS) : leftMs
       disk.io(this.process, ms, () => (leftMs > ms ? replay(leftMs - ms) : replayed()))
@@ -116,7 +116,7 @@ export class Postmaster {
     else replay(duration(around, around.tempo.replay))
   }
 
-  /** Everything up to here is on the disk: standbys may have it, commits may be acknowledged. */
+  /** The WAL up to `end` is flushed, so it may be sent to standbys, and commits may be acknowledged. */
   advanceTo(end: Lsn): void {
     const { files } = this
     files.position = { branch: files.position.branch, lsn: end }
@@ -126,7 +126,7 @@ export class Postmaster {
     this.commits.check()
   }
 
-  /** A new connection. */
+  /** Accepts a new connection. */
   accept(then: () => void): void {
     if (!this.isDeaf) this.process.after(1, then)
   }
@@ -182,7 +182,7 @@ export class Postmaster {
     })
   }
 
-  /** The end, whatever it was doing; its files stay as they are. */
+  /** Ends the postmaster at once, whatever it was doing. Its files stay as they are. */
   end(): void {
     if (this.phase === 'ended') return
     this.phase = 'ended'
@@ -198,7 +198,7 @@ export class Postmaster {
     const { files, server } = this
     const { branch, lsn: end } = files.position
     if (branch.owner !== server.host || branch.end !== end) {
-      // Somebody else wrote on from here, or further than here, under the same number.
+      // Another server wrote this branch, or the branch goes on beyond this position. The server forks it under the same timeline number.
       const beside: Branch = {
         ...branch,
         owner: server.host,

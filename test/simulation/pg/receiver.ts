@@ -11,7 +11,7 @@ const RETRY_MS = 5000
 const CONNECT_TIMEOUT_MS = 10_000
 const RESTARTPOINT_MS = 30_000
 
-/** The standby's side of replication: connects to `primary_conninfo`, again and again, and writes what it is sent. */
+/** The standby's side of replication. It keeps connecting to `primary_conninfo`, and writes the WAL that it receives. */
 export class WalReceiver {
   readonly #postmaster: Postmaster
   #running = false

@@ -27,7 +27,7 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
     unfinished: {
       isMarked: async () => Boolean(server.files?.damaged),
       settle: async (replacements) => (stepForDamaged(server, replacements, false) === 'leave' ? 'rewind' : null),
-      // As on a real disk, only the marker shows it.
+      // As on a real disk, only the marker shows that a rewind is half done.
       isHalfRewound: async () =>
         Boolean(server.files?.damaged) && stepForDamaged(server, 'hands off', false) !== 'forget the marker',
       giveUpRewind: () => dataDirectory.moveAside().then(() => true),

@@ -41,7 +41,7 @@ export async function promoteServer(
   begins: Timeline,
 ): Promise<boolean> {
   const { server, clock } = local
-  // History files of the numbers in between make PostgreSQL pass them over.
+  // PostgreSQL skips the timeline numbers in between, because history files exist for them.
   if (server.files) server.files.newestTimeline = timeline(Math.max(server.files.newestTimeline, begins - 1))
   server.postmaster?.promote()
   return waitUntil(local, () => server.isWritable, { signal, deadline: later(clock.now(), waitMs) })

@@ -5,7 +5,7 @@ import { Disk } from './disk.ts'
 import { Postmaster } from './postmaster.ts'
 import type { PgSurroundings } from './surroundings.ts'
 
-/** PostgreSQL on one host: files, a disk, and at times a postmaster. It knows nothing of agents. */
+/** PostgreSQL on one host: its files, its disk and, while it runs, a postmaster. It knows nothing about agents. */
 export class PgServer {
   readonly host: string
   /** Its `application_name` and the name of its slot. Only a clone's differs from its host. */
@@ -13,18 +13,18 @@ export class PgServer {
   readonly disk = new Disk()
   files: DataFiles | null = null
   postmaster: Postmaster | null = null
-  /** Fault: promotions never come to an end. */
+  /** Fault: promotions never finish. */
   promotionHangs = false
   /** Fault: the archiver does not end, so a primary's postmaster outlives its shutdown checkpoint. */
   archiverHangs = false
-  /** Fault: the pre_promote script takes so long, and says this. */
+  /** Fault: the duration and the result of the pre_promote script. */
   prePromote = { ms: 1, passes: true }
-  /** pg_rewind cannot be used: a copy takes its place. */
+  /** `false`: pg_rewind cannot be used, so the member takes a new copy instead. */
   canRewind = true
   removal: RemovalSettings = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
-  /** Fault: the disk of the data directory is gone for a while; what is on it. */
+  /** Fault: the disk of the data directory is unmounted for a while. This holds the files that are on it. */
   unmounted: { readonly files: DataFiles | null } | null = null
-  /** Fault: replay lags behind by so much. */
+  /** Fault: replay is delayed by this time. */
   replayDelayMs = 0
   /** Fault: no packet of another host reaches the port of PostgreSQL. The agents still reach each other. */
   portBlocked = false
@@ -34,7 +34,7 @@ export class PgServer {
   connectionsFull = false
   /** Fault: the disk probe cannot run. */
   diskProbeBroken = false
-  /** The slots that its agent keeps here. Only a standby refuses a member without one; `null`: it has no agent yet. */
+  /** The slots that its agent keeps here. Only a standby refuses a member that has no slot. `null`: the server has no agent yet. */
   standbySlots: ReadonlySet<string> | null = null
   /** It has a `restore_command`, if there is an archive. */
   restoresFromArchive = true
@@ -50,7 +50,7 @@ export class PgServer {
     around.servers.set(host, this)
   }
 
-  /** Takes writes of clients, or would if its disk and its process were not held. */
+  /** Whether it accepts writes from clients, or would if its disk and its process were not stalled. */
   get isWritable(): boolean {
     const { postmaster } = this
     return postmaster !== null && postmaster.phase === 'ready' && !postmaster.inRecovery
@@ -75,7 +75,7 @@ export class PgServer {
     this.postmaster?.end()
   }
 
-  /** Tells whoever waits for something about this server. */
+  /** Notifies everything that waits for a change of this server. */
   changed(): void {
     if (this.#wasWritable !== this.isWritable) {
       this.#wasWritable = this.isWritable

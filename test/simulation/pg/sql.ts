@@ -10,7 +10,7 @@ import { takeCheckpoint } from './running.ts'
 const STATEMENT_MS = 1.5
 const BLOCKER_PID = 4711
 
-/** What the agent asks of its virtual server. */
+/** The agent's SQL queries, answered by its virtual server. */
 export class SimSql implements ServerSql {
   readonly serverVersion = 150004
   readonly #local: Local

@@ -5,11 +5,11 @@ import type { Archive } from './archive.ts'
 import type { PgServer } from './server.ts'
 import type { Branch } from './wal.ts'
 
-/** How long PostgreSQL takes for things, as ranges in milliseconds on a healthy disk. */
+/** How long operations of PostgreSQL take on a healthy disk, as ranges in milliseconds. */
 export interface PgTempo {
   readonly start: readonly [number, number]
   readonly crashRecovery: readonly [number, number]
-  /** Of the WAL that a standby has beyond its minimum recovery point. */
+  /** The replay of the WAL that a standby has beyond its minimum recovery point. */
   readonly replay: readonly [number, number]
   readonly promotion: readonly [number, number]
   readonly checkpoint: readonly [number, number]
@@ -29,16 +29,16 @@ export const USUAL_TEMPO: PgTempo = {
   initdb: [600, 1500],
 }
 
-/** What happens inside the servers, for those who check invariants. */
+/** Tells the invariant checks what happens inside the servers. */
 export interface PgObserver {
-  /** A server began or ceased to take writes of clients. */
+  /** A server began or ceased to accept writes from clients. */
   writableChanged(server: PgServer): void
   branchCreated(branch: Branch, how: 'bootstrap' | 'promotion' | 'restart beside its timeline'): void
-  /** A standby was given WAL that does not continue its own, because the timeline number agreed. */
+  /** A standby received WAL that does not continue its own, because the timeline numbers were equal. */
   historiesMixed(standby: PgServer, upstream: PgServer): void
-  /** A real server would not notice, and would serve pages of two histories. */
+  /** A server was started on half-rewound files. A real one would not notice, and would serve pages of two histories. */
   startedHalfRewound?(server: PgServer): void
-  /** A real server opens for writes without an error. */
+  /** A restore ended before the end of the archive. A real server then opens for writes without an error. */
   restoreCutShort?(server: PgServer, missingBytes: number): void
 }
 

@@ -26,7 +26,7 @@ for (const [text, expected] of CASES) {
   })
 }
 
-test('sync_state tells who counts', () => {
+test('sync_state tells which standbys are synchronous, potential and asynchronous', () => {
   const states = syncStates(parseSyncRule('1 (c,b)'), STANDBYS)
   assert.deepEqual(
     STANDBYS.map(({ name }) => states.get(name)?.state),

@@ -4,11 +4,11 @@ import type { Lsn } from '../../../src/cluster/wal/lsn.ts'
 export interface SyncRule {
   readonly kind: 'none' | 'first' | 'any'
   readonly count: number
-  /** Lower case, in the order of priority; `*` is everybody. */
+  /** The names in lower case, in the order of priority. `*` matches every standby. */
   readonly names: readonly string[]
 }
 
-/** Understands the setting as PostgreSQL does. */
+/** Parses the setting as PostgreSQL does. */
 export function parseSyncRule(text: string): SyncRule {
   const trimmed = text.trim()
   if (trimmed === '') return { kind: 'none', count: 0, names: [] }
@@ -79,7 +79,7 @@ function listed(
   return ranked.length > 1 ? ranked.sort((a, b) => a.priority - b.priority) : ranked
 }
 
-/** From 1; 0: the rule does not name it. @param name in lower case */
+/** Priorities begin at 1. 0 means that the rule does not name the standby. @param name in lower case */
 function priorityOf(rule: SyncRule, name: string): number {
   return rule.names.findIndex((one) => one === '*' || one === name) + 1
 }

@@ -19,7 +19,7 @@ function branch(number: number, owner: string, parent: Branch | null, fork: numb
 const first = branch(1, 'a', null, 0, 500)
 const second = branch(2, 'b', first, 300, 700)
 
-test('a history holds what came before its fork, and nothing that was written beside it', () => {
+test("a history includes the parent's WAL up to the fork, and none that the parent wrote after it", () => {
   const tip = { branch: second, lsn: lsn(700) }
   assert.equal(includes(tip, { branch: first, lsn: lsn(300) }), true)
   assert.equal(includes(tip, { branch: first, lsn: lsn(301) }), false)
@@ -27,7 +27,7 @@ test('a history holds what came before its fork, and nothing that was written be
   assert.equal(includes({ branch: first, lsn: lsn(500) }, { branch: second, lsn: lsn(400) }), false)
 })
 
-test('two histories part at the fork', () => {
+test('the common point of two histories is the fork', () => {
   const point = commonPoint({ branch: first, lsn: lsn(500) }, { branch: second, lsn: lsn(700) })
   assert.deepEqual([point?.branch, point?.lsn], [first, 300])
 })

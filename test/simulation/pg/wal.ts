@@ -2,23 +2,23 @@ import { type Lsn, lsn } from '../../../src/cluster/wal/lsn.ts'
 import type { Timeline, TimelineSwitch } from '../../../src/cluster/wal/timeline.ts'
 
 /**
- * The WAL that one primary wrote between its promotion and the next: a timeline as it really is, whatever number it
- * bears. Two branches with one number are the accident that the checker looks for.
+ * The WAL that one primary wrote between its promotion and the next one. A branch is the true timeline, whatever its number is. The checker
+ * looks for two branches with the same number.
  */
 export interface Branch {
   readonly systemIdentifier: string
   readonly timeline: Timeline
-  /** Host that writes it. */
+  /** The host that writes it. */
   readonly owner: string
   readonly parent: Branch | null
-  /** Where it left its parent. */
+  /** The position at which it forked from its parent. */
   readonly forkLsn: Lsn
-  /** Flushed by its writer so far; nothing beyond was ever sent to anybody. */
+  /** How far its writer has flushed. No WAL beyond this was ever sent to a standby. */
   end: Lsn
   readonly createdAt: number
 }
 
-/** How far a data directory goes: flushed up to `lsn`, which lies on `branch`. */
+/** The end of the WAL in a data directory. It is flushed up to `lsn`, which lies on `branch`. */
 export interface WalPosition {
   readonly branch: Branch
   readonly lsn: Lsn

@@ -11,25 +11,24 @@ export class Violation extends Error {
   }
 }
 
-/** Watches all members; never acts. What Raft promises (Ongaro and Ousterhout, figure 3), and that copies are equal. */
+/** Observes all members without acting on them. It checks Raft's guarantees (Ongaro and Ousterhout, figure 3), and that the replicas are equal. */
 export class Checker {
   elections = 0
   committed = 0
   /** Called for every change of a key, once, by the first member that applies it. */
   onChange: (change: KeyChange) => void = () => {}
   readonly #leaders = new Map<number, NodeId>()
-  /** Of everything that anybody has applied. `committedIn`: the term in which it was committed, at the latest. */
+  /** Every entry that any member has applied. `committedIn` is the latest term in which it can have been committed. */
   readonly #entries = new Map<number, { readonly entry: Entry; readonly committedIn: number }>()
   readonly #images = new Map<number, string>()
   #highest = 0
 
-  /** After every step of a member. */
+  /** Is called after every step of a member. */
   look(member: SimMember): void {
     const raft = member.replica?.raft
     if (!raft?.isLeader) return
     const { term } = raft
-    // A member that alone has the vote leads before it has written so; nothing leaves it until then, and if it dies
-    // first it has never led.
+    // A sole voter becomes leader before it has persisted its term. It sends nothing until then, so if it dies first, it has never led.
     if (member.disk.content.hardState.term !== term) return
     const known = this.#leaders.get(term)
     if (known === member.id) return
@@ -73,7 +72,7 @@ export class Checker {
     this.#highest = kvs.index
   }
 
-  /** Every so often: equal entries must have made equal states. */
+  /** Checks at intervals that equal entries have produced equal states. */
   #compareImages(member: SimMember): void {
     const kvs = member.replica?.kvs
     if (!kvs || kvs.index % 40 !== 0) return
@@ -87,7 +86,7 @@ export class Checker {
     this.#images.delete(kvs.index - 2000)
   }
 
-  /** Two logs that have the same term at an index are the same up to there. */
+  /** Two logs that have the same term at an index must be equal up to that index. */
   checkLogs(members: readonly SimMember[]): void {
     for (const [i, a] of members.entries()) {
       for (const b of members.slice(i + 1)) compareLogs(a, b)
@@ -114,7 +113,7 @@ function compareLogs(a: SimMember, b: SimMember): void {
   }
 }
 
-/** Mostly the very same object has come by all members. */
+/** Usually all members hold the very same object. */
 function isSame(a: Entry, b: Entry): boolean {
   return a === b || (a.term === b.term && JSON.stringify(a.body) === JSON.stringify(b.body))
 }

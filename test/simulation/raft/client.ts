@@ -5,18 +5,18 @@ import type { Courier } from './courier.ts'
 import type { Operation } from './linearizable.ts'
 
 const LIMIT_MS = 6000
-/** Registers are used for so long, so that each history stays small enough to be judged. */
+/** Each register is used only for this time, so that its history stays small enough to be checked. */
 const EPOCH_MS = 4000
 const REGISTERS = 3
-/** What keys of registers begin with. */
+/** The prefix of the registers' keys. */
 export const REGISTER = 'r'
 
 /** Histories of registers, by key. */
 export type Histories = Map<string, Operation[]>
 
-/** Reads, writes and compares registers, one operation at a time, and notes what it was told. */
+/** Reads, writes and compares registers, one operation at a time, and records the answers. */
 export class RegisterClient {
-  /** Operations answered. */
+  /** The number of operations that were answered. */
   answered = 0
   isStopped = false
   readonly #name: string

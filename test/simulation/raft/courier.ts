@@ -7,7 +7,7 @@ import type { SimMember } from './member.ts'
 const TRY_MS = 400
 const SLOW_MS = 2000
 
-/** How clients reach members: requests and answers are delayed and lost as well. Every request is tried until it is answered. */
+/** Carries the requests of clients to members, and delays or loses requests and answers. It retries each request until it is answered. */
 export class Courier {
   lossRate = 0
   slowRate = 0
@@ -21,7 +21,7 @@ export class Courier {
     this.#members = members
   }
 
-  /** @param done with `null` when `limitMs` is over: it may have been carried out, or may be yet */
+  /** @param done gets `null` after `limitMs`. The command may then have been applied, or may still be applied. */
   submit(command: Command, limitMs: number, done: (outcome: (Submitted & { kind: 'applied' }) | null) => void): void {
     this.#persist(limitMs, done, (member, answer) => {
       member.replica?.submit(command, (outcome) => {
@@ -73,7 +73,7 @@ export class Courier {
     this.#scheduler.after(isSlow ? this.#rng.between(10, SLOW_MS) : this.#rng.between(0.2, 3), what)
   }
 
-  /** Mostly who leads, sometimes who believes to, or anybody. */
+  /** Usually picks a member that believes that it leads, and sometimes any member. */
   #choose(): SimMember | null {
     const members = this.#members()
     if (members.length === 0) return null

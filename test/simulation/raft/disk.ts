@@ -2,12 +2,12 @@ import type { Entry, Restored, Snapshot, Write } from '../../../src/raft/core/ty
 import { NOTHING_RESTORED } from '../../../src/raft/core/types.ts'
 import type { Rng } from '../engine/random.ts'
 
-/** What of one member outlives its process. */
+/** The state of one member that outlives its process. */
 export class Disk {
   content: Restored = NOTHING_RESTORED
-  /** Writes fail for want of room until then. */
+  /** Until this time, writes fail because the disk is full. */
   fullUntil = 0
-  /** Each sync takes up to so long. */
+  /** The longest time that a sync takes. */
   syncMs = 2
   leastSyncMs = 0.05
   readonly #rng: Rng
@@ -20,7 +20,7 @@ export class Disk {
     return this.#rng.between(this.leastSyncMs, this.syncMs)
   }
 
-  /** All of it has been synced. */
+  /** Stores a write whose sync has completed. */
   write(job: Write): void {
     const { snapshot, hardState } = this.content
     this.content = {
@@ -33,7 +33,7 @@ export class Disk {
     }
   }
 
-  /** The process died before the sync returned: any beginning of it may have reached the disk. */
+  /** The process died before the sync returned, so any prefix of the write may have reached the disk. */
   tear(job: Write): void {
     if (this.#rng.chance(0.4)) return
     if (job.snapshot && this.#rng.chance(0.5)) return
@@ -47,7 +47,7 @@ export class Disk {
   }
 }
 
-/** A log that disagrees with the snapshot at its place is of another branch. */
+/** A log that disagrees with the snapshot at the snapshot's index belongs to another branch, and is dropped. */
 function afterSnapshot(entries: readonly Entry[], snapshot: Snapshot): readonly Entry[] {
   const meeting = entries.find(({ index }) => index === snapshot.index)
   return meeting?.term === snapshot.term ? entries.filter(({ index }) => index > snapshot.index) : []

@@ -13,7 +13,7 @@ const later = (world: RaftWorld, rng: Rng, meanMs: number, what: () => void): vo
   })
 }
 
-/** What may happen, by name. A seed draws a mixture of them. */
+/** The possible faults, by name. Each seed draws a mixture of them. */
 export const FAULTS: Readonly<Record<string, Fault>> = {
   crash(world, rng) {
     const member = any(world, rng)
@@ -36,7 +36,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       member.powerCut = { restartMs: 600 }
     }
   },
-  /** A transfer that comes late, to several: it passes over the question whether anybody wants an election. */
+  /** A late leadership transfer reaches several members. They campaign without a pre-vote. */
   impatience(world, rng) {
     for (const member of rng.shuffle(world.members).slice(0, rng.int(1, 3))) {
       world.scheduler.after(rng.exponential(rng.pick([1, 5, 300])), () => {
@@ -46,7 +46,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       })
     }
   },
-  /** The leader takes commands that reach few others, then something happens to it. */
+  /** The leader accepts commands that reach only a few followers, and then a fault hits it. */
   'unfinished replication'(world, rng) {
     const leader = world.leader()
     if (!leader) return
@@ -74,7 +74,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     }
     later(world, rng, 3000, () => world.network.cut.clear())
   },
-  /** It goes on believing that it leads, and clients still reach it. */
+  /** The leader keeps believing that it leads, and clients still reach it. */
   'leader cut off'(world, rng) {
     const leader = world.leader()
     const others = world.members.filter((member) => member !== leader)
@@ -145,7 +145,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     leader.pump()
   },
   'lost disk'(world, rng) {
-    // The disk of one member is gone: it comes back under its address as somebody else.
+    // One member loses its disk, and comes back at the same address with a new ID.
     const member = any(world, rng)
     if (world.members.length < 3 || world.lostDisks >= 1) return
     world.lostDisks += 1

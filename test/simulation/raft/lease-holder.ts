@@ -9,13 +9,13 @@ const TTL_MS = 3000
 const LOCK = 'lock'
 const LIMIT_MS = 1500
 
-/** Competes for one lock as an agent does: believes in it until a term after its last renewal left. */
+/** Competes for one lock as an agent does. It trusts its lock until one TTL after it sent its last renewal. */
 export class LeaseHolder {
   acquired = 0
   renewed = 0
   expired = 0
   isStopped = false
-  /** By its own reckoning it holds the lock until then. */
+  /** The time until which it believes that it holds the lock. */
   holdsUntil = 0
   readonly name: string
   readonly #scheduler: Scheduler

@@ -23,7 +23,7 @@ const swap = (from: number, to: number, value: string, next: string, succeeded: 
   succeeded,
 })
 
-test('histories that some order explains are accepted', () => {
+test('a history is accepted if some order of its operations explains it', () => {
   const cases: readonly (readonly Operation[])[] = [
     [],
     [read(0, 1, null), write(2, 3, 'a'), read(4, 5, 'a')],
@@ -37,7 +37,7 @@ test('histories that some order explains are accepted', () => {
   for (const history of cases) assert.equal(isLinearizable(history), 'yes')
 })
 
-test('stale reads, lost updates and double success are found', () => {
+test('stale reads, lost updates and two successes of the same compare-and-set are detected', () => {
   const cases: readonly (readonly Operation[])[] = [
     [write(0, 1, 'a'), read(2, 3, null)],
     [write(0, 1, 'a'), write(2, 3, 'b'), read(4, 5, 'a')],

@@ -1,25 +1,25 @@
-/** One operation on one register, as a client saw it. `returnedAt` infinite: it may have taken effect, then or ever after. */
+/** One operation on one register, as a client saw it. If `returnedAt` is infinite, it may have taken effect at any time after its call. */
 export interface Operation {
   readonly kind: 'write' | 'read' | 'compare-and-set'
   readonly invokedAt: number
   returnedAt: number
   /** Write: the value. Read: what was seen. Compare-and-set: what was expected. `null`: no value. */
   value: string | null
-  /** Compare-and-set: what was to be put in its place. */
+  /** For a compare-and-set: the new value. */
   readonly next: string | null
-  /** Compare-and-set: whether it was. `null`: nobody knows. */
+  /** For a compare-and-set: whether the value was replaced. `null`: the outcome is unknown. */
   succeeded: boolean | null
 }
 
-/** Searches longer than this are given up: the history is too tangled to be judged. */
+/** A search with more steps is abandoned, and the verdict on the history is unclear. */
 const STEPS_MAX = 500_000
 
 /**
- * Whether some order of the operations explains all answers, each taking effect between its call and its return (after
- * Wing and Gong, with the states seen remembered as Lowe proposed). The register begins without a value.
+ * Whether some order of the operations explains all answers, with each operation taking effect between its call and its return. This is the
+ * algorithm of Wing and Gong, with Lowe's cache of visited states. The register begins without a value.
  */
 export function isLinearizable(history: readonly Operation[]): 'yes' | 'no' | 'unclear' {
-  // What nobody saw the answer of, and which is a read, says nothing.
+  // A read that was never answered says nothing about the register.
   const operations = history.filter((one) => !(one.kind === 'read' && one.returnedAt === Number.POSITIVE_INFINITY))
   operations.sort((a, b) => a.invokedAt - b.invokedAt)
   const done = operations.map(() => false)
@@ -34,12 +34,12 @@ export function isLinearizable(history: readonly Operation[]): 'yes' | 'no' | 'u
     const ahead: number[] = []
     for (let i = from; i < operations.length; i += 1) {
       const { invokedAt, returnedAt } = operations[i] as Operation
-      // Later calls return later still.
+      // The operations are sorted by their calls, so none of the rest can return earlier.
       if (invokedAt > earliestReturn) break
       if (done[i]) ahead.push(i)
       else earliestReturn = Math.min(earliestReturn, returnedAt)
     }
-    // Those that were never answered need not have happened.
+    // Only unanswered operations are left, and they need not have happened.
     if (earliestReturn === Number.POSITIVE_INFINITY) return true
     const key = `${from}|${ahead.join(',')}|${state}`
     if (seen.has(key)) return false

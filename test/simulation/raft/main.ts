@@ -11,7 +11,7 @@ const USAGE = `Runs Raft groups of the real code in a virtual world with faults,
       --until-elections N, --until-messages N      go on until there were so many
 `
 
-/** Groups between two lines of a long run. */
+/** A long run prints a progress line after this many groups. */
 const TELL_EVERY = 250
 
 function say(text: string): void {
@@ -69,7 +69,7 @@ async function main(): Promise<number> {
   const totals = new Totals()
   let violations = 0
   const stop = new AbortController()
-  // A long run tells what it has seen when it is stopped.
+  // A long run prints its totals when it is stopped.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => stop.abort())
   }

@@ -18,18 +18,18 @@ interface Surroundings {
   readonly send: (message: Message) => void
 }
 
-/** The real replica on a disk that forgets what was not synced, and with a clock of its own. */
+/** The real replica, with its own clock and a disk that loses unsynced writes. */
 export class SimMember {
   readonly id: NodeId
   readonly disk: Disk
   replica: Replica | null = null
   watcher: Watcher | null = null
-  /** The power fails in the middle of what it writes next, and comes back after about so long. */
+  /** The power fails in the middle of the next write, and returns after about `restartMs`. */
   powerCut: { readonly restartMs: number } | null = null
   /** Its disk is lost. */
   isGone = false
   readonly #world: Surroundings
-  /** Its clock began at another time than the others' did. */
+  /** Each member's clock has a different origin. */
   readonly #clockOffset: number
   #life = 0
   #work: Generator<DiskJob, void, void> | null = null
@@ -85,7 +85,7 @@ export class SimMember {
     replica?.stop()
   }
 
-  /** The process stands still; what arrives waits. */
+  /** Freezes the process. Messages that arrive meanwhile wait. */
   freeze(ms: number): void {
     this.#frozenUntil = Math.max(this.#frozenUntil, this.#world.scheduler.now + ms)
   }
@@ -98,7 +98,7 @@ export class SimMember {
     })
   }
 
-  /** Something that this process does, as soon as it can. */
+  /** Runs `what` in this process as soon as the process is not frozen. */
   run(what: () => void): void {
     const { scheduler } = this.#world
     if (scheduler.now >= this.#frozenUntil) what()
@@ -137,7 +137,7 @@ export class SimMember {
     }
     const { powerCut } = this
     if (powerCut) {
-      // What was sent too early arrives before that.
+      // The delay lets a message that was sent before the sync arrive before the crash.
       const { rng } = this.#world
       this.#after(rng.between(0, 10), () => {
         this.crash()
@@ -171,7 +171,7 @@ export class SimMember {
     })
   }
 
-  /** Dies with the process. */
+  /** Sets a timer that dies with the process. */
   #after(ms: number, run: () => void): void {
     const life = this.#life
     this.#world.scheduler.after(ms, () => {

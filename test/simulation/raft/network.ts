@@ -3,14 +3,14 @@ import type { Rng } from '../engine/random.ts'
 import type { Scheduler } from '../engine/scheduler.ts'
 import { Violation } from './checks.ts'
 
-/** Usual are some hundred; a follower far behind, on wires that reorder, has needed twenty thousand. */
+/** A few hundred are usual. A follower that was far behind, on a network that reorders, has needed twenty thousand. */
 const SENT_IN_SECOND_MAX = 100_000
 
 const SLOW_MS = 4000
 /** The silence after which a connection is given up. */
 const NOTICE_MS = 3000
 
-/** Wires that lose, double, delay and reorder, and that can be cut in either direction. */
+/** A network that loses, duplicates, delays and reorders messages. Each link can be cut in either direction. */
 export class Network {
   sent = 0
   lost = 0
@@ -19,15 +19,15 @@ export class Network {
   lossRate = 0
   doubleRate = 0
   slowRate = 0
-  /** Stragglers take up to so long. */
+  /** The longest delay of a slow message. */
   slowMs = SLOW_MS
-  /** A connection is given up on which something long got stuck: the sender learns of it. */
+  /** Tells the sender that a connection was given up because a large message got stuck on it. */
   onBroken: (message: Message) => void = () => {}
-  /** `from>to`. */
+  /** The links that are cut, as `from>to`. */
   readonly cut = new Set<string>()
-  /** `from>to`: snapshots and commands are lost there, what is short arrives. */
+  /** The links, as `from>to`, that lose snapshots and commands but deliver short messages. */
   readonly blackHoles = new Set<string>()
-  /** By sender: all that it sends takes so much longer. */
+  /** The extra delay of all messages of a sender. */
   readonly lagMs = new Map<NodeId, number>()
   readonly #scheduler: Scheduler
   readonly #rng: Rng
@@ -56,7 +56,7 @@ export class Network {
     }
   }
 
-  /** Members that keep each other busy for nothing: each answer makes more than one question. */
+  /** Detects a message storm, in which each answer causes more than one new request. */
   #limit(): void {
     const second = Math.floor(this.#scheduler.now / 1000)
     if (second !== this.#second) this.#sentInSecond = 0
@@ -73,7 +73,7 @@ export class Network {
   }
 
   #carry(message: Message): void {
-    // A straggler may come after an election or two.
+    // A slow message may arrive after an election or two.
     const isSlow = this.#rng.chance(this.slowRate)
     const ms = isSlow ? this.#rng.between(3, this.slowMs) : this.#rng.between(0.2, 3)
     this.#scheduler.after(ms + (this.lagMs.get(message.from) ?? 0), () => {

@@ -5,8 +5,8 @@ import type { SimMember } from './member.ts'
 import type { RaftWorld } from './world.ts'
 
 /**
- * Leaders that follow each other so fast that none gets its entries to everybody: logs branch, votes meet restarts, and
- * changes of the membership overtake each other. What happens once in years elsewhere happens here many times a minute.
+ * Changes leaders so fast that none of them replicates its entries to all members. Logs diverge, members restart during votes, and
+ * membership changes overtake each other. What happens once in years in production happens many times a minute here.
  */
 export function shortReigns(world: RaftWorld, rng: Rng): void {
   const { network, scheduler } = world
@@ -35,7 +35,7 @@ export function shortReigns(world: RaftWorld, rng: Rng): void {
   round(rng.int(5, 40))
 }
 
-/** Some let only through what is short, some nothing. */
+/** Makes some links deliver only short messages, and cuts others. */
 function spoilWires({ members, network }: RaftWorld, rng: Rng, cutRate: number): void {
   const blackRate = rng.pick([0, 0.3, 0.6, 0.9])
   for (const { id: from } of members) {
@@ -46,7 +46,7 @@ function spoilWires({ members, network }: RaftWorld, rng: Rng, cutRate: number):
   }
 }
 
-/** Commands that do nothing, and perhaps connections that break, and changes of the membership. */
+/** Gives the leader commands that do nothing, and perhaps broken connections and membership changes. */
 function makeWork(world: RaftWorld, leader: SimMember, rng: Rng, changes: number): void {
   const { replica } = leader
   if (!replica) return
@@ -70,7 +70,7 @@ function anyChange(world: RaftWorld, { replica }: SimMember, rng: Rng): Membersh
   return possible.length === 0 ? null : rng.pick(possible)
 }
 
-/** As if its leader had asked it to, or it had lost patience. */
+/** Makes the member campaign, as if its leader had asked it to or its election timeout had passed. */
 export function makeCampaign(world: RaftWorld, member: SimMember): void {
   const raft = member.replica?.raft
   if (!raft || world.isCalm) return
@@ -81,7 +81,7 @@ export function makeCampaign(world: RaftWorld, member: SimMember): void {
   } else member.step({ from: leader, to: member.id, term, body: { kind: 'campaign-now' } })
 }
 
-/** In the middle of an election, as a rule. */
+/** The restart usually comes in the middle of an election. */
 function restartSoon(world: RaftWorld, member: SimMember, rng: Rng): void {
   world.scheduler.after(rng.between(1, 12), () => {
     if (world.isCalm) return

@@ -1,4 +1,4 @@
-// Liveness with slow disks, tried on a group at rest.
+// Tests liveness with slow disks, on a group that has no other faults.
 import type { Rng } from '../engine/random.ts'
 import { Violation } from './checks.ts'
 import type { SimMember } from './member.ts'
@@ -6,9 +6,9 @@ import type { RaftWorld } from './world.ts'
 
 /** The default of `retry_timeout`. */
 const SLOWEST_SYNC_MS = 10_000
-/** For an election among fast disks, with a few split votes. */
+/** The time allowed for an election with fast disks, including a few split votes. */
 const ELECTION_MS = 10_000
-/** The bound of docs/development/raft.md: so many of the slowest syncs are added to an election, up to its first commit. */
+/** The bound from docs/development/raft.md: up to its first commit, an election takes this many of the slowest syncs longer. */
 const ELECTION_SYNCS = 12
 const STEADY_COMMITS = 3
 

@@ -5,10 +5,10 @@ import type { RaftWorld } from './world.ts'
 /** How long the two trials take. */
 export const STEADINESS_MS = 20_000
 const AWAY_MS = 5000
-/** Time-outs of the leader that must notice, and of those who then elect another one. */
+/** Covers the timeout after which the leader must step down, and the timeouts of the members that then elect another one. */
 const NOTICE_MS = 7000
 
-/** A group at rest: a member that was away must not cost it its leader, and a leader that hears nobody must not stay one. */
+/** In a group without other faults, a member that returns must not depose the leader, and a leader that hears no member must step down. */
 export function tryPatience(world: RaftWorld): void {
   const { scheduler } = world
   const leader = world.leader()
@@ -18,7 +18,7 @@ export function tryPatience(world: RaftWorld): void {
   const { voters } = raft.log.membership
   const present = world.members.filter(({ id }) => voters.includes(id))
   const follower = present.find((member) => member !== leader)
-  // Without all of them, one less might be one too few.
+  // If a voter is missing already, the loss of another one might cost the majority.
   if (!follower || present.length < 3 || present.length < voters.length) return
   cutOff(world, follower)
   scheduler.after(AWAY_MS, () => world.network.cut.clear())

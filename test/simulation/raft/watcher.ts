@@ -1,7 +1,7 @@
 import type { Replica } from '../../../src/raft/replica/replica.ts'
 import { Violation } from './checks.ts'
 
-/** Follows the keys of one member by what it tells of changes, as a store does that sits on it. */
+/** Tracks the keys of one member through its change notifications, as a DCS adapter on top of it does. */
 export class Watcher {
   readonly #replica: Replica
   /** Version by key. */

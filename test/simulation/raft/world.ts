@@ -23,21 +23,21 @@ export interface RaftRunResult {
   readonly operations: number
   readonly renewals: number
   readonly expirations: number
-  /** How often each kind happened. */
+  /** How often each kind of fault happened. */
   readonly faults: ReadonlyMap<string, number>
   readonly unclear: number
   readonly simulatedMs: number
   readonly violation: { readonly invariant: string; readonly text: string; readonly atMs: number } | null
 }
 
-/** A group must serve its clients again so soon after the last fault. */
+/** A group must serve its clients again within this time after the last fault. */
 const RECOVERY_MS = 20_000
 const LOOK_MS = 2000
-/** Of all seeds. */
+/** A share of all seeds. */
 const STEADINESS_SHARE = 0.3
 const REIGNS_SHARE = 0.3
 
-/** A group, its clients and what happens to them, all from one seed. */
+/** A Raft group, its clients and its faults, all derived from one seed. */
 export class RaftWorld {
   readonly scheduler = new Scheduler()
   readonly checker = new Checker()
@@ -45,7 +45,7 @@ export class RaftWorld {
   readonly courier: Courier
   members: SimMember[] = []
   lostDisks = 0
-  /** No more faults. */
+  /** The time of faults is over. */
   isCalm = false
   readonly #seed: string
   readonly #rng: Rng
@@ -80,7 +80,7 @@ export class RaftWorld {
       this.#checkOnce(change)
       for (const holder of this.#holders) holder.onChange(change)
     }
-    // Few bytes: a follower learns of the entries one after the other.
+    // With a small limit, a follower receives the entries one at a time.
     this.#appendBytesMax = this.#rng.pick([APPEND_BYTES_MAX, APPEND_BYTES_MAX, 400, 150])
     const size = this.#rng.pick([3, 3, 4, 5])
     const founders = Array.from({ length: size }, (_, i) => this.newMember(`n${i + 1}`))
@@ -134,7 +134,7 @@ export class RaftWorld {
     }
   }
 
-  /** Operations of the clients. */
+  /** The number of client operations that were answered. */
   answered(): number {
     return this.#clients.reduce((sum, client) => sum + client.answered, 0)
   }
@@ -143,7 +143,7 @@ export class RaftWorld {
     return this.members.find((member) => member.replica?.raft.isLeader) ?? null
   }
 
-  /** One as a rule; more where some have not heard yet that there is another. */
+  /** There is usually one. There are more while an old leader has not heard of its successor. */
   leaders(): SimMember[] {
     return this.members.filter((member) => member.replica?.raft.isLeader)
   }
@@ -161,7 +161,7 @@ export class RaftWorld {
     return member
   }
 
-  /** A process without data asks whoever leads until it votes. */
+  /** A member without data keeps asking the current leader for admission until it is a voter. */
   enrol(member: SimMember): void {
     member.start()
     const ask = (): void => {
@@ -189,7 +189,7 @@ export class RaftWorld {
     const rng = this.#rng.fork('faults')
     const kinds = rng.shuffle(Object.keys(FAULTS)).slice(0, rng.int(2, 8))
     if (rng.chance(REIGNS_SHARE)) kinds.splice(1, kinds.length, ...Array.from({ length: 4 }, () => 'short reigns'))
-    // What most elections come from, beside the other faults.
+    // These faults cause most of the elections, so they are often added to the others.
     if (rng.chance(0.6)) kinds.push('impatience', 'unfinished replication', 'short reigns', 'leader cut off')
     const pauseMs = rng.pick([100, 300, 700, 1500, 3000])
     const next = (): void => {
@@ -227,7 +227,7 @@ export class RaftWorld {
     })
   }
 
-  /** A majority of the voters still exists: those whose disks are lost do not. */
+  /** Whether a majority of the voters still exists. A voter whose disk is lost does not count. */
   #canProgress(): boolean {
     const ids = new Set<NodeId>(this.members.map(({ id }) => id))
     const logs = this.members.flatMap(({ replica }) => (replica ? [replica.raft.log] : []))
@@ -237,7 +237,7 @@ export class RaftWorld {
     return voters.filter((id) => ids.has(id)).length > voters.length / 2
   }
 
-  /** No value of a register is ever written a second time: who writes it again carries out one request twice. */
+  /** Clients never write the same value twice, so a repeated value means that one request was applied twice. */
   #checkOnce({ key, after }: KeyChange): void {
     if (!after || !key.startsWith(REGISTER)) return
     if (this.#written.has(after.value)) {

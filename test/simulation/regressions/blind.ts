@@ -3,14 +3,14 @@ import type { Scenario } from '../scenario.ts'
 import type { Filters } from '../world/filters.ts'
 import { misreading, overriding } from '../world/filters.ts'
 
-/** Whoever has these never learns how the others are. */
+/** An agent with these peers never learns the status of the other members. */
 export function deaf(peers: Peers): Peers {
   return overriding(peers, {
     statuses: (members) => Promise.resolve(members.map(({ name }) => ({ kind: 'unreachable', name }) as const)),
   })
 }
 
-/** Nobody ever hears from the server of another member whether it is a primary. */
+/** No agent ever learns from another member's server whether that server is a primary. */
 export const MUTE_SERVERS: Partial<Filters> = {
   postgres: (ports) => ({
     ...ports,
@@ -21,7 +21,7 @@ export const MUTE_SERVERS: Partial<Filters> = {
   }),
 }
 
-/** Nobody ever learns how the others are, from their agents or their servers: what rests on asking them is gone. */
+/** No agent ever learns the status of the others, from their agents or their servers. This removes every safeguard that asks them. */
 export const DEAF_MEMBERS: Partial<Filters> = { peers: deaf, ...MUTE_SERVERS }
 
 export const SHUTDOWN_POSITION: Scenario['guard'] = {
@@ -34,7 +34,7 @@ export const SHUTDOWN_POSITION: Scenario['guard'] = {
   },
 }
 
-/** An old copy of the store may decide an election. */
+/** Without this guard, a stale view of the DCS may decide an election. */
 export const ELECTION_AS_READ: Scenario['guard'] = {
   name: 'the lock is taken only while the store has what decided the election',
   out: { filters: { dcs: (dcs) => overriding(dcs, { acquire: (budget) => dcs.acquire(budget) }) } },

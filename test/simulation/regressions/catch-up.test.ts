@@ -23,7 +23,7 @@ function commits({ world }: Stage): () => boolean {
   return () => world.writer.lastAckAt > now
 }
 
-/** @returns the repair of the replication */
+/** @returns a function that repairs the replication */
 async function crashAheadOfStandby(stage: Stage): Promise<() => void> {
   const repair = cutReplication(stage.world, stage.standbys)
   await stage.run(500)

@@ -70,7 +70,7 @@ export const failsafeOrdered: Scenario = {
   guard: {
     name: 'even an order waits while there is a sign of a primary',
     out: {
-      // No consents are told, and a primary is not seen.
+      // The answers hide that a member has consented, and a primary seems unreachable.
       filters: mishearing((answer) => {
         if (answer.kind === 'unreachable') return answer
         const { failsafeActive: _, ...rest } = answer
@@ -126,7 +126,7 @@ export const failsafeForgotten: Scenario = {
   config: { failsafe_mode: true },
   guard: {
     name: 'an agent that may have promised something before it was started waits',
-    // Whoever races does not know who could have asked for a promise.
+    // The candidates do not see the failsafe key, so they do not know which member could have asked for a promise.
     out: { filters: misreading((view) => (view.leader ? view : withoutFailsafe(view))) },
   },
   async play(stage) {
@@ -149,7 +149,7 @@ export const failsafeOfYesterday: Scenario = {
   name: 'failsafe: a member is told to race by an old copy of the store, and has been left out of the record since',
   config: { failsafe_mode: true, ttl: 5, loop_wait: 1, retry_timeout: 1 },
   tags: { a: { nofailover: true } },
-  // Its answer alone would hold the outsider back, because it has more WAL.
+  // The answer of `a` alone would hold the outsider back, because `a` has more WAL.
   filters: mishearing((answer) => (answer.name === 'a' ? { kind: 'unreachable', name: 'a' } : answer)),
   guard: ELECTION_AS_READ,
   async play(stage) {
@@ -157,7 +157,7 @@ export const failsafeOfYesterday: Scenario = {
     const [, outsider] = standbys
     if (!outsider) return
     await stage.run(20_000)
-    // Everybody consents, nobody has the lock: that is what the outsider will read.
+    // All members consent while the lock is free. This is the state that the outsider will read later.
     const first = world.network.cutBothWays(leader.name, STORE)
     await stage.run(14_000)
     const away = world.network.cutBothWays(outsider.name, STORE)

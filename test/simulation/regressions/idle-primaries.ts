@@ -2,7 +2,7 @@ import { killAgent } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import type { Host } from '../world/host.ts'
 
-/** Within this time the lock of a primary that serves nobody is somebody else's. */
+/** Within this time, another member must have taken the lock from a primary that serves no client. */
 const PATIENCE_MS = 180_000
 
 function takenOver(stage: Stage, idle: Host): () => boolean {

@@ -7,7 +7,7 @@ import type { Scenario } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { type Filters, overriding } from '../world/filters.ts'
 
-/** Whoever had the lock once believes to have it until he hears otherwise. */
+/** An agent that once had the lock believes that it has it until it hears otherwise. */
 const ENDLESS_LEASES: Partial<Filters> = {
   dcs: (dcs) =>
     overriding(dcs, {
@@ -26,7 +26,7 @@ export const frozenInPromotion: Scenario = {
     postgres: (ports, host) => ({
       ...ports,
       configuration: overriding(ports.configuration, {
-        // The last step before the promotion is slow, which makes the moment long enough to be hit.
+        // The last step before the promotion is slow, which makes the window long enough to be hit.
         setSynchronousStandbyNames: async (...request) => {
           await ports.configuration.setSynchronousStandbyNames(...request)
           if (ports.postgres.role === 'replica') await host.agent?.ha.clock.sleep(2000, new AbortController().signal)
@@ -46,7 +46,7 @@ export const frozenInPromotion: Scenario = {
     await stage.run(500)
     first.agent?.process.freeze()
     await stage.until('the third one is the primary', () => others.some((h) => h !== first && h.server.isWritable))
-    // It cannot ask anybody in time who has the lock now.
+    // The DCS answers too slowly to tell it in time who has the lock now.
     const well = world.store.trouble(first.name, { kind: 'slow', delayMs: 3000 })
     first.agent?.process.thaw({ timersFirst: false })
     await stage.run(10_000)
@@ -167,7 +167,7 @@ export const clockSetBack: Scenario = {
   },
 }
 
-/** Waits for a moment on a clock that somebody may set, as programs do that know no other. */
+/** Sleeps by the wall clock, which can be set, as a program without a monotonic clock does. */
 async function sleepByWall(
   wall: () => number,
   clock: { sleep(ms: number, signal: AbortSignal): Promise<void> },
@@ -194,7 +194,7 @@ export const staleView: Scenario = {
     old.server.kill()
     const undo = [world.network.cutBothWays(first.name, second.name), world.network.cutBothWays(old.name, first.name)]
     undo.push(world.store.trouble(first.name, { kind: 'slow', delayMs: 200 }))
-    // While the one asks members that do not answer, the other has taken the lock: what it read is old by then.
+    // While one member waits for members that do not answer, the other takes the lock. The view of the first one is stale by then.
     await stage.until('a new primary', () => second.server.isWritable || first.server.isWritable)
     // A primary that reads the DCS at once would notice a stolen lock before the thief is promoted.
     undo.push(world.store.trouble(second.name, { kind: 'slow', delayMs: 1000 }))
@@ -234,7 +234,7 @@ export const oneWayToTheStore: Scenario = {
   },
   async play(stage) {
     const { leader, world } = stage
-    // Requests stop arriving a little later: until then the store goes on prolonging a lock nobody knows of.
+    // The requests stop arriving a little later. Until then the DCS keeps renewing the lock, and the agent does not know it.
     const deaf = world.network.cut(STORE, leader.name)
     await stage.run(8000)
     const back = isolate(world, leader.name)

@@ -17,7 +17,7 @@ export const lostWithoutAgent: Scenario = {
   },
   async play(stage) {
     const { world, leader } = stage
-    // Until a synchronous standby has been chosen.
+    // This waits until a synchronous standby has been chosen.
     await stage.run(15_000)
     killAgent(world, leader, true)
     stage.fault(sessionLost)

@@ -8,7 +8,7 @@ import { STORE } from '../store/service.ts'
 import { mishearing, misreading, overriding } from '../world/filters.ts'
 import { ELECTION_AS_READ, SHUTDOWN_POSITION } from './blind.ts'
 
-/** Who may be promoted is not looked at: every member believes itself a voter. */
+/** Disables the check of who may be promoted: every member believes that it is a voter. */
 const EVERYBODY_VOTES = misreading((view, host) => electable(view, host.name))
 
 function electable(view: ClusterView, name: string): ClusterView {
@@ -59,7 +59,7 @@ export const statusOfYesterday: Scenario = {
     await stage.run(4000)
     crashHost(world, leader)
     await stage.run(7000)
-    // What it reads now is of when nobody had the lock.
+    // It now reads a view from the time when the lock was free.
     const stale = world.store.trouble(standby.name, { kind: 'stale', lagMs: 13_000 })
     away()
     await stage.run(8000)
@@ -198,7 +198,7 @@ export const leaderOfYesterday: Scenario = {
     name: 'the sync key names the new leader before it is promoted',
     out: {
       filters: {
-        // Nobody takes the key over from another.
+        // No member takes the sync key over from another one.
         dcs: (dcs, { name }) =>
           overriding(dcs, {
             writeSync: async (state, version, budget) => {

@@ -16,7 +16,7 @@ const SYNCHRONOUS = {
 
 const snapshotOf = ({ world }: Stage): Keys => new Map(world.store.tree.keys)
 
-/** After the snapshot the lead moves, the new leader commits alone, all hosts go down, and the snapshot is restored. */
+/** After the snapshot, the leader changes, the new leader commits alone, all hosts go down, and the snapshot is restored. */
 async function restoreAfterSwitchover(stage: Stage): Promise<{ readonly behind: Host; readonly ahead: Host }> {
   const { world, leader: behind } = stage
   await stage.run(15_000)

@@ -37,7 +37,7 @@ function misobserving(change: (outcome: ObservationOutcome) => ObservationOutcom
   }
 }
 
-/** @param stall begins the fault, and returns what ends it */
+/** @param stall begins the fault, and returns a function that ends it */
 function failsOver(
   name: string,
   cause: StallCause,

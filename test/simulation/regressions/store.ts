@@ -11,7 +11,7 @@ import { overriding } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
 import { DEAF_MEMBERS } from './blind.ts'
 
-/** An answer that says nothing is taken for "somebody else has the lock". */
+/** Without this guard, an unknown outcome is taken to mean that another member has the lock. */
 const ERRORS_ARE_REFUSALS: Scenario['guard'] = {
   name: 'only a refusal means that the lock is lost',
   out: {
@@ -31,7 +31,7 @@ const ERRORS_ARE_REFUSALS: Scenario['guard'] = {
   },
 }
 
-/** The next renewal of the primary, and nothing else, gets this answer. */
+/** Only the primary's next renewal gets this answer. */
 async function spoilOneRenewal(stage: Stage, trouble: StoreTrouble): Promise<void> {
   const { leader, world } = stage
   const branch = leader.server.files?.position.branch
@@ -94,7 +94,7 @@ export const forbidden: Scenario = {
   },
 }
 
-/** Who reads a store without a leader the next time he looks. */
+/** The members whose next read of the DCS shows no leader. */
 const misled = new Set<string>()
 
 function misleads(dcs: Dcs, host: Host): Partial<Dcs> {
@@ -150,7 +150,7 @@ export const keyDeletedInPromotion: Scenario = {
     postgres: (ports, host) => ({
       ...ports,
       sql: overriding(ports.sql, {
-        // A slow answer to who has the lock makes the moment long enough to be hit.
+        // A slow answer to the lock holder makes the window long enough to be hit.
         identifyTimeline: async (signal) => {
           if (host.agent?.ha.memory.lease.taken) await host.agent.ha.clock.sleep(2000, signal)
           return ports.sql.identifyTimeline(signal)

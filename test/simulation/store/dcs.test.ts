@@ -11,7 +11,7 @@ import { createSimDcs } from './dcs.ts'
 import { StoreService } from './service.ts'
 import { REAL_STORES, type StoreStyle } from './styles.ts'
 
-/** The virtual store must be one that the real adapters could stand in for: what it allows, members rely on. */
+/** The virtual DCS must keep the contract of the real adapters, because members rely on whatever it allows. */
 const STYLES: Readonly<Record<string, StoreStyle>> = {
   'virtual store, shared sessions': { sessions: 'shared', tellsAll: true, watchDelayMs: 5 },
   'virtual store, a life per key': { sessions: 'per-key', tellsAll: true, watchDelayMs: 5 },
@@ -55,7 +55,7 @@ for (const [name, style] of Object.entries(STYLES)) {
   })
 }
 
-/** The rules of the contract just wait; virtual time passes meanwhile, a little with each turn of the event loop. */
+/** The contract tests only wait, so virtual time has to advance by itself, a little with each turn of the event loop. */
 function keepTimeGoing(scheduler: Scheduler): void {
   const end = new AbortController()
   const turn = async (): Promise<void> => {

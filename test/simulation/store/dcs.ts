@@ -29,7 +29,7 @@ interface Client {
   readonly name: string
   /** Default: its name. */
   readonly address?: string
-  /** Of this life of the member: its session. */
+  /** Identifies this run of the agent, and names its session. */
   readonly incarnation: string
   readonly store: StoreService
   readonly process: Process
@@ -41,15 +41,15 @@ export function createSimDcs(client: Client, log: Log): TreeDcs {
   return new TreeDcs(new SimTree(client), { name: client.name, mode: 'member' }, log)
 }
 
-/** Who had the key tries more often than the others: its primary may still be there. */
+/** The previous holder of the key retries more often than the others, because its primary may still be running. */
 const HELD_BACK_PAUSE_MS = { own: 50, foreign: 400 }
 
 type Failure = { readonly kind: 'forbidden' | 'unknown'; readonly reason: string }
 
-/** For a leader key that came of a renewal: the first version since which it was only renewed. */
+/** For a leader key that a renewal wrote: the first version since which the key was only renewed. */
 const RENEWED = new WeakMap<StoredValue, Version>()
 
-/** One attempt per operation. */
+/** Makes one attempt per operation. */
 class SimTree implements Tree {
   readonly #client: Client
   #listener: (event: StoreEvent) => void = () => {}
@@ -57,7 +57,7 @@ class SimTree implements Tree {
   #ownRevision = 0
   #copy: Keys | null = null
   #hasWrittenLock = false
-  /** Of a store that ends no lock. */
+  /** It is set for a DCS that never expires a lock. */
   readonly #observer: LockObserver | null
   readonly #unsubscribe: () => void
 
@@ -108,7 +108,7 @@ class SimTree implements Tree {
     if (read.kind !== 'read') return { kind: 'unknown', reason: read.reason }
     const leader = read.keys.get(KEYS.leader)
     this.#observer?.hear(leader)
-    // A watch that has fallen silent looks like a leader that has, and a restored store like an old copy: the store knows.
+    // A silent watch looks like a silent leader, and a restored DCS looks like a stale copy. Only a fresh read tells them apart.
     const isDoubtful = this.#observer && leader && this.#observer.isOver(leader) !== false
     if (!isDoubtful) return { kind: 'done', value: read.keys }
     const latest = await this.readAll(budget)
@@ -174,7 +174,7 @@ class SimTree implements Tree {
       const there = tree.keys.get(key)
       if (there?.text !== text || there.session !== session || there.version === over) return { kind: 'not-held' }
       if (session !== null) tree.refresh(session, this.#grantedMs, this.#delayMs)
-      // A sign of life for those who count the time themselves.
+      // Rewriting the key is the sign of life for members that count the TTL themselves.
       if (this.#observer && key === KEYS.leader) {
         tree.put(key, text, session, incarnation)
         const renewed = tree.keys.get(key) ?? null
@@ -227,7 +227,7 @@ class SimTree implements Tree {
     })
   }
 
-  /** A store that does not look who has the lock when others of its keys are written. */
+  /** Models a DCS that does not check who has the lock when the leader's other keys are written. */
   #looksPast(condition: Condition, key: string): boolean {
     return this.#client.store.style.ignoresHolder === true && key !== KEYS.leader && condition.key === KEYS.leader
   }
@@ -241,7 +241,7 @@ class SimTree implements Tree {
     this.#copy = copy
   }
 
-  /** With a life for each key nobody prolongs that of `initialize`. */
+  /** With a TTL for each key, the model does not renew `initialize`, so that key gets no session. */
   #hasSession(key: string): boolean {
     const { sessions, membersStay } = this.#client.store.style
     return membersStay ? key === KEYS.leader : sessions === 'shared' || key !== KEYS.initialize
@@ -249,7 +249,7 @@ class SimTree implements Tree {
 
   #sessionFor(key: string): string {
     const { store, incarnation, name } = this.#client
-    // A lock that no store ends is that of the pod, which outlives its agent.
+    // A lock that the DCS never expires belongs to the pod, which outlives its agent.
     if (store.style.endsNoLock) return name
     return store.style.sessions === 'shared' ? incarnation : `${incarnation}:${key}`
   }

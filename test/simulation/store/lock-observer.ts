@@ -8,13 +8,13 @@ import type { Keys } from './tree.ts'
 interface Deps {
   readonly clock: HostClock
   readonly process: Process
-  /** The lock has run out: nobody else will tell. */
+  /** Is called when the lock has expired. The DCS sends no event for that. */
   readonly ended: () => void
 }
 
 /**
- * How a member of a store that ends no lock knows that one is over: its own clock has counted the ttl since it heard of the
- * last change of the leader key.
+ * Tells a member when a lock has expired in a DCS that never expires one. The member counts the ttl on its own clock, from when it learned
+ * of the last change of the leader key.
  */
 export class LockObserver {
   readonly #deps: Deps
@@ -25,7 +25,7 @@ export class LockObserver {
     this.#deps = deps
   }
 
-  /** The leader key as it is now, or was when a watch told of it. */
+  /** Records the leader key as it is now, or as a watch reported it. */
   see(leader: StoredValue | undefined): void {
     if (leader?.version === this.#lock?.version) return
     if (!leader) {
@@ -40,23 +40,23 @@ export class LockObserver {
     })
   }
 
-  /** As `see`, from an answer that may be older than what is known. */
+  /** Like `see`, for an answer that may be older than what is known. */
   hear(leader: StoredValue | undefined): void {
     if (leader && (!this.#lock || Number(leader.version) > Number(this.#lock.version))) this.see(leader)
   }
 
-  /** `null`: it is another one than the last that was heard of. */
+  /** `null`: this is not the version of the lock that was seen last. */
   isOver({ version }: StoredValue): boolean | null {
     return version === this.#lock?.version ? this.overVersion !== null : null
   }
 
-  /** The lock that is over as far as this member knows. */
+  /** The version of the lock that has expired, as far as this member knows. */
   get overVersion(): Version | null {
     return this.#lock && this.#lock.until <= this.#deps.clock.now() ? this.#lock.version : null
   }
 }
 
-/** The keys as they look to a member for which that lock is over. */
+/** The keys as a member sees them that regards the lock of version `over` as expired. */
 export function withoutLock(keys: Keys, over: Version | null): Keys {
   if (over === null || keys.get(KEYS.leader)?.version !== over) return keys
   return new Map([...keys].filter(([key]) => key !== KEYS.leader))

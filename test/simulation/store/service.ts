@@ -6,18 +6,18 @@ import { type Keys, StoreTree } from './tree.ts'
 
 export const STORE = 'store'
 
-/** What is wrong with the store, for one member or for all. */
+/** A fault of the DCS, for one member or for all. */
 export type StoreTrouble =
-  /** It takes requests and never answers; with `applies` it does what was asked all the same. */
+  /** It accepts requests and never answers. With `applies`, it still carries them out. */
   | { readonly kind: 'hung'; readonly applies: boolean }
   | { readonly kind: 'slow'; readonly delayMs: number }
-  /** It answers with an error that says nothing about the request: 429, 500, half a document. */
+  /** It answers with an error that leaves the outcome unknown, such as 429, 500 or a truncated document. */
   | { readonly kind: 'error'; readonly reason: string; readonly applies: boolean }
-  /** It answers that this client may not: 403. Nothing is done. */
+  /** It answers 403, and does not carry out the request. */
   | { readonly kind: 'forbidden'; readonly reason: string }
-  /** It does what is asked, and its answer is lost in so many cases. */
+  /** It carries out the requests, but this share of its answers is lost. */
   | { readonly kind: 'lost-replies'; readonly share: number }
-  /** Reads are answered from a copy that lags so much. */
+  /** Reads are answered from a copy that lags by `lagMs`. */
   | { readonly kind: 'stale'; readonly lagMs: number }
 
 type Answer<T> =
@@ -26,14 +26,14 @@ type Answer<T> =
 
 const NO_TROUBLES: readonly StoreTrouble[] = []
 
-/** The store as a service on the network: one tree, and what is wrong with the way to it. */
+/** The DCS as a service on the network: one tree, and the faults that its clients meet. */
 export class StoreService {
   readonly tree: StoreTree
   readonly style: StoreStyle
   readonly #network: Network
   readonly #scheduler: Scheduler
   readonly #rng: Rng
-  /** The present, the same object for all readers until it changes. */
+  /** The current keys. All readers get the same object until the tree changes. */
   #present: { readonly changes: number; readonly keys: Keys } | null = null
   readonly #troubles = new Map<string, StoreTrouble[]>()
 
@@ -45,7 +45,7 @@ export class StoreService {
     this.#rng = rng
   }
 
-  /** @param member `*` for everybody. @returns what ends it */
+  /** @param member `*` for all members @returns a function that ends the fault */
   trouble(member: string, trouble: StoreTrouble): () => void {
     const list = this.#troubles.get(member) ?? []
     this.#troubles.set(member, list)
@@ -56,12 +56,12 @@ export class StoreService {
     }
   }
 
-  /** As `trouble`, but only for attempts of this member to prolong its lock. */
+  /** Like `trouble`, but only for this member's attempts to renew its lock. */
   troubleOnRenewal(member: string, trouble: StoreTrouble): () => void {
     return this.trouble(`${member}/renewal`, trouble)
   }
 
-  /** What a member reads that lags so much and has itself written up to `leastRevision`. */
+  /** The keys for a member whose reads lag by `lagMs`, and whose own writes go up to `leastRevision`. */
   read(lagMs: number, leastRevision: number): Keys {
     const { tree } = this
     if (lagMs > 0) return tree.past(lagMs, leastRevision)

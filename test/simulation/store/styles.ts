@@ -1,35 +1,35 @@
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import type { Atomic } from '../../../src/dcs/tree/tree.ts'
 
-/** What members can rely on, and what not. */
+/** The guarantees that a DCS gives to members, and those that it lacks. */
 export interface StoreStyle {
-  /** All keys of a member live on one session (etcd 3), or each key has a life of its own (etcd 2, Raft). */
+  /** All keys of a member share one session (etcd 3), or each key has its own TTL (etcd 2, Raft). */
   readonly sessions: 'shared' | 'per-key'
-  /** How much of the ttl that a member asks for it grants, as ZooKeeper does with a long one; all of it where absent. */
+  /** The share of the requested ttl that the DCS grants. ZooKeeper shortens a long one. By default it grants all of it. */
   readonly grantedShare?: number
-  /** What it can look at while it writes a key; everything where absent. */
+  /** The keys that it can check atomically while it writes a key. By default it can check all. */
   readonly atomic?: Atomic
-  /** Only the lock ends by itself. Members are pods, which stay when their agent is gone, and so does an empty `initialize`. */
+  /** Only the lock expires. Members are pods, which stay when their agent is gone. An empty `initialize` stays too. */
   readonly membersStay?: boolean
-  /** It never ends a lock. Each member judges for itself, by its own clock, for how long there was no sign of life. */
+  /** It never expires a lock. Each member measures on its own clock how long there was no sign of life. */
   readonly endsNoLock?: boolean
   /** It may end a session long before its time, and with it the lock of a healthy leader. */
   readonly losesSessions?: boolean
-  /** For how much of the ttl nobody gets the keys of a session that has ended; a key that was given back is free at once. */
+  /** The share of the ttl for which no member gets the keys of an ended session. A key that was released is free at once. */
   readonly lockDelayShare?: number
-  /** It is part of the agents: it is not restored from a snapshot while one of them runs. */
+  /** It is part of the agents, so it is not restored from a snapshot while one of them runs. */
   readonly isEmbedded?: boolean
   /** Whether members hear of changes of keys other than leader, config, status and sync. */
   readonly tellsAll: boolean
   /** How long after a change members hear of it. */
   readonly watchDelayMs: number
-  /** Keys of the leader are written whoever has the lock: what it would be like if the store did not look. */
+  /** The leader's keys are written regardless of who has the lock. This shows what would happen without that check. */
   readonly ignoresHolder?: boolean
-  /** How long it takes for every answer, with nothing wrong. */
+  /** The latency of every answer when there is no fault. */
   readonly usualDelayMs?: number
 }
 
-/** The keys lie on four objects, each written in one step, and members are pods. */
+/** The keys are spread over four objects, each of which is written atomically. Members are pods. */
 const OBJECTS: Atomic = [
   [KEYS.leader, KEYS.status, KEYS.failsafe],
   [KEYS.config, KEYS.initialize, KEYS.history],
@@ -37,13 +37,13 @@ const OBJECTS: Atomic = [
 
 type Weakness = Omit<StoreStyle, 'tellsAll' | 'watchDelayMs' | 'usualDelayMs'>
 
-/** What each real store is like where it is weaker than a linearizable tree with leases. */
+/** The ways in which each real DCS is weaker than a linearizable tree with leases. */
 export const REAL_STORES = {
   etcd3: { sessions: 'shared' },
   raft: { sessions: 'per-key' },
-  /** By version 2 of its API. A clock of a server that is set ahead ends every key at once. */
+  /** This is version 2 of etcd's API. If a server's clock is set ahead, every key expires at once. */
   etcd: { sessions: 'per-key', atomic: [], losesSessions: true },
-  /** A session ends with the node of the catalogue that it belongs to. */
+  /** A session ends with the catalog node that it belongs to. */
   consul: { sessions: 'shared', grantedShare: 0.9, lockDelayShare: 0.1, losesSessions: true },
   zookeeper: { sessions: 'shared', grantedShare: 0.8, losesSessions: true },
   kubernetes: { sessions: 'shared', atomic: OBJECTS, membersStay: true, endsNoLock: true },

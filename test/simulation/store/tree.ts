@@ -9,7 +9,7 @@ export type ChangeListener = (key: string, kind: ChangeKind, author: string | nu
 
 interface Session {
   ttlMs: number
-  /** After it has ended nobody gets its keys for so long. */
+  /** For this time after the session has ended, no other session gets its keys. */
   delayMs: number
   expiresAt: number
   watched: boolean
@@ -17,7 +17,7 @@ interface Session {
 
 interface Change {
   readonly at: number
-  /** Of the tree after it. */
+  /** The tree's revision after the change. */
   readonly revision: number
   readonly key: string
   readonly before: StoredValue | undefined
@@ -27,8 +27,8 @@ interface Change {
 const HISTORY_MS = 120_000
 
 /**
- * The truth of the store: one linearizable map with versions, and sessions (leases) whose keys vanish exactly when
- * they expire by the store's clock. It remembers its changes: what a lagging reader sees is the present without the last.
+ * The true state of the DCS: one linearizable map with versions, and sessions (leases) whose keys vanish exactly when they expire by the
+ * DCS's clock. It remembers its changes, so that a lagging reader can see the state without the latest ones.
  */
 export class StoreTree {
   readonly #scheduler: Scheduler
@@ -36,7 +36,7 @@ export class StoreTree {
   readonly #keys = new Map<string, StoredValue>()
   #revision = 1
   readonly #sessions = new Map<string, Session>()
-  /** Of keys whose session has ended: when somebody else may have them. */
+  /** For each key whose session has ended: the time from which another session may have it. */
   readonly #freeAt = new Map<string, number>()
   readonly #history: Change[] = []
   #changes = 0
@@ -48,7 +48,7 @@ export class StoreTree {
     this.#endsSessions = endsSessions
   }
 
-  /** As they are at any moment: a caller that wants to keep them makes a copy. */
+  /** The map is live. A caller that wants to keep the keys makes a copy. */
   get keys(): Keys {
     return this.#keys
   }
@@ -96,7 +96,7 @@ export class StoreTree {
     this.#tell(key, 'deleted', author)
   }
 
-  /** Grants the session or prolongs it: it ends `ttlMs` from now. */
+  /** Grants or renews the session, which then ends `ttlMs` from now. */
   refresh(id: string, ttlMs: number, delayMs = 0): void {
     if (!this.#endsSessions) return
     const session = this.#sessions.get(id) ?? { ttlMs, delayMs, expiresAt: 0, watched: false }
@@ -111,7 +111,7 @@ export class StoreTree {
     return this.#sessions.has(session)
   }
 
-  /** The session is over, whatever its time: as when a store loses it, or somebody removes it by hand. */
+  /** Ends the session before its time, as when a DCS loses it or an operator removes it. */
   revoke(id: string): void {
     const freeAt = this.#scheduler.now + (this.#sessions.get(id)?.delayMs ?? 0)
     this.#sessions.delete(id)
@@ -122,19 +122,19 @@ export class StoreTree {
     }
   }
 
-  /** Whether the session on which the key was has ended so short a time ago that nobody gets it yet. */
+  /** Whether the key is still within the lock delay of its ended session. */
   isHeldBack(key: string): boolean {
     return (this.#freeAt.get(key) ?? 0) > this.#scheduler.now
   }
 
-  /** Everything is lost, sessions as well. */
+  /** Deletes all keys and all sessions. */
   wipe(): void {
     for (const id of this.#sessions.keys()) this.revoke(id)
     for (const key of this.#keys.keys()) this.delete(key, null)
     this.#freeAt.clear()
   }
 
-  /** A backup is put back: old values, old versions again, and every session in it lives for a full ttl. */
+  /** Restores a backup with its old values and versions. Every session in it lives for a full ttl again. */
   restore(backup: Keys): void {
     const before = new Map(this.#keys)
     for (const key of before.keys()) if (!backup.has(key)) this.#change(key, undefined)
@@ -148,7 +148,7 @@ export class StoreTree {
     }
   }
 
-  /** One timer a session: it looks again later when the session was prolonged meanwhile. */
+  /** Each session has one timer, which is set again if the session was renewed meanwhile. */
   #watch(id: string, session: Session): void {
     if (session.watched) return
     session.watched = true

@@ -7,10 +7,10 @@ export const LOOP_WAIT_MS = 10_000
 const AFTER_TOOL_MS = 10_000 + LOOP_WAIT_MS + 1000
 const AFTER_FAULT_MS = AFTER_TOOL_MS + LOOP_WAIT_MS
 
-/** What has to hold after every event. */
+/** The invariants that must hold after every event. */
 export class Checks {
   readonly violations = new Set<string>()
-  /** The longest that no side was open, counted from the beginning of the move or the end of the last fault. */
+  /** The longest time for which no side was open, counted from the beginning of the move or the end of the last fault. */
   longestClosedMs = 0
   moves = 0
   readonly #sides: Readonly<Record<Side, Database>>

@@ -20,7 +20,7 @@ export class Database {
   readonly rows: number[] = []
   isUp = true
   failovers = 0
-  /** How far the other side has confirmed. */
+  /** The position that the other side has confirmed. */
   slot = 0
   #standby: Durable
   #standbyRows = 0
@@ -35,7 +35,7 @@ export class Database {
     this.#standbyRows = this.rows.length
   }
 
-  /** PostgreSQL saves slots lazily. @param kept the part of its way that the slot keeps */
+  /** PostgreSQL saves slots lazily, so a restart moves the slot back. @param kept the share of its position that the slot keeps */
   restart(kept: number): void {
     this.slot = Math.floor(this.slot * kept)
   }
@@ -52,7 +52,7 @@ export class Database {
     const sent = sender.rows.slice(Math.max(sender.slot, this.now.origin))
     const twice = sent.filter((row) => this.rows.includes(row))
     this.rows.push(...sent.filter((row) => !twice.includes(row)))
-    // Any of it may be a TRUNCATE ... RESTART IDENTITY.
+    // Any of the applied changes may be a TRUNCATE ... RESTART IDENTITY.
     if (sent.length > 0) Object.assign(this.now, { origin: sender.rows.length, sequence: 0 })
     sender.slot = sender.rows.length
     return twice

@@ -5,7 +5,7 @@ import { type Plant, UpgradeWorld } from './world.ts'
 
 useLightAbortSignals()
 
-test('ten hours of moves and faults: never two open sides, no row missing, one side open again in time', async () => {
+test('in ten hours of moves and faults, two sides are never open, no row is missing, and one side opens again in time', async () => {
   let moves = 0
   for (let seed = 1; seed <= 60; seed += 1) {
     const { checks } = await new UpgradeWorld(String(seed)).run()

@@ -18,7 +18,7 @@ import { Scheduler } from '../engine/scheduler.ts'
 import { Checks, LOOP_WAIT_MS, SIDES } from './checks.ts'
 import { Database } from './database.ts'
 
-/** After a failover clients do not move any more, so worlds are short, and many. */
+/** After a failover the clients are not moved any more, so there are many short worlds. */
 export const WORLD_MS = 600_000
 const CALL_LIMIT_MS = 5000
 const FAULT_MEAN_MS = 12_000
@@ -107,7 +107,7 @@ export class UpgradeWorld {
     process.after(0, cycle)
   }
 
-  /** Without the command's look at `status`: the move has to be safe by itself. */
+  /** Skips the command's check of `status`, because the move has to be safe without it. */
   async #runTool(process: Process): Promise<void> {
     const clock = new ProcessClock(this.#host, process)
     const { signal } = new AbortController()
@@ -242,7 +242,7 @@ export class UpgradeWorld {
   }
 }
 
-/** Does the work now. @returns what gives its result, or throws its error, later */
+/** Does the work now. @returns a function that later gives its result or throws its error */
 function outcomeOf<T>(work: () => T): () => T {
   try {
     const value = work()

@@ -31,7 +31,7 @@ import { SimRouters } from './routers.ts'
 import { groupWithWitness } from './witness.ts'
 import type { World } from './world.ts'
 
-/** One life of an agent: the program under test, in a virtual process, between its ports. */
+/** One run of an agent: the program under test in a virtual process, with simulated ports. */
 export class Agent {
   readonly host: Host
   readonly process: Process

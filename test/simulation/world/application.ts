@@ -12,27 +12,27 @@ import type { World } from './world.ts'
 const NAME = 'app'
 const LOOK_MS = 500
 const HOLD_LIMIT_MS = 20_000
-/** A small process beside the router lets clients go so long after the limit, whatever has become of the router. */
+/** A small process beside the router releases the clients this long after the limit, whatever has become of the router. */
 const DEAD_MAN_MS = 5000
-/** An answer of a member that comes too late, or not at all. */
+/** The chance that a member's answer comes too late or not at all. */
 const UNHEARD = 0.02
-/** How often the router is killed, and how often it is frozen, at each look. */
+/** The chances, at each poll, that the router is killed and that it is frozen. */
 const KILLED = 1 / 600
 const FROZEN = 1 / 600
 const RESTART_MS = 5000
-/** A transaction that goes on for longer than the primary waits. */
+/** The chance that a transaction lasts longer than the primary waits. */
 const BUSY = 0.05
 
 const UNKNOWN: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
 
-/** The host of an application: a pooler with clients, and the router that leads them. */
+/** The host of an application: a pooler with clients, and the router that directs them. */
 export class Application {
   readonly #world: World
   readonly #rng: Rng
   #router: Process
   #route: Route
   readonly #seen = new Map<string, MemberSeen>()
-  /** The pooler itself: it survives the router. */
+  /** This is the state of the pooler, which survives the router. */
   #leadsTo: string | null = null
   #waitingSince: number | null = null
   #deadMan: Timer | null = null
@@ -45,17 +45,17 @@ export class Application {
     this.#router.after(LOOK_MS, () => this.#look())
   }
 
-  /** Has a request open there. */
+  /** Whether the router has a request open at that host. */
   isListening(host: Host): boolean {
     return this.#router.isRunning && this.#world.network.isOpenBothWays(NAME, host.name)
   }
 
-  /** A member has news: the request that it kept open is answered. */
+  /** A member has news, and answers the request that it kept open. */
   hear(host: Host): void {
     this.#world.network.send(host.name, NAME, () => this.#router.deliver(() => this.#decide()))
   }
 
-  /** What is wrong while the cluster is whole; `null`: clients reach the primary. */
+  /** What is wrong although the cluster is healthy. `null`: clients reach the primary. */
   illness(primary: string): string | null {
     if (this.#waitingSince !== null) return 'clients of the pooler wait'
     return this.#leadsTo === primary ? null : `clients of the pooler are led to ${this.#leadsTo ?? 'nobody'}`
@@ -77,7 +77,7 @@ export class Application {
     this.#router.after(LOOK_MS, () => this.#look())
   }
 
-  /** Killed at any moment; the service manager starts another one, which remembers nothing. */
+  /** Kills the router. The service manager starts another one, which remembers nothing. */
   #restart(): void {
     this.#router.kill()
     this.#seen.clear()
@@ -139,7 +139,7 @@ export class Application {
       })
   }
 
-  /** By the router, or by the process beside it. */
+  /** The router or the process beside it releases the waiting clients. */
   #letGo(): void {
     const { scheduler, violations } = this.#world
     if (this.#deadMan) this.#deadMan.cancelled = true

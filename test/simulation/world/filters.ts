@@ -6,8 +6,8 @@ import type { PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { Host } from './host.ts'
 
 /**
- * Between the code under test and its ports: scenarios take a guard out by blinding it, and spoil answers at a chosen
- * moment, without a second version of the code.
+ * Filters sit between the code under test and its ports. With them a scenario disables a safeguard by hiding its input, or spoils an answer
+ * at a chosen moment, without a second version of the code.
  */
 export interface Filters {
   clock(clock: Clock, host: Host): Clock
@@ -23,7 +23,7 @@ export const NO_FILTERS: Filters = {
   peers: (peers) => peers,
 }
 
-/** A store whose members read something else than it has. */
+/** Changes the view that members read from the DCS. */
 export function misreading(change: (view: ClusterView, host: Host) => ClusterView): Partial<Filters> {
   return {
     dcs: (dcs, host) =>
@@ -36,7 +36,7 @@ export function misreading(change: (view: ClusterView, host: Host) => ClusterVie
   }
 }
 
-/** Members that hear something else than others answer. */
+/** Changes the status answers that members get from each other. */
 export function mishearing(change: (answer: PeerStatus, host: Host) => PeerStatus): Partial<Filters> {
   return {
     peers: (peers, host) =>
@@ -47,7 +47,7 @@ export function mishearing(change: (answer: PeerStatus, host: Host) => PeerStatu
   }
 }
 
-/** A port whose named methods are replaced; everything else goes through. */
+/** Replaces the named methods of a port, and passes all other calls through. */
 export function overriding<T extends object>(port: T, changed: Partial<T>): T {
   return new Proxy(port, {
     get: (target, key) => {

@@ -5,12 +5,12 @@ import { Process } from '../engine/process.ts'
 import type { Scheduler, Timer } from '../engine/scheduler.ts'
 import type { PgServer } from '../pg/server.ts'
 
-/** How long before the end of the lease the guard strikes: clocks drift, and killing takes a moment. */
+/** How long before the end of the lease the guard fires. Clocks drift, and killing takes a moment. */
 const MARGIN_MS = 500
 
 /**
- * The lease guard of one host, as a model: a process of its own that kills the server when the lease ends, whatever
- * the agent is doing. It outlives agents; only the host's freezing and crashing reach it.
+ * A model of the lease guard of one host. It is a separate process that kills the server when the lease ends, whatever the agent is doing.
+ * It outlives agents, and only a freeze or a crash of the host affects it.
  */
 export class LeaseGuard {
   readonly process: Process
@@ -19,7 +19,7 @@ export class LeaseGuard {
   #timer: Timer | null = null
   #firesAt: Instant | null = null
   #isBroken = false
-  /** How often it struck. */
+  /** How often it has fired. */
   strikes = 0
 
   constructor(scheduler: Scheduler, clock: HostClock, server: PgServer) {
@@ -36,7 +36,7 @@ export class LeaseGuard {
     return this.isArmed ? this.#firesAt : null
   }
 
-  /** It ends and cannot be started again: whoever relies on it has to know. */
+  /** The guard ends and cannot be started again. An agent that relies on it has to notice. */
   break(): void {
     this.#isBroken = true
     this.disarm()
@@ -46,7 +46,7 @@ export class LeaseGuard {
     this.#isBroken = false
   }
 
-  /** @returns false when it cannot be had */
+  /** @returns false if the guard is broken */
   arm(leaseEnd: Instant): boolean {
     this.disarm()
     if (this.#isBroken) return false
@@ -67,7 +67,7 @@ export class LeaseGuard {
   }
 }
 
-/** The port Fence over the guard of this host. */
+/** Implements the `Fence` port with the guard of this host. */
 export class SimFence implements Fence {
   readonly isHealthy = true
   readonly #guard: LeaseGuard
@@ -99,7 +99,7 @@ export class SimFence implements Fence {
   }
 }
 
-/** Configured off: nobody ends a primary whose agent does not. */
+/** With fencing turned off, only the agent stops its primary. */
 export const NO_FENCE: Fence = {
   isHealthy: true,
   isRunning: false,

@@ -8,10 +8,10 @@ import type { Agent } from './agent.ts'
 import { LeaseGuard } from './guard.ts'
 import { SimPeerGuard } from './peer-guard.ts'
 
-/** Clocks of good machines differ by some tens of millionths; this is generous. */
+/** The clocks of good machines drift by some tens of ppm, so this is generous. */
 const DRIFT_PPM = 200
 
-/** A machine: clocks, a disk with PostgreSQL on it, a lease guard, and mostly an agent. */
+/** A machine with clocks, a disk with PostgreSQL on it, a lease guard and usually an agent. */
 export class Host {
   /** Its address. */
   readonly name: string
@@ -27,7 +27,7 @@ export class Host {
   agent: Agent | null = null
   /** The last dynamic configuration that an agent here knew: it is kept in a file. */
   dynamicConfig: JsonObject | null = null
-  /** Agents started here so far. */
+  /** The number of agents that were started here so far. */
   incarnations = 0
   /** An agent here has found its name free, although another host has it too. */
   hasHadItsName = false

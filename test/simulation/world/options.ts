@@ -5,7 +5,7 @@ import type { RemovalSettings } from '../../../src/postgres/core/rewind-outcome.
 import type { PgTempo } from '../pg/surroundings.ts'
 import type { StoreStyle } from '../store/styles.ts'
 
-/** Short leases are allowed here: the guard is always there unless a scenario takes it out. */
+/** Short leases are allowed here, because the guard is always on unless a scenario disables it. */
 export const MINIMUM_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
 
 export interface WorldOptions {
@@ -30,11 +30,11 @@ export interface WorldOptions {
   readonly archive?: boolean
   /** The lease guard is on. */
   readonly fence: boolean
-  /** Between two rows of a client on one server. */
+  /** The interval between two rows that a client writes on one server. */
   readonly writeEveryMs: number
   readonly rowBytes: number
   /** Lines of the log to keep for a report; 0: none. */
   readonly traceLines: number
-  /** Names of invariants that are not looked at. */
+  /** The names of the invariants that are not checked. */
   readonly pardoned: ReadonlySet<string>
 }

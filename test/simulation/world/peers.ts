@@ -24,10 +24,10 @@ import { apiUrlOf, type Host } from './host.ts'
 import { WITNESS } from './witness.ts'
 import type { World } from './world.ts'
 
-/** Words for a server that is not there. */
+/** The states in which no server is running. */
 const STOPPED: readonly string[] = ['stopped', 'crashed', 'creating replica']
 
-/** Talks with other members' agents over the virtual network, as REST clients and servers do. */
+/** Talks to other members' agents over the virtual network, as the REST client and server do. */
 export class SimPeers implements Peers {
   readonly #world: World
   readonly #self: Agent
@@ -113,7 +113,7 @@ export class SimPeers implements Peers {
           ...(vote?.replayed ? { replayed: vote.replayed } : {}),
           ...(vote?.heardTimeline ? { heardTimeline: vote.heardTimeline } : {}),
           role: agent.postgres.postgres.role,
-          // As its REST server says it: a replica tells what its agent remembers.
+          // As in the real REST API, a replica reports the timeline that its agent remembers.
           timeline: seen.inRecovery ? agent.ha.memory.position.timeline : seen.timeline,
           tags: agent.host.tags,
           watchdogFailed: false,
@@ -123,7 +123,7 @@ export class SimPeers implements Peers {
     })
   }
 
-  /** `nothing` is the answer of a host whose agent is gone, and of nobody until the budget is spent. */
+  /** `nothing` is the result if the host's agent is gone, or if no answer arrives within the budget. */
   #request<T>(
     apiUrl: string,
     budget: Budget,

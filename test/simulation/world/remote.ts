@@ -4,7 +4,7 @@ import { PgServer } from '../pg/server.ts'
 import type { PgSurroundings } from '../pg/surroundings.ts'
 import { FIRST_LSN } from '../pg/wal.ts'
 
-/** The primary of somebody else, which a standby cluster copies. Nobody's agent looks after it, and it never fails by itself. */
+/** The external primary that a standby cluster copies. No agent manages it, and it never fails by itself. */
 export const REMOTE = 'remote'
 
 export function startRemotePrimary(around: PgSurroundings): PgServer {
@@ -24,10 +24,12 @@ export function startRemotePrimary(around: PgSurroundings): PgServer {
   return server
 }
 
-/** The other site counts its timelines by itself. Two of one number nobody can tell apart: that takes a new copy by hand. */
+/**
+ * The other site numbers its timelines independently. Two timelines with the same number cannot be told apart, and would need a new copy by hand.
+ */
 const AHEAD = 20
 
-/** A copy of this server is promoted outside: from here on it goes its own way. */
+/** Promotes a copy of this server outside the cluster. Its history diverges from here on. */
 export function openRemoteCopy(around: PgSurroundings, files: DataFiles): PgServer {
   const { position } = files
   const server = new PgServer(REMOTE, around)

@@ -1,6 +1,6 @@
 import type { Scheduler } from '../engine/scheduler.ts'
 
-/** The last lines of everybody's log and of what the world did to them, for the report of a violation. */
+/** The last lines of all agents' logs and of the injected faults, for the report of a violation. */
 export class Trace {
   readonly #scheduler: Scheduler
   readonly #limit: number

@@ -27,7 +27,7 @@ import { Writer } from './writer.ts'
 /** How long the service manager takes to start an agent that ended by itself. */
 const RESTART_MS = 2000
 
-/** Everything: time, network, store, hosts, clients, and those who watch that the invariants hold. */
+/** The whole simulation: time, network, DCS, hosts, clients and the invariant checks. */
 export class World {
   readonly options: WorldOptions
   readonly filters: Filters
@@ -48,7 +48,7 @@ export class World {
   readonly writer: Writer
   readonly application: Application
   readonly coverage = new Coverage()
-  /** What a standby cluster copies; `null` where this is none, or no longer. */
+  /** The primary that a standby cluster copies. `null`: this is not a standby cluster, or not any more. */
   remote: PgServer | null
   /** A second machine with a member's name. It is not among `hosts`, so no other fault hits it. */
   clone: Host | null = null
@@ -128,7 +128,7 @@ export class World {
     host.agent.start()
   }
 
-  /** An agent that ends is started again, as a service manager does, unless somebody stopped it on purpose. */
+  /** Restarts an agent that has ended, as a service manager does, unless it was stopped on purpose. */
   agentEnded(host: Host): void {
     if (!host.isUp || this.heldDown.has(host.name)) return
     this.scheduler.after(RESTART_MS, () => {
@@ -136,10 +136,10 @@ export class World {
     })
   }
 
-  /** Hosts whose agents nobody starts. */
+  /** The hosts whose agents are not restarted. */
   readonly heldDown = new Set<string>()
 
-  /** Runs the world for so long; stops early at the first violation. */
+  /** Runs the world for `ms`, or until the first violation. */
   async run(ms: number): Promise<void> {
     await this.scheduler.run(this.scheduler.now + ms, () => this.violations.found.length > 0)
   }
@@ -158,7 +158,7 @@ export class World {
     return held
   }
 
-  /** Nothing happens here any more. */
+  /** Ends the simulation. */
   close(): void {
     this.#ended = true
     for (const host of this.hosts.values()) {
@@ -169,12 +169,12 @@ export class World {
     this.remote?.kill()
   }
 
-  /** An operator did something to the cluster: until it is whole again, these invariants are his business. */
+  /** An operator has interfered with the cluster, so these invariants are suspended until it has recovered. */
   handsIn(what: readonly Exempted[]): void {
     for (const one of what) this.exemptions.allow(one, Number.POSITIVE_INFINITY)
   }
 
-  /** One primary, and everybody streams from it: what was pardoned is over. */
+  /** The cluster has one primary, and all members stream from it, so the exemptions end. */
   wholeAgain(): void {
     const [primary] = this.singleWriter.writers()
     if (primary) this.durability.settle(primary)

@@ -13,7 +13,7 @@ export class Writer {
   readonly #singleWriter: SingleWriter
   readonly #everyMs: number
   #rowBytes: number
-  /** When a row was last acknowledged, and the longest time without. */
+  /** When a row was last acknowledged, and the longest time without an acknowledgement. */
   lastAckAt = 0
   longestOutageMs = 0
 

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 /** Every lab begins with a running primary, which archives its WAL, and two stopped copies of it that follow it without a slot. */
 export type Name = 'primary' | 'standby' | 'second'
 
-/** What a running server says of itself; positions in bytes. */
+/** What a running server reports about itself. Positions are in bytes. */
 export interface Look {
   readonly isStandby: boolean
   readonly streams: boolean
@@ -13,28 +13,28 @@ export interface Look {
   readonly position: number
   /** `pg_last_wal_receive_lsn()`. */
   readonly received: number | null
-  /** Of a primary. */
+  /** Only a primary reports its timeline. */
   readonly timeline: number | null
 }
 
 export interface Following {
   readonly upstream: Name | null
-  /** It asks for a slot of its own name. */
+  /** The standby uses a replication slot that has its name. */
   readonly withSlot?: boolean
-  /** It has a `restore_command`. */
+  /** The standby has a `restore_command`. */
   readonly withArchive?: boolean
 }
 
 export interface Commit {
-  /** Its record ends here or before. */
+  /** The commit record ends at or before this position. */
   readonly end: number
   isAcknowledged(): boolean
 }
 
 export interface Lab {
-  /** Ends when the server accepts connections. */
+  /** Resolves when the server accepts connections. */
   start(name: Name): Promise<void>
-  /** Starts a standby whose replay stands still once it accepts connections. @returns what lets it go on */
+  /** Starts a standby whose replay stalls once it accepts connections. @returns a function that resumes the replay */
   startWithSlowReplay(name: Name): Promise<() => Promise<void>>
   crash(name: Name): Promise<void>
   promote(name: Name): Promise<void>
@@ -42,17 +42,17 @@ export interface Lab {
   createSlot(at: Name, forStandby: Name): Promise<void>
   /** Commits on the primary wait for this standby. */
   waitFor(standby: Name): Promise<void>
-  /** Ends when the commit is on the server's own disk. */
+  /** Resolves when the commit is on the server's own disk. */
   commit(name: Name): Promise<Commit>
   /** Ends the WAL segment, and waits until it is archived. */
   archive(name: Name): Promise<void>
-  /** A crash-consistent copy of an idle server. @returns what puts it in the place of a stopped server's disk */
+  /** Takes a crash-consistent copy of an idle server. @returns a function that replaces a stopped server's disk with the copy */
   snapshot(name: Name): Promise<(onto: Name) => Promise<void>>
   /** `postgres --single`. @returns where its shutdown checkpoint begins */
   recoverAlone(name: Name): Promise<number>
   look(name: Name): Promise<Look>
   until(what: string, condition: () => Promise<boolean> | boolean): Promise<void>
-  /** Long enough for a standby to try its sources of WAL several times. */
+  /** Waits long enough for a standby to try its sources of WAL several times. */
   linger(): Promise<void>
   close(): Promise<void>
 }

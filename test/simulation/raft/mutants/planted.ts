@@ -5,10 +5,10 @@ import { pathToFileURL } from 'node:url'
 import type { RaftRunResult, RaftWorld } from '../world.ts'
 import type { Plant } from './plants.ts'
 
-/** What the world of Raft consists of. */
+/** The folders that the Raft simulation needs. */
 const PARTS = ['src/cluster', 'src/ports', 'src/raft', 'test/simulation/engine', 'test/simulation/raft']
 
-/** The world around a Raft with an error in it: a copy of the compiled modules, changed. Nothing of it stays in the real ones. */
+/** Loads the simulation with a planted bug. It changes a copy of the compiled modules, so the real ones stay untouched. */
 export async function worldWith(
   plant: Plant,
 ): Promise<{ readonly World: typeof RaftWorld; readonly remove: () => void }> {
@@ -30,7 +30,7 @@ export async function worldWith(
   return { World: module.RaftWorld, remove: () => rmSync(folder, { recursive: true }) }
 }
 
-/** Runs seeds from 1 on until one breaks an invariant. @returns it; `null`: none does */
+/** Runs seeds from 1 on until one breaks an invariant. @returns that seed's result, or `null` if no seed does */
 export async function hunt(World: typeof RaftWorld, seeds: number, turbulentMs: number): Promise<RaftRunResult | null> {
   for (let seed = 1; seed <= seeds; seed += 1) {
     const result = await new World(String(seed)).run(turbulentMs)

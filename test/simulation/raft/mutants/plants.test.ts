@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { hunt, worldWith } from './planted.ts'
 import { PLANTS } from './plants.ts'
 
-/** As `npm run lab -- sim-raft` runs them. */
+/** The same duration as in `npm run lab -- sim-raft`. */
 const TURBULENT_MS = 60_000
 
 for (const plant of PLANTS) {

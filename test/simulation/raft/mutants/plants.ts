@@ -1,11 +1,11 @@
-/** An error that a Raft may have, as a change of the real code: in `file`, each of `edits` replaces one text by another. */
+/** A bug that a Raft implementation may have, as a change of the real code. Each of `edits` replaces one text in `file`. */
 export interface Plant {
   readonly name: string
-  /** Compiled module below the root of the sources. */
+  /** The compiled module, relative to the root of the sources. */
   readonly file: string
   /** The first of each pair must stand in the file exactly once. */
   readonly edits: readonly (readonly [text: string, instead: string])[]
-  /** The simulation finds it within so many seeds. */
+  /** The simulation finds the bug within this many seeds. */
   readonly seeds: number
 }
 
@@ -13,7 +13,7 @@ const CORE = 'src/raft/core'
 const KV = 'src/raft/kv'
 const REPLICA = 'src/raft/replica/replica.js'
 
-/** Errors that were made in real implementations, or that one line of ours holds off. */
+/** Bugs that real implementations had, or that a single line of our code prevents. */
 export const PLANTS: readonly Plant[] = [
   // Elections.
   {
