@@ -1,7 +1,7 @@
-// Builds the programs: one CommonJS file each, from the sources of src/, and beside them the licences of what is in them.
-// With names of files (dist/matriarch.cjs) only those, without licences and types: enough to run them here.
+// Builds each program from src/ as one CommonJS file, and writes the licences of the bundled packages beside them.
+// Given names of files (dist/matriarch.cjs), it builds only those, without licences and types. That is enough to run them here.
 //
-// CommonJS, because on Node 22 and 24 an ES module that imports node:http loads all of undici: 6 to 9 MB in each agent.
+// The format is CommonJS, because on Node 22 and 24 an ES module that imports node:http loads all of undici: 6 to 9 MB in each agent.
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { buildPage, PAGES } from './page.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-/** What users get (dist/) and what serves in a checkout (.build/tools/). */
+/** The programs for users (dist/), and the tools for a checkout (.build/tools/). */
 const PROGRAMS = [
   { entry: 'src/agent/main.ts', file: 'dist/matriarch.cjs' },
   { entry: 'src/ctl/main.ts', file: 'dist/matriarchctl.cjs' },
@@ -45,12 +45,12 @@ const PROGRAMS = [
 ]
 
 /**
- * pg looks for its optional parts when it is loaded, not when it needs them: its look at `Response` makes Node 20 load
- * undici (3 MB) unless `navigator` exists.
+ * pg probes for its optional parts when it is loaded, not when it needs them. Its check of `Response` makes Node 20 load undici (3 MB)
+ * unless `navigator` exists.
  */
 const BANNER = "globalThis.navigator ??= { userAgent: 'Node.js' };"
 
-/** Never in the bundle: native code, and parts of pg that we do not use. */
+/** These are never bundled: native code, and parts of pg that we do not use. */
 const EXTERNAL = ['koffi', 'pg-native', 'pg-cloudflare', 'cloudflare:sockets']
 
 async function buildProgram({ entry, file, format = 'cjs', banner = BANNER }) {
@@ -78,7 +78,7 @@ async function buildProgram({ entry, file, format = 'cjs', banner = BANNER }) {
   return { file, bytes: chunk.code.length, modules: chunk.moduleIds }
 }
 
-/** The shared checkout may be in use while it is built: nobody may see half a file. */
+/** The shared checkout may be in use while it is built, so no reader may see a half-written file. */
 function writeAtomically(path, text) {
   mkdirSync(join(path, '..'), { recursive: true })
   const directory = mkdtempSync(join(path, '..', '.new-'))
@@ -127,7 +127,7 @@ if (asked.length === 0) {
   writeTypes()
 }
 
-/** The types of the client library, for those who import it. */
+/** Writes the type declarations of the client library. */
 function writeTypes() {
   const types = spawnSync(
     process.execPath,
@@ -155,7 +155,7 @@ function writeTypes() {
   }
 }
 
-/** All in one file: what comes from the other one is left out. */
+/** All declarations go into one file, so the imports and re-exports between the two files are removed. */
 function declarations(path) {
   return readFileSync(path, 'utf8')
     .replace(/^\/\/# sourceMappingURL.*$/m, '')

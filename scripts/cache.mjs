@@ -7,8 +7,8 @@ import { join } from 'node:path'
 export const CACHE = process.getuid?.() === 0 ? '/var/cache/matriarch-check' : join(homedir(), '.cache/matriarch')
 
 /**
- * A folder of the cache, made on first use. It is made beside its place and renamed when complete, so that an interrupted or
- * a concurrent run leaves no half of it.
+ * Returns a folder of the cache, and makes it on first use. It is filled under a temporary name and renamed when complete, so that an
+ * interrupted or concurrent run leaves no partial folder.
  * @param {string} name
  * @param {(making: string, final: string) => void} make fills `making`; paths that it writes into files have to begin with `final`
  * @returns {string}

@@ -8,16 +8,16 @@ import { fileURLToPath } from 'node:url'
 import { mirror, olderPackage, run, updatedDebs } from './older-package.mjs'
 
 const RELEASE = 'bookworm'
-/** What a host has that somebody has set up for a database. */
+/** The packages of a host that was set up for a database. */
 const PACKAGES = ['systemd-sysv', 'dbus', 'iproute2', 'openssl', 'procps', 'sudo', 'postgresql']
 /** Debian 13 serves the test of the AWS template, whose user data asks for these as well. */
 const MORE_PACKAGES = { trixie: ['pgbackrest', 'ca-certificates', 'e2fsprogs'] }
-/** Outside of the checkout: it is the same for all of them, and takes minutes to get. */
+/** The archive lies outside the checkout, because it is the same for all checkouts and takes minutes to make. */
 export const debianArchive = (release = RELEASE) => join(homedir(), `.cache/matriarch/debian-${release}.tar`)
-/** Of an attempt that was killed. None takes as long. */
+/** A temporary folder of this age belongs to an attempt that was killed. No attempt takes this long. */
 const STALE_MS = 3_600_000
 
-/** All that test/installation/hosts.sh asks of the kernel; nothing of it outlives the command. */
+/** Tries everything that test/installation/hosts.sh needs from the kernel. Nothing of it outlives the command. */
 const NEEDS = `set -e
   mount --make-rprivate /
   mount -t tmpfs tmpfs /mnt
@@ -60,14 +60,14 @@ export function makeDebian(file, options, release = RELEASE) {
   }
   const folder = mkdtempSync(join(cache, '.debian-'))
   try {
-    // A proxy, a certificate: what this machine's apt needs to reach the mirror.
+    // These settings, such as a proxy or a certificate, are what this machine's apt needs to reach the mirror.
     const settings = run('apt-config', ['dump'], folder)
       .split('\n')
       .filter((line) => /^Acquire::(http|ftp|Check)/i.test(line))
     writeFileSync(join(folder, 'apt.conf'), `${settings.join('\n')}\n`)
     const all = ['--variant=minbase', ...options, `--aptopt=${folder}/apt.conf`]
     const command = [join(tools, 'usr/bin/mmdebstrap'), ...all, release, join(folder, 'new.tar'), uri]
-    // In memory: thousands of small files, each of which dpkg wants on the disk. Its mounts and processes end with us.
+    // The tree is built in memory, because dpkg syncs each of thousands of small files. Its mounts and processes end with this process.
     const script = 'mount -t tmpfs -o mode=755 tmpfs "$0" && TMPDIR="$0" exec "$@"'
     mkdirSync(join(folder, 'memory'))
     run('setpriv', [...OF_ITS_OWN, 'sh', '-c', script, join(folder, 'memory'), ...command], folder)

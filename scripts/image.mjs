@@ -1,6 +1,6 @@
-// The file system of the container image without a container engine: the instructions of packaging/image/Containerfile are carried
-// out on a Debian of our own. What comes from the network, up to the first RUN, is kept; the rest takes seconds.
-// `node scripts/image.mjs [RELEASE]` makes what is kept, or says why it cannot.
+// Builds the file system of the container image without a container engine, by running the instructions of packaging/image/Containerfile on
+// our own Debian tree. The part that needs the network, up to the first RUN, is cached. The rest takes seconds.
+// `node scripts/image.mjs [RELEASE]` makes the cached part, or says why it cannot.
 import { createHash } from 'node:crypto'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { makeDebian } from './debian.mjs'
 
 const CONTAINERFILE = 'packaging/image/Containerfile'
-/** What Debian itself has, and as little of it as the test needs. */
+/** These arguments select only what Debian itself has, and as little of it as the test needs. */
 const ARGUMENTS = {
   SOURCE: 'debian',
   EXTENSIONS: 'cron',
@@ -63,7 +63,7 @@ export function recipe(packages = 'dist/packages', release = 'bookworm') {
   const own = [...assignments(environment), `PATH=${PATH}`, '"HOSTNAME=$(hostname)"'].join(' ')
   const first = `umount /run; cd ${folder}
     exec setpriv --reuid=${uid} --regid=${gid} --clear-groups env -i ${own} "$@" ${entry.map(quoted).join(' ')} > /container.log 2>&1 < /dev/null`
-  // What programs expect of a system.
+  // Programs expect /dev and /proc.
   const system = 'mkdir -p "$1"/dev; mount --bind /dev "$1"/dev; mount -t proc proc "$1"/proc'
   parts.fromHere.unshift(system)
   parts.fromHere.push('umount "$1"/dev "$1"/proc')
@@ -84,7 +84,7 @@ function instructions(text) {
   return lines.map((line) => [line.slice(0, line.indexOf(' ')), line.slice(line.indexOf(' ') + 1)])
 }
 
-/** Another one for each change of what it is made of. @returns the archive's place; it may not have been made yet */
+/** The name changes whenever one of the archive's inputs does. @returns the archive's path; the archive may not exist yet */
 export function imageArchive(release = 'bookworm') {
   const sources = [
     'packaging/image/install-system',

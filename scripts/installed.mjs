@@ -1,4 +1,4 @@
-// Ends with 0 when node_modules holds what package-lock.json names.
+// Exits with 0 if node_modules holds the packages that package-lock.json names.
 import { existsSync, readFileSync } from 'node:fs'
 
 const read = (path) => JSON.parse(readFileSync(path, 'utf8')).packages

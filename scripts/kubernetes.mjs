@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 
 const PACKAGES = ['kubernetes-server=1.34', 'kubernetes-client=1.34', 'kubernetes-helm=4']
 const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl', 'helm']
-/** Outside of the checkout: it is the same for all of them. */
+/** The cache lies outside the checkout, because it is the same for all checkouts. */
 const CACHE = join(homedir(), '.cache/matriarch/kubernetes')
 const INSTALL_LIMIT_MS = 5 * 60_000
 

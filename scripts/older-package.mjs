@@ -45,7 +45,7 @@ export function updatedDebs(name, release, packages) {
   })
 }
 
-/** An apt of its own in an empty folder, which knows the packages of one release. @param name for the error */
+/** Sets up a separate apt in an empty folder, which knows the packages of one release. @param name is used in the error message */
 function aptFor(folder, name, releases, withSecurity = false) {
   const { origin, uri } = mirror()
   const release = releases[origin]
@@ -81,7 +81,7 @@ function aptFor(folder, name, releases, withSecurity = false) {
   }
 }
 
-/** From where this machine gets the packages of its own release. */
+/** The mirror from which this machine gets the packages of its own release. */
 export function mirror() {
   const text = run('apt-get', ['indextargets', '--format', '$(ORIGIN) $(REPO_URI)', 'Created-By: Packages'], '.')
   const [, origin, uri] = /^(Debian|Ubuntu) (\S+)$/m.exec(text) ?? []
@@ -89,7 +89,7 @@ export function mirror() {
   return { origin, uri }
 }
 
-/** Nothing that is fetched or built for tests may keep the others waiting for longer. */
+/** No download or build for the tests may keep them waiting for longer. */
 const LIMIT_MS = 15 * 60_000
 
 export function run(command, args, cwd, env = process.env) {

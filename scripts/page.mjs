@@ -1,11 +1,11 @@
-// The pages of GET /dashboard and of kubectl matriarch ui: each one compressed document that needs nothing else.
+// Builds the pages of GET /dashboard and of kubectl matriarch ui. Each is one self-contained, compressed document.
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { rolldown } from 'rolldown'
 
-/** Somebody may open it over a phone. */
+/** The page may be opened over a mobile connection. */
 const COMPRESSED_MAX = 40 * 1024
 
 export const PAGES = [
@@ -32,7 +32,7 @@ export async function buildPage(root, { entry, styles }) {
   const { output } = await bundle.generate({ format: 'iife', minify: true, codeSplitting: false })
   await bundle.close()
   const [{ code, moduleIds }] = output
-  // The end of an element must not stand in its text.
+  // The script must not contain the closing tag of its own element.
   const script = code.trim().replaceAll('</script', '<\\/script')
   const style = styles
     .map((name) => readFileSync(join(folder, name), 'utf8'))

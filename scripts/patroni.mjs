@@ -1,12 +1,12 @@
-// Where the tests take Patroni from, which they run beside our own agent: PATRONI, the folder of a Python environment, or PyPI. It is run
-// as its users run it, and not looked into.
+// Finds the Patroni that the tests run beside our agent: in the Python environment that PATRONI names, or on PyPI. The tests run it as its
+// users do, and do not inspect it.
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { PYTHON, pythonEnvironment } from './python.mjs'
 
 const VERSION = '4.1.6'
-/** Those of test/patroni/older.test.ts. */
+/** The versions that test/patroni/older.test.ts runs. */
 export const OLDER_PATRONIS = ['4.0.7', '3.3.8']
 
 /** @returns the folder of the environment; `{ missing }`: why there is none, in one line */

@@ -1,4 +1,4 @@
-// Unit tests that touch nothing outside of their process run many to a process: starting one takes longer than most of them.
+// Unit tests that touch nothing outside their process share a process, because starting one takes longer than most of them do.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 
@@ -7,7 +7,7 @@ const HARMLESS = /^node:(test|assert(\/strict)?|path|util)$/
 
 const known = new Map()
 
-/** Whether a compiled test, or what it uses below test/support/, asks Node for files, processes, sockets or timers. */
+/** A compiled test is pure if neither it nor its helpers below test/support/ ask Node for files, processes, sockets or timers. */
 export function isPure(file) {
   if (!known.has(file)) known.set(file, !readFileSync(file, 'utf8').includes('process.env') && importsNothing(file))
   return known.get(file)

@@ -3,7 +3,7 @@ import { matches } from './test-files.ts'
 import { SHORT_SIMULATIONS } from './tiers.ts'
 
 export interface Cost {
-  /** Roughly, on a quiet machine. ./check prints the slowest files at its end. */
+  /** The rough duration on a quiet machine. ./check prints the slowest files at its end. */
   readonly seconds: number
   /** How many CPUs the job keeps busy on average, with a margin for its bursts. */
   readonly cpus: number

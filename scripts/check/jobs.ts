@@ -1,4 +1,4 @@
-// From the table and the options to the jobs of one run. A job is one process: a test file or a command.
+// Turns the table and the options into the jobs of one run. A job is one process: a test file or a command.
 import { type Cost, costOf } from './costs.ts'
 import { NEED_OF_DCS, type Need } from './needs.ts'
 import type { Dcs, Options } from './options.ts'

@@ -30,7 +30,7 @@ import { SUITES } from './tiers.ts'
 
 const WRONG_USAGE = 2
 const MISSING = 3
-/** Enough that the longest of them does not run alone at the end. */
+/** There are enough groups that the longest one does not run alone at the end. */
 const PURE_GROUPS = 6
 const FAST_CHECKS = ['types', 'lint', 'format']
 
@@ -158,6 +158,6 @@ function refuse(message: string, status: number): number {
   return status
 }
 
-// After the end of the terminal nothing can be written.
+// Writes fail after the terminal has closed.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
 process.exitCode = await main()

@@ -27,7 +27,7 @@ import { BUILT } from './test-files.ts'
 
 type Find = (options: Options) => Environment | undefined
 
-/** In the order in which they are looked for: later ones use the programs of earlier ones. Each throws with the remedy. */
+/** The needs are looked for in this order, because later ones use the programs of earlier ones. Each error names the remedy. */
 const FINDS = {
   root() {
     if (process.getuid?.() !== 0) throw new Error('these tests mount file systems and make network namespaces')
@@ -162,7 +162,7 @@ export function environmentOf(needs: readonly Need[], provisions: Provisions): {
   }
 }
 
-/** The file systems of a host and of the container image. */
+/** Provides the file systems of a host and of the container image. */
 function debianHosts(release: string): Environment {
   const obstacle = whyNoHosts()
   if (obstacle !== null) throw new Error(obstacle)

@@ -4,7 +4,7 @@ import { parseOptions } from './options.ts'
 
 const options = (...args: readonly string[]) => parseOptions(args, ['pg', 'store'])
 
-test('a wrong option of ./check is named with what is expected', () => {
+test('the error for a wrong option of ./check names the option and the expected values', () => {
   assert.throws(() => options('--only', 'gp'), /--only gp: expected one of pg, store/)
   assert.throws(() => options('--pg', '11'), /--pg 11: expected one of 12, /)
   assert.throws(() => options('--node', '../22'), /--node \.\.\/22: expected a version/)

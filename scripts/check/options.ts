@@ -7,7 +7,7 @@ export const DCS_NAMES = ['etcd3', 'etcd', 'raft', 'consul', 'kubernetes', 'zook
 export type Dcs = (typeof DCS_NAMES)[number]
 
 const MOST_SHARDS = 100
-/** The default: more test processes than this allows would use up the ports of MATRIARCH_PORTS. */
+/** The upper limit of the default. More test processes would use up the ports of MATRIARCH_PORTS. */
 const MOST_CPUS = 8
 
 export interface Options {

@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
 
 export type Variables = Readonly<Record<string, string | undefined>>
 
-/** What a job is given beside our own environment. */
+/** What a job gets in addition to our own environment. */
 export interface Environment {
   readonly variables?: Variables
   /** Folders that go before the PATH. */
@@ -23,20 +23,20 @@ export const MINUTE = 60_000
 export const TOO_LONG = 124
 /** Our exit code after one of `INTERRUPTIONS`. */
 export const INTERRUPTED = 130
-/** Ctrl-C, `kill`, and the end of the terminal, to which nothing can be written from then on. */
+/** Ctrl-C, `kill`, and the closing of the terminal, after which nothing can be written to it. */
 const INTERRUPTIONS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 /** How long a command may tidy up after SIGTERM. */
 const GRACE_MS = 20_000
 
 let interrupted = false
-/** What ends each of the commands that run now. */
+/** One function for each running command, which ends that command. */
 const enders = new Set<() => void>()
 
 export const isInterrupted = (): boolean => interrupted
 
 /** From now on a signal ends the running commands instead of this process, which then tidies up. */
 export function watchInterruptions(): void {
-  // More than one may come: a terminal that closes tells its shell, and the shell tells us.
+  // More than one signal may arrive: a terminal that closes signals its shell, and the shell signals us.
   for (const signal of INTERRUPTIONS)
     process.on(signal, () => {
       interrupted = true
@@ -53,8 +53,8 @@ export function say(line: string): void {
 }
 
 /**
- * What it writes goes through a pipe, also where we have a terminal: tests see the same here as in CI. (In a terminal Node
- * tells them to write in colours.)
+ * The command's output goes through a pipe even if we have a terminal, so that tests behave as they do in CI. In a terminal, Node tells
+ * them to write in colours.
  * @returns the exit status; `TOO_LONG` or `INTERRUPTED` for a command that we ended, with its process group
  */
 export async function run(
@@ -92,7 +92,7 @@ export async function run(
   enders.delete(interrupt)
   for (const timer of timers) clearTimeout(timer)
   if (verdict !== undefined && child.pid !== undefined) send(-child.pid, 'SIGKILL')
-  // All that it wrote, unless something that it left running holds the pipe open.
+  // This waits for all of its output, unless a process that it left running holds the pipe open.
   await Promise.race([closed, sleep(5000, null, { ref: false })])
   for (const stream of streams) stream.destroy()
   return verdict ?? code
@@ -106,14 +106,14 @@ function send(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Servers run as other users: open to all, as /tmp is. */
+/** Servers run as other users, so the folder is writable for all, as /tmp is. */
 export function temporaryFolder(): string {
   const directory = mkdtempSync(join(tmpdir(), 'matriarch-check-'))
   chmodSync(directory, 0o1777)
   return directory
 }
 
-/** By `rm`: a folder that another user exchanges for a link meanwhile leads it nowhere else. */
+/** Uses `rm`, which does not follow a link that another user puts in the place of a folder meanwhile. */
 export async function removeTree(path: string): Promise<void> {
   for (let attempt = 0; attempt < 10; attempt += 1) {
     try {
@@ -126,13 +126,13 @@ export async function removeTree(path: string): Promise<void> {
 }
 
 /**
- * Kills what a job has left running: it was interrupted, or a test failed before it could end it. Servers have sessions of
- * their own, so they are known by the folder in which they work, and other programs by the temporary folder they were given.
+ * Kills what a job has left running because it was interrupted, or because a test failed before its cleanup. Servers have their own
+ * sessions, so they are recognised by their working directory, and other programs by the temporary folder that they were given.
  * @returns their command lines
  */
 export async function endWhatWorksIn(directory: string): Promise<string[]> {
   const killed = new Map<number, string>()
-  // An agent may start its server anew while we look, so we look until none is left.
+  // An agent may restart its server during the search, so the search repeats until no process is left.
   for (let pass = 0; pass < 50; pass += 1) {
     const found = processesIn(directory)
     if (found.length === 0) break

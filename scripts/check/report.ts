@@ -7,7 +7,7 @@ import { print } from './processes.ts'
 import type { Result } from './run.ts'
 
 const SLOWEST = 15
-/** Characters of a failure that are repeated at the end: the output is long, and many readers see only its last lines. */
+/** This many characters of each failure are repeated at the end, because the output is long and many readers see only its last lines. */
 const REPEATED = 400
 
 export class Report {

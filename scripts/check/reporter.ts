@@ -3,9 +3,9 @@
 import { relative } from 'node:path'
 import type { TestEvent } from 'node:test/reporters'
 
-/** Begins each line; JSON follows. */
+/** Each line begins with this mark, and JSON follows. */
 export const MARK = 'case: '
-/** Characters of what a test file wrote to stderr, shown where the file as a whole fails. */
+/** This many characters of a test file's stderr are shown if the file as a whole fails. */
 const OUTPUT_KEPT = 3000
 
 export interface Case {
@@ -28,7 +28,7 @@ export default async function* report(source: AsyncIterable<TestEvent>): AsyncGe
   let said = ''
   for await (const { type, data } of source) {
     if (type === 'test:stderr') said = `${said}${data.message}`.slice(-OUTPUT_KEPT)
-    // Node tells of an error after the end of its case only in this way.
+    // This is the only way in which Node reports an error that occurs after its case has ended.
     if (type === 'test:diagnostic' && /^(Error|Warning): /.test(data.message)) yield `\n${data.message}\n`
     if (type === 'test:pass' && !isWholeFile(data)) {
       const [title, ms, skip] = [data.name, data.details.duration_ms, data.skip ?? data.todo]

@@ -9,7 +9,7 @@ import { runJob, type Setting } from './run.ts'
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-run-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
 
-/** Their files are started in different ways. */
+/** The test files of these tiers are started in different ways. */
 const TIERS = ['default', 'servers'] as const
 
 type Trial = Partial<Pick<Job, 'key' | 'tier'> & Pick<Setting, 'isStrict' | 'limitMs'>>

@@ -18,7 +18,7 @@ export interface Setting {
   readonly limitMs: number
   /** Whether a skip without a permit is a failure. */
   readonly isStrict: boolean
-  /** Hears of each failure at once. */
+  /** Is called at once for each failure. */
   readonly onFailure: (text: string) => void
 }
 

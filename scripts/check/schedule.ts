@@ -2,7 +2,7 @@
 // Invariant: the `cpus` of the running jobs add up to the budget at most, unless one job runs alone; a lane has one job at a time.
 import type { Cost } from './costs.ts'
 
-/** Jobs that run alone go first, while nothing has to drain. Then the longest, so that none is left over at the end. */
+/** Jobs that run alone go first, while there are no others to wait for. The longest follow, so that none is left over at the end. */
 function ordered<Job extends Cost>(jobs: readonly Job[]): Job[] {
   const lanes = new Map<string | undefined, number>()
   for (const { lane, seconds } of jobs) if (lane) lanes.set(lane, (lanes.get(lane) ?? 0) + seconds)
@@ -11,7 +11,7 @@ function ordered<Job extends Cost>(jobs: readonly Job[]): Job[] {
   return jobs.toSorted((a, b) => length(b) - length(a) || b.seconds - a.seconds)
 }
 
-/** Smaller jobs do not pass one that waits for CPUs: it would never get its turn. */
+/** Smaller jobs do not overtake one that waits for CPUs, because it would never get its turn. */
 function next<Job extends Cost>(waiting: readonly Job[], running: readonly Job[], budget: number): Job | undefined {
   const job = waiting.find(({ lane }) => !lane || !running.some((other) => other.lane === lane))
   const used = running.reduce((sum, { cpus }) => sum + cpus, 0)

@@ -25,7 +25,7 @@ const STACKS = {
   oldest: { postgres: '12', companions: 'bookworm', node: () => otherNode('20.19.0') },
 } as const satisfies Record<string, Versions>
 
-/** Fetches what it takes on first use, and prints the versions. `--pg` and `--node` replace their part of it. */
+/** Fetches the stack on first use, and prints its versions. `--pg` and `--node` replace their part of it. */
 export function findStack(name: keyof typeof STACKS, options: Options): Required<Environment> {
   const versions: Versions = STACKS[name]
   const node = options.node ? process.execPath : versions.node()

@@ -53,7 +53,7 @@ export const WITH_TOOLS = [
   'test/repository/shell',
 ]
 
-/** A few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
+/** These take a few seconds each. The other simulations run with `--servers`, which keeps ./check short. */
 export const SHORT_SIMULATIONS = [
   'test/simulation/checks/checks',
   'test/simulation/checks/forecast',
@@ -242,7 +242,7 @@ export const TABLE: readonly Row[] = [
   { suite: 'ansible', tier: 'long', files: ['test/ansible/**'], needs: ['tools', 'Ansible'] },
   { suite: 'aws', tier: 'long', files: ['test/aws/**'], needs: ['tools', 'cfn-lint'] },
   {
-    // Forty seconds, in which each server and one agent are restarted.
+    // The run takes forty seconds, in which each server and one agent are restarted.
     suite: 'siege',
     tier: 'servers',
     commands: { siege: 'node .build/tools/siege.cjs --minutes 0.7 --seed 1 --untimed' },

@@ -28,7 +28,7 @@ export function unpack(release: Release, packages: readonly string[], root: stri
   }
 }
 
-/** The tools for all this, from the machine's own release. debootstrap knows the mirrors of both distributions. */
+/** Fetches the tools that provisioning needs from the machine's own release. debootstrap knows the mirrors of both distributions. */
 export function tool(path: string): string {
   const packages = ['patchelf', 'debootstrap', 'debian-archive-keyring']
   const root = cached('apt-tools', (making) => download([], packages, making))
@@ -99,8 +99,8 @@ function ownMirror(origin: Release['origin']): string | undefined {
 const FAMILY = { Debian: 'sid', Ubuntu: 'gutsy' }
 
 /**
- * Where this machine gets the packages of that distribution, which may be a company's mirror: as its apt is set up. For the
- * other distribution `MATRIARCH_MIRROR` says it, or else the public one is asked that debootstrap would take.
+ * The mirror for that distribution. It is the one that this machine's apt uses, which may be a company's. For the other distribution it is
+ * `MATRIARCH_MIRROR`, or else the public mirror that debootstrap would use.
  */
 function mirrorOf({ origin }: Release): string {
   const known = ownMirror(origin) ?? process.env['MATRIARCH_MIRROR']

@@ -7,7 +7,7 @@ import { unpackPrograms } from './foreign-programs.ts'
 
 const PACKAGES = ['etcd-server', 'etcd-client', 'pgbackrest', 'pgbouncer']
 const IN_C = ['usr/bin/pgbackrest', 'usr/sbin/pgbouncer']
-/** They ask little of the C library, and patchelf breaks them. */
+/** These programs need little from the C library, and patchelf breaks them. */
 const IN_GO = ['usr/bin/etcd', 'usr/bin/etcdctl']
 
 /** @returns a folder for the PATH that has these programs and no others; fetched on first use */

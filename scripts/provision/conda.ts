@@ -23,7 +23,7 @@ export function goCompiler(folder: string): string {
 }
 
 function install(prefix: string, specification: string): void {
-  // Copies, not links into a package cache in a home that the servers' user cannot enter.
+  // The files are copied, because links would point into a package cache in a home that the servers' user cannot enter.
   const options = ['--quiet', '--yes', '--always-copy', '--override-channels', '--channel', 'conda-forge']
   output('micromamba', ['create', ...options, '--prefix', prefix, specification])
 }

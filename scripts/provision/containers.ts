@@ -25,7 +25,7 @@ export function nssWrapper(): string {
   return join(root, `usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libnss_wrapper.so`)
 }
 
-/** Of the package with the same name. */
+/** Fetches a program from the package of the same name. */
 function program(name: string): string {
   const root = cached(`${name}-bookworm`, (making) => unpack(debian('bookworm'), [name], making))
   return join(root, 'usr/bin', name)
@@ -36,7 +36,7 @@ export function buildahRoot(): string {
   return cached('buildah-bookworm', (making, final) => {
     const libraries = ['libgpgme11', 'libassuan0', 'libdevmapper1.02.1', 'libseccomp2']
     unpack(debian('bookworm'), ['buildah', 'golang-github-containers-common', ...libraries], making)
-    // It starts itself again without its environment.
+    // buildah re-executes itself without its environment, so the library path has to be in the program.
     const triplet = `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`
     const rpath = ['usr/lib', 'lib'].map((part) => join(final, part, triplet)).join(':')
     output(tool('usr/bin/patchelf'), ['--force-rpath', '--set-rpath', rpath, join(making, 'usr/bin/buildah')])
