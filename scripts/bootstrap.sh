@@ -14,7 +14,7 @@ need_node() {
     die "Node.js $(node --version) is not supported: install version 20.19, 22.12, 24 or later"
 }
 
-# npm ci begins by deleting node_modules, so only where what is installed differs from the lock file.
+# npm ci begins by deleting node_modules, so it runs only if the installed packages differ from the lock file.
 need_packages() {
   if ! node scripts/installed.mjs; then
     say "Installing the npm packages of package-lock.json ..."
@@ -22,7 +22,7 @@ need_packages() {
   fi
 }
 
-# build FILE...: those programs, where a source is newer than one of them. Git gives what it checks out the time of now.
+# build FILE...: builds those programs if a source is newer than one of them. Git gives the files that it checks out the current time.
 build() {
   local log file
   for file in "$@"; do
@@ -62,8 +62,8 @@ need_servers() {
   export ETCD
 }
 
-# The packages would start a server each and create a database cluster of their own: not what somebody asked for who runs
-# a demo or a test. Debian knows no option for that, only these two files, so they must not outlive the installation.
+# Each package would start a server and create its own database cluster, which the user of a demo or a test has not asked for.
+# Debian has no option to prevent that, only these two files, so they must not outlive the installation.
 POLICY=/usr/sbin/policy-rc.d
 NO_CLUSTER=/etc/postgresql-common/createcluster.d/matriarch.conf
 OURS='written by Matriarch for one installation'
@@ -74,7 +74,7 @@ as_root=()
 may_sudo=true
 
 forbid_services() {
-  # Of an installation that was killed before it could tidy up.
+  # An installation that was killed before it could tidy up may have left these files.
   allow_services
   "${as_root[@]}" mkdir -p "$(dirname "$NO_CLUSTER")"
   printf '# %s\ncreate_main_cluster = false\n' "$OURS" | "${as_root[@]}" tee "$NO_CLUSTER" >/dev/null
