@@ -5,7 +5,7 @@ import type { Exemptions } from './exemptions.ts'
 import type { Violations } from './violations.ts'
 
 export interface LossRule {
-  /** In synchronous or quorum mode no commit may be lost. */
+  /** Synchronous or quorum mode: nothing may be lost. */
   readonly lossless: boolean
   readonly maximumLagBytes: number
   /** The leader's last published position. */
