@@ -54,7 +54,7 @@ const isListed = (line: string, list: readonly Difference[]): boolean => list.so
 
 function assertOnlyListed(one: Steps, other: Steps, list: readonly Difference[]): void {
   const found = Object.keys({ ...one, ...other }).flatMap((title) => differences(title, one[title], other[title]))
-  const outdated = list.filter(({ change }) => !found.some((line) => change.test(line)))
+  const outdated = list.filter((one) => !one.dependsOnTiming && !found.some((line) => one.change.test(line)))
   const lines = [
     ...found.filter((line) => !isListed(line, list)),
     ...outdated.map(({ change }) => `does not occur: ${change}`),

@@ -4,6 +4,8 @@ export interface Difference {
   /** Matches `step | member fact: earlier agent's value -> later agent's value`. */
   readonly change: RegExp
   readonly reason: string
+  /** Some runs do not show it. */
+  readonly dependsOnTiming?: true
 }
 
 /** From release 5.3.0 to today's build. */
@@ -41,7 +43,7 @@ export const CORRECTIONS: readonly Difference[] = [
   },
   {
     scenarios: ['standby-cluster'],
-    change: /^(several hosts|several hosts without a slot|only the archive) \| n2 effect: reload -> nothing$/,
+    change: /^(a slot|several hosts|several hosts without a slot|only the archive) \| n2 effect: reload -> nothing$/,
     reason: 'Only the standby leader has another source. While a restart was pending, each change caused a reload.',
   },
   {
@@ -53,9 +55,10 @@ export const CORRECTIONS: readonly Difference[] = [
   {
     scenarios: ['standby-cluster'],
     change:
-      /^(a new standby cluster .*|a slot) \| n2 pending in pg_settings: (max_connections -> \(as before\)|\(as before\) -> max_connections)$/,
+      /^(a new standby cluster .*|a slot|commands and a delay) \| n\d pending in pg_settings: (max_connections -> \(as before\)|\(as before\) -> max_connections)$/,
     reason:
-      'As under Patroni, pg_settings shows the restart from the first change on. The REST API reports it from the start.',
+      'pg_settings shows this restart from the first reload on, which in both releases may or may not follow the start. The REST API reports it from the start.',
+    dependsOnTiming: true,
   },
 ]
 
