@@ -26,7 +26,7 @@ const states = (given: HealthFacts, backup: JsonObject): string =>
     .map(({ status }) => status)
     .join(' ')
 
-test('each problem that an agent can report makes a condition false', () => {
+test('each problem that an agent can report makes a condition false, but the note about ignored settings does not', () => {
   assert.equal(states(facts(), summary()), 'True True True True')
   for (const code of Object.keys(PROBLEMS) as MemberProblem['code'][])
     for (const configuration of [{ backup: {} }, {}, null]) {
@@ -34,7 +34,7 @@ test('each problem that an agent can report makes a condition false', () => {
         ({ status }) => status === 'False',
       )
       const messages = unmet.filter(({ reason }) => reason !== 'WindowClosed').map(({ message }) => message)
-      assert.deepEqual(messages, [`shop-0: ${code}`])
+      assert.deepEqual(messages, code === 'setting_ignored' ? [] : [`shop-0: ${code}`])
     }
 })
 
