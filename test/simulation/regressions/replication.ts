@@ -1,7 +1,7 @@
 import { type ClusterView, KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { unmount } from '../faults/local.ts'
-import { requestSwitchover } from '../faults/operator.ts'
+import { cutReplication, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
@@ -25,7 +25,10 @@ export const electionOfYesterday: Scenario = {
     const { world, leader, standbys } = stage
     await stage.run(20_000)
     const back = world.network.cutBothWays(leader.name, STORE)
-    await stage.run(15_000)
+    // The standbys consent but get no WAL, so the leader takes them out of the `sync` key when the DCS returns.
+    await stage.run(5000)
+    const starved = cutReplication(world, standbys)
+    await stage.run(10_000)
     const stale = standbys.map(({ name }) => world.store.trouble(name, { kind: 'stale', lagMs: 14_000 }))
     back()
     await stage.until('the leader has its lock again', () => stage.holder === leader.name)
@@ -33,7 +36,7 @@ export const electionOfYesterday: Scenario = {
     await stage.run(4000)
     crashHost(world, leader)
     await stage.run(9000)
-    for (const end of [...stale, ...alone]) end()
+    for (const end of [...stale, ...alone, starved]) end()
     await stage.run(10_000)
     bootHost(world, leader)
     await stage.settled()
