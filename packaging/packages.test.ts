@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 
-/** ./check provides this directory, with a barely compressed package of each kind. */
+/** `./check` sets this to a directory with one package of each kind, built with little compression. */
 const { MATRIARCH_PACKAGES: packages = '' } = process.env
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-unpacked-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
@@ -18,7 +18,7 @@ const run = (command: string, ...args: readonly string[]): string =>
     stdio: ['ignore', 'pipe', 'pipe'],
   })
 
-/** The architectures by the machine number in the ELF header. */
+/** Maps the machine number in an ELF header to the name of the architecture. */
 const MACHINES: Readonly<Record<number, string>> = { 62: 'x64', 183: 'arm64' }
 
 function machineOf(path: string): string {

@@ -63,7 +63,7 @@ function install(out: string, what = 'matriarch'): string {
   return existsSync(join(root, 'contents')) ? readFileSync(join(root, 'contents'), 'utf8') : said
 }
 
-test('dnf installs the newest version or an earlier one, and a published file never changes', () => {
+test('dnf installs the newest version or a requested earlier one, and publishing a version again with other contents is refused', () => {
   const [out, first] = [scratch(), packageOf('5.9.0')]
   const published = (): Buffer => readFileSync(join(out, 'yum/packages/matriarch-5.9.0-1.noarch.rpm'))
   const add = (packages: string): string => publish(out, '--only', 'yum', '--packages', packages)
@@ -82,7 +82,7 @@ test('dnf refuses metadata that is signed with another key, and an unsigned pack
   assert.match(publish(out, '--only', 'yum', '--packages', packages), /yum: 5\.2\.0\n/)
   cpSync(otherKey.publicFile, join(out, 'matriarch.asc'))
   assert.match(install(out), /^failed: [^]*repomd\.xml GPG signature verification error/)
-  // Publishing leaves a package that is already in the repository unchanged, so the metadata gets signed and this package does not.
+  // The unsigned package is copied into the repository first. Publishing leaves a package that is already there alone, and signs only the metadata.
   cpSync(key.publicFile, join(out, 'matriarch.asc'))
   cpSync(packages, join(out, 'yum/packages'), { recursive: true })
   assert.match(publish(out, '--only', 'yum', '--packages', packages), /yum: 5\.2\.0\n/)

@@ -83,7 +83,7 @@ function install(out: string, what = 'matriarch', trusted = join(out, 'matriarch
 
 const snapshot = (out: string): string => run('sh', ['-c', 'find "$0" -type f -exec sha256sum {} + | sort', out]).output
 
-test('apt installs the newest version, and earlier ones stay until --keep drops them', () => {
+test('apt installs the newest version, and earlier versions stay in the repository until publishing with --keep removes them', () => {
   const out = repositoryWith('5.9.0', '5.10.0')
   assert.equal(install(out), '5.10.0')
   assert.equal(install(out, 'matriarch=5.9.0'), '5.9.0')
@@ -104,7 +104,7 @@ test('apt refuses another signing key, a changed package and a changed index', (
   assert.match(install(out), /is not signed/)
 })
 
-test('publishing refuses bad input with the reason, changes nothing, and can be repeated', () => {
+test('publishing refuses bad input with the reason and without changing the repository, and a valid package can be published twice', () => {
   const [out, next] = [repositoryWith('5.2.0'), packageOf('5.3.0')]
   const before = snapshot(out)
   const refusals: readonly (readonly [string, readonly string[], RegExp])[] = [

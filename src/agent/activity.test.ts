@@ -67,7 +67,7 @@ const RATES = {
   inFlight: 3,
 }
 
-test('the first request already gets CPU and I/O rates, and so does each later request', async () => {
+test('the first request for the activity report already gets CPU and I/O rates, and so does each later request', async () => {
   const { ask, clock } = world()
   for (const pauseMs of [0, 0, 60_000]) {
     await clock.advance(pauseMs)
@@ -78,7 +78,7 @@ test('the first request already gets CPU and I/O rates, and so does each later r
   }
 })
 
-test('nothing is sampled without a request, and requests share a sample', async () => {
+test('kernel counters are read only when the report is requested, and simultaneous requests share one sample', async () => {
   const { ask, clock, kernel, watch } = world()
   await clock.advance(60_000)
   assert.equal(kernel.reads + kernel.lookups, 0)
@@ -89,7 +89,7 @@ test('nothing is sampled without a request, and requests share a sample', async 
   assert.deepEqual([kernel.reads, kernel.lookups], [reads, lookups])
 })
 
-test('a new process that reuses a PID does not inherit the old counters', async () => {
+test('the CPU and I/O rates of a new process that reuses a PID are not computed from the counters of the old process', async () => {
   const { ask, kernel } = world()
   await ask()
   kernel.startTicks += 1
@@ -123,7 +123,7 @@ test('the report says why a directory has no block device, and the device of Btr
   assert.deepEqual(await shown(), ['ENOENT: /data', 'ENOENT: /data/pg_wal'])
 })
 
-test('a hung disk blocks one device lookup but no request, and a device that was found earlier still gets its I/O rates', async () => {
+test('if looking up the device of a directory hangs, requests are still answered without a second lookup, and a device that was found earlier keeps its I/O rates', async () => {
   for (const wasKnown of [false, true]) {
     const { ask, kernel } = world()
     if (wasKnown) await ask()
@@ -136,7 +136,7 @@ test('a hung disk blocks one device lookup but no request, and a device that was
   }
 })
 
-test('a linked pg_wal lies on the mount of its target', async (t) => {
+test("if pg_wal is a symbolic link, its file system and device are those of the mount that holds the link's target", async (t) => {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'matriarch-place-')))
   t.after(() => rmSync(folder, { recursive: true }))
   mkdirSync(join(folder, 'wal disk'))

@@ -15,7 +15,7 @@ const LIMIT_MS = 60_000
 before(() => leaveRoot())
 after(() => herd.removeAll())
 
-test('a killed backend is journalled once and reported for a while, and a terminated one is not', async () => {
+test('a backend that gets SIGKILL is journalled once and reported as a crash for a few minutes, and a backend that gets SIGTERM is not', async () => {
   const member = await herd.primary()
   const crashes = new BackendCrashes()
   const steps: string[] = []

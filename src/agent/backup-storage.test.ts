@@ -10,7 +10,7 @@ function conflict(name: string, value: string, local: JsonObject = {}, isAltered
   return archivingConflict([{ name, value, isAltered }], config, FILE) ?? ''
 }
 
-test("a user's archive settings are not replaced, but an archive_command that does nothing or is the agent's own may be", () => {
+test("archive settings that the user has made conflict with setting up backups, but an archive_command that does nothing or is the agent's own does not", () => {
   assert.match(conflict('archive_command', 'PASSWORD=x push %p'), /^archive_command is set already[^=]*$/)
   assert.match(conflict('archive_library', 'basic_archive'), /^archive_library is set already/)
   assert.match(conflict('archive_mode', 'on', { recovery_conf: { restore_command: 'cp' } }), /^restore_command is set/)

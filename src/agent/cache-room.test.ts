@@ -6,13 +6,13 @@ const HOST = { '/proc/meminfo': 'MemFree: 100 kB\nActive(file): 600 kB\nInactive
 const room = (files: Readonly<Record<string, string>>, hasReaders: boolean, ownBytes = 0): number =>
   cacheRoom((path) => files[path] ?? null, { hasReaders, ownBytes })
 
-test('if sessions read from the standby, warming leaves their active page cache alone and takes half of the rest', () => {
+test('cache warming may fill 3/4 of the free memory and page cache, but if sessions read from the standby, only half of what is not their active page cache', () => {
   assert.equal(room(HOST, false), 750 * 1024)
   assert.equal(room(HOST, true), 200 * 1024)
   assert.equal(room(HOST, true, 200 * 1024), 300 * 1024)
 })
 
-test('the tightest memory limit of the control groups counts, in a container or in a systemd slice', () => {
+test('the memory that cache warming may fill is bounded by the tightest limit of the control groups, in a container or in a systemd slice', () => {
   const group = (path: string, max: string) => ({
     [`/sys/fs/cgroup${path}/memory.max`]: max,
     [`/sys/fs/cgroup${path}/memory.current`]: '900\n',

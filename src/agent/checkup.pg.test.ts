@@ -44,7 +44,7 @@ test('the output plugin of a permanent slot is reported as a missing library if 
   assert.match(reported(), /^library_missing: .*\(1\): absent$/)
 })
 
-test('a plugin that output_plugin_libraries lacks is named, in the releases that have this parameter', async () => {
+test("a checkup names a slot's output plugin that is not listed in output_plugin_libraries, if the PostgreSQL release has that parameter", async () => {
   const slot = (plugin: string): JsonObject => ({ type: 'logical', database: 'postgres', plugin })
   const { server } = await checkups({ slots: { a: slot('pgoutput'), b: slot('plpgsql') } }).checkup()
   assert.ok(typeof server === 'object')

@@ -73,14 +73,14 @@ async function hanging(scene: (s: Scene) => void) {
   }
 }
 
-test('rest-api.md 6.4 a primary whose cycle hangs is neither live nor the leader after one ttl', async () => {
+test('rest-api.md 6.4 a primary whose cycle has hung for one ttl fails the liveness check and the leader check', async () => {
   const after = await hanging((s) => s.primary())
   assert.deepEqual(after(0), { live: true, leader: true, view: true })
   assert.deepEqual(after(19_000), { live: true, leader: true, view: true })
   assert.deepEqual(after(11_000), { live: false, leader: false, view: false })
 })
 
-test('rest-api.md 6.4 a replica whose cycle hangs drops its view after one ttl, and is no longer live after two', async () => {
+test('rest-api.md 6.4 a replica whose cycle hangs discards its view of the DCS after one ttl, and fails the liveness check after two', async () => {
   const after = await hanging((s) => s.leader('b'))
   assert.deepEqual(after(0), { live: true, leader: false, view: true })
   assert.deepEqual(after(31_000), { live: true, leader: false, view: false })

@@ -48,14 +48,14 @@ async function strays(view: ClusterView, primaries: Record<string, string>, { la
   return found.map(({ name, address, isNamesake }) => `${name} ${address} ${isNamesake}`)
 }
 
-test('a primary whose member key has expired is found for ten minutes', async () => {
+test('a former primary that still runs after its member key has expired is reported as a second primary, for up to ten minutes', async () => {
   const failedOver = viewOf({ leader: 'n2', 'members/n2': at('two') })
   assert.deepEqual(await strays(failedOver, { one: 'a', two: 'b' }), ['n1 one:5432 false'])
   assert.deepEqual(await strays(failedOver, { two: 'b' }), [])
   assert.deepEqual(await strays(failedOver, { one: 'a', two: 'b' }, { laterMs: 600_001 }), [])
 })
 
-test('a primary is found although another agent of the same name has overwritten its member key', async () => {
+test('a former primary that still runs is reported as a second primary even if another agent of the same name has overwritten its member key', async () => {
   const cloned = viewOf({ leader: 'n1', 'members/n1': at('two') })
   assert.deepEqual(await strays(cloned, { one: 'a', two: 'b' }), ['n1 one:5432 true'])
 })

@@ -12,7 +12,7 @@ const FILES: Record<string, string> = {
   '/proc/pressure/memory': 'some avg10=0.00 avg60=0 avg300=0 total=5\n',
 }
 
-test('CPU shares are measured since the previous sample, if that is recent', () => {
+test('the shares of CPU time for work, I/O wait and steal are measured since the previous sample, and are unknown if there is no recent sample', () => {
   const files = { ...FILES }
   const host = new Host((path) => files[path] ?? null)
   const first = host.look(0 as Instant)
@@ -24,7 +24,7 @@ test('CPU shares are measured since the previous sample, if that is recent', () 
   assert.equal(host.look(60_000 as Instant).busy, null)
 })
 
-test('a container has the memory of its control group', () => {
+test('in a container with a memory limit, the total and the free memory are those of its control group', () => {
   const files: Record<string, string> = {
     ...FILES,
     '/sys/fs/cgroup/memory.max': '1000\n',
@@ -39,7 +39,7 @@ test('a container has the memory of its control group', () => {
   assert.equal(new Host((path) => files[path] ?? null).look(0 as Instant).memory?.totalBytes, 16_384_000_000)
 })
 
-test('the smallest limit of the control groups above the agent counts, in cgroup v1 and v2', () => {
+test("the total memory is the smallest limit among the agent's control group and its parents, in cgroup v1 and v2", () => {
   const memoryWith = (files: Readonly<Record<string, string>>) =>
     new Host((path) => ({ ...FILES, ...files })[path] ?? null).look(0 as Instant).memory
   const second = {

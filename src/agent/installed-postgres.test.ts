@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { findPostgres } from './installed-postgres.ts'
 
-test('the newest installed server is found where distributions put it, unless PATH has one', () => {
+test('the newest PostgreSQL in the directories that distributions use is chosen, unless PATH has a postgres program', () => {
   const root = mkdtempSync(join(tmpdir(), 'installed-'))
   try {
     const places = [{ folder: root, version: /^(\d+)$/ }]

@@ -137,7 +137,7 @@ async function copyIfEmpty(): Promise<void> {
 
 interface Change {
   readonly prepare: () => Promise<void>
-  /** @returns whether it reports success */
+  /** @returns whether the change of the data directory reports success */
   readonly run: () => Promise<boolean>
   readonly check: (isDone: boolean, hadError: boolean) => Promise<void>
 }
@@ -196,7 +196,7 @@ async function isWholeAndComesBack(isDone: boolean, hadError: boolean): Promise<
   if (!hadError) assert.notEqual(textOf(join(WAL, '000000010000000000000001')), 'missing', 'the WAL is on its own disk')
 }
 
-test('PostgreSQL is never started on half-rewound data, and a second rewind or a new copy repairs them', () =>
+test('after an interrupted rewind, PostgreSQL is never started on half-rewound data, and a second rewind or a new copy repairs the data', () =>
   interruptEverywhere({
     prepare: onThreeDisks,
     run: async () => (await agent().recovery.rewind(source, never)).kind === 'done',
@@ -208,7 +208,7 @@ test('PostgreSQL is never started on half-rewound data, and a second rewind or a
     },
   }))
 
-test('half-rewound data are neither started nor lost while they are moved aside', () =>
+test('if moving half-rewound data aside is interrupted, the data are not lost and PostgreSQL is not started on them', () =>
   interruptEverywhere({
     prepare: () => onThreeDisks().then(() => agent().note().write({ kind: 'rewind', fingerprint: '', timeline: 2 })),
     run: async () => /moved aside/.test((await agent().guard.startForbidden(true)) ?? ''),
@@ -220,7 +220,7 @@ test('half-rewound data are neither started nor lost while they are moved aside'
     },
   }))
 
-test('PostgreSQL is never started on an interrupted copy, and the old data stay whole beside the next copy', () =>
+test('PostgreSQL is never started on an interrupted copy, and the old data stay whole in the directory to which they were moved', () =>
   interruptEverywhere({
     prepare: onThreeDisks,
     run: () =>
@@ -234,7 +234,7 @@ test('PostgreSQL is never started on an interrupted copy, and the old data stay 
     },
   }))
 
-test('data that are partly deleted are never started', () =>
+test('after an interrupted deletion of the data directory, PostgreSQL is never started on the partly deleted data', () =>
   interruptEverywhere({
     prepare: onThreeDisks,
     run: () =>
@@ -244,7 +244,7 @@ test('data that are partly deleted are never started', () =>
     check: (_, hadError) => isWholeAndComesBack(false, hadError),
   }))
 
-test('a copy by a replica method that updates old files without fsync counts as finished only when those files are on disk', () =>
+test('if a replica method updates the existing files without fsync, the copy is reported as finished only when those files are on disk', () =>
   interruptEverywhere({
     prepare: onThreeDisks,
     run: () =>
@@ -258,7 +258,7 @@ test('a copy by a replica method that updates old files without fsync counts as 
     },
   }))
 
-test('an interrupted move of the WAL loses none of it, and leaves no second copy', () =>
+test('an interrupted move of pg_wal to its own directory loses no WAL, and leaves no second copy when it is repeated', () =>
   interruptEverywhere({
     prepare: () => fill(DATA, 'old'),
     run: () => placeWal(agent({ walDir: dirname(WAL) }), never).then(() => true),
@@ -278,7 +278,7 @@ async function withRestoredData(): Promise<void> {
   await put(`${DATA}.restored/pg_wal/00000002.history`, '1\t0/3000000\tbefore 2020\n')
 }
 
-test('an interrupted restore keeps the old data, and restored data come with their settings and their timeline', () =>
+test('if putting restored data in place is interrupted, the old data can be brought back, and restored data that are in place have the current settings and a history file to archive', () =>
   interruptEverywhere({
     prepare: withRestoredData,
     run: () => swapIn(DATA, 0).then(() => true),
@@ -295,7 +295,7 @@ test('an interrupted restore keeps the old data, and restored data come with the
     },
   }))
 
-test('a restore that was rolled back stays rolled back', () =>
+test('the rollback of a restore ends on the old data, even if it is interrupted and repeated, or the power fails after it', () =>
   interruptEverywhere({
     prepare: () => withRestoredData().then(() => swapIn(DATA, 0)),
     run: () => swapBack(DATA),

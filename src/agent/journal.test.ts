@@ -39,7 +39,7 @@ function journal(): { journal: CycleJournal; kept: CycleRecord[]; pass: (ms: num
   return { journal: made, kept, pass: (ms) => void (now += ms) }
 }
 
-test('consecutive cycles with the same steps are one record, whatever their details are', () => {
+test('consecutive cycles with the same steps are merged into one record, even if details such as durations differ', () => {
   const { journal: j, kept, pass } = journal()
   for (const lsn of [1, 2, 3]) {
     j.record({ kind: 'asked', what: 'renew lock', detail: { answer: 'done', tookMs: lsn } })
@@ -63,7 +63,7 @@ test('consecutive cycles with the same steps are one record, whatever their deta
   )
 })
 
-test('steps between two cycles can be read at once, and are kept when the agent ends', () => {
+test('steps that are recorded between two cycles can be read at once, and are saved when the agent ends', () => {
   const { journal: j, kept } = journal()
   j.record({ kind: 'decided', what: 'stand back', detail: { rule: 'r', because: 'nofailover' } })
   assert.equal(j.records()[0]?.entries[0]?.what, 'stand back')
@@ -71,7 +71,7 @@ test('steps between two cycles can be read at once, and are kept when the agent 
   assert.equal(kept.at(-1)?.rule, 'shutdown')
 })
 
-test('an election among 300 members keeps what was decided and done, and summarizes the members', () => {
+test('the record of an election among 300 members keeps the decisions and actions, and summarizes the answers of most members', () => {
   const { journal: j } = journal()
   for (let i = 0; i < 300; i += 1)
     j.record({ kind: 'asked', what: `status of n${i}`, detail: i === 299 ? { answer: 'unreachable' } : FAR })
@@ -92,7 +92,7 @@ test('an election among 300 members keeps what was decided and done, and summari
   )
 })
 
-test('a runaway cycle keeps its first 500 steps and its actions, and the journal keeps its last records', () => {
+test('the record of a cycle keeps only its first 500 steps and any later actions, and the journal keeps only its newest records in memory', () => {
   const { journal: j } = journal()
   for (let i = 0; i < 600; i += 1) j.record({ kind: 'saw', what: 'store unreachable', detail: { reason: `${i}` } })
   j.record({ kind: 'did', what: 'demote', detail: { mode: 'offline' } })
@@ -102,7 +102,7 @@ test('a runaway cycle keeps its first 500 steps and its actions, and the journal
   assert.equal(j.records().length, 10)
 })
 
-test('the journal continues after the previous run, even after a line that was cut off', async () => {
+test('after a restart the journal appends to the records of the previous run, even if the last line of its file was cut off', async () => {
   const dir = await folder()
   const files = new JournalFiles({ dir, size: 1 << 20 }, LOG)
   const first = new CycleJournal({ max: 10, wallMs: () => 1, keeper: files })
@@ -143,7 +143,7 @@ test('a journal neither reads nor writes a file that others can write, or a symb
   }
 })
 
-test('the files never take more than their size, and the newest records stay', async () => {
+test("the journal's files together never exceed the configured size, and the newest records are kept", async () => {
   const dir = await folder()
   const files = new JournalFiles({ dir, size: 64_000 }, LOG)
   const j = new CycleJournal({ max: 10, wallMs: () => 1, keeper: files })
@@ -158,7 +158,7 @@ test('the files never take more than their size, and the newest records stay', a
   assert.equal((await files.read()).at(-1)?.rule, 'r1999')
 })
 
-test('a journal that cannot be written says so once and stays in memory', async () => {
+test("if the journal's files cannot be written, one warning is logged and the records are kept in memory", async () => {
   const dir = await folder()
   await writeFile(join(dir, 'file'), '')
   warnings.length = 0

@@ -19,7 +19,7 @@ const RECOVERED = viewFromKeys(
   ),
 )
 
-test('the last leader is journalled at the first read of the DCS and after a failed one, before the step that follows', () => {
+test("the name of the last leader is journalled after the agent's first read of the DCS and after each DCS outage, ahead of the next step", () => {
   const steps: string[] = []
   const record = (event: JournalEvent): void =>
     void steps.push(event.what === 'last leader' ? JSON.stringify(event.detail) : 'step')

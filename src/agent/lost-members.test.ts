@@ -5,7 +5,7 @@ import { viewFromKeys } from '../cluster/keys/view.ts'
 import type { Instant } from '../cluster/time.ts'
 import { LostMembers } from './lost-members.ts'
 
-/** Feeds a view every 2 s, with the WAL position of each member that has a key. Returns who is lost, and for how many seconds. */
+/** Feeds in a view every 2 s, with the WAL position of each member that has a key. Returns each lost member with its seconds of absence. */
 function lostAfter(seconds: number, positionsAt: (second: number) => Readonly<Record<string, number>>): string {
   const lost = new LostMembers()
   for (let second = 0; second <= seconds; second += 2) {
@@ -19,28 +19,28 @@ function lostAfter(seconds: number, positionsAt: (second: number) => Readonly<Re
   return found.map(({ name, goneForMs }) => `${name} ${goneForMs / 1000}`).join()
 }
 
-test("a member's absence is counted from when it failed, not from the expiry of its key", () => {
+test("a member whose key has expired is reported as absent since about the key's last renewal, not since its expiry", () => {
   assert.equal(
     lostAfter(36, (second) => (second < 30 ? { a: 0, b: 0 } : { a: 0 })),
     'b 24',
   )
 })
 
-test("before its key expires, a member's absence is counted from when its WAL position stopped following the other members", () => {
+test('a member whose key has not expired yet is reported as absent since its WAL position stopped advancing with those of the other members', () => {
   assert.equal(
     lostAfter(24, (second) => ({ a: second, b: Math.min(second, 10) })),
     'b 12',
   )
 })
 
-test('the absence of a member whose key was deleted early is not counted from before its last update', () => {
+test("a member whose key was deleted before it could expire is reported as absent only since the key's last update", () => {
   assert.equal(
     lostAfter(14, (second) => (second <= 10 ? { a: second, b: second } : { a: second })),
     'b 4',
   )
 })
 
-test('members that lag, idle, or keep renewing an unchanged key are not lost', () => {
+test('members that lag, are idle, or keep renewing an unchanged key are not reported as lost', () => {
   assert.equal(
     lostAfter(16, (second) => ({ a: second, b: second - 5 })),
     '',
@@ -55,7 +55,7 @@ test('members that lag, idle, or keep renewing an unchanged key are not lost', (
   )
 })
 
-test('a member that has stopped cleanly is forgotten when its key goes, unless it had the data of another cluster', () => {
+test('a member that has stopped cleanly is not reported as lost when its key disappears, unless it had the data of another cluster', () => {
   const problems = [{ code: 'foreign_data', text: 'system ID mismatch' }]
   const key = (data: object) => ({ text: JSON.stringify(data), version: version('1'), session: null })
   const keys = { 'members/a': key({ state: 'stopped' }), 'members/b': key({ state: 'stopped', problems }) }
@@ -69,7 +69,7 @@ test('a member that has stopped cleanly is forgotten when its key goes, unless i
   )
 })
 
-test('a member that was removed from the Raft group is no longer lost', () => {
+test('a member that was removed from the Raft group is no longer reported as lost', () => {
   const lost = new LostMembers()
   const key = { text: JSON.stringify({ state: 'running', raft_addr: 'b:2380' }), version: version('1'), session: null }
   lost.note(viewFromKeys(new Map([['members/b', key]])), 0 as Instant)

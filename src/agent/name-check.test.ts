@@ -22,7 +22,7 @@ interface Case {
   readonly failsafeUntil?: number
 }
 
-/** Returns the verdict, and after how many milliseconds it came. */
+/** Runs the check with which a starting agent learns whether its member name is free. Returns the verdict and the milliseconds that it took. */
 async function check({
   key,
   leader = 'b',
@@ -70,8 +70,12 @@ async function check({
 }
 
 const CASES: readonly (readonly [string, Case, string])[] = [
-  ['a name without a key is free', {}, 'free 0'],
-  ['a primary in failsafe mode keeps its name without a key', { failsafeUntil: Infinity }, 'taken 60500'],
+  ['a starting agent may use its name at once if no member key has that name', {}, 'free 0'],
+  [
+    'a name without a member key is taken if a primary of that name runs in failsafe mode',
+    { failsafeUntil: Infinity },
+    'taken 60500',
+  ],
   [
     'the name of a primary in failsafe mode is free once the members no longer consent',
     { failsafeUntil: 5000 },
@@ -89,17 +93,25 @@ const CASES: readonly (readonly [string, Case, string])[] = [
   ],
   ['a restarted leader does not wait for its own old key to expire', { key: HERE, leader: 'a' }, 'free 0'],
   [
-    'a key that differs only in its REST address does not count as that of another host',
+    "a member key with this host's PostgreSQL address but another REST address is treated as this host's own, so the name is free at once",
     { key: { ...HERE, api_url: THERE.api_url }, leader: 'a' },
     'free 0',
   ],
-  ['a member that was stopped may come back elsewhere at once', { key: { ...THERE, state: 'stopped' } }, 'free 0'],
   [
-    'the key of a stopped server on another host has to expire if its agent is the leader',
+    'the name of a stopped member can be used on another host at once',
+    { key: { ...THERE, state: 'stopped' } },
+    'free 0',
+  ],
+  [
+    'if a stopped member on another host still holds the leader lock, its name is free only when its member key has expired',
     { key: { ...THERE, state: 'stopped' }, leader: 'a', expiresAt: 9000 },
     'free 9000',
   ],
-  ['the key of a silent agent elsewhere has to expire', { key: THERE, expiresAt: 9000 }, 'free 9000'],
+  [
+    'if an agent of that name on another host does not answer, the name is free only when its member key has expired',
+    { key: THERE, expiresAt: 9000 },
+    'free 9000',
+  ],
   [
     'a name is taken if the other agent of that name answers only after some seconds',
     { key: THERE, answersAt: 5000 },

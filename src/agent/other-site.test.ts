@@ -22,7 +22,7 @@ const NOTHING = { database: null, plugin: null, confirmedFlushLsn: null, xmin: n
 type Heard = Extract<SiteAnswer, { readonly lsn: number }>
 type Said = Partial<Heard> | Omit<Exclude<SiteAnswer, Heard>, 'address'>
 
-/** The leader of the site `here`, beside the servers `a` and `b` of the site `there`. */
+/** Simulates the leader of the site `here`, and the two servers `a` and `b` of the other site, which is called `there`. */
 class Sites {
   readonly clock = new ManualClock()
   config: JsonObject
@@ -30,7 +30,7 @@ class Sites {
   primaryLsn = 1_000_000
   standbyLsn = 1_000_000
   bytesPerSecond = 0
-  /** PostgreSQL shows a stream, which it also does for a minute after a silent loss. */
+  /** Whether PostgreSQL shows a replication connection between the sites. It still does for a minute after the other site is lost silently. */
   showsStream = true
   receives = true
   archives = true
@@ -98,7 +98,7 @@ class Sites {
     })
   }
 
-  /** Lets time pass, and returns what `status` then says, read as from another agent. */
+  /** Lets time pass, and returns the cluster's state as `status` would get it from this leader. */
   async after(seconds: number): Promise<ClusterState> {
     for (let i = 0; i < seconds; i++) {
       this.primaryLsn += this.bytesPerSecond
@@ -159,7 +159,7 @@ for (const [site, config] of [
   ['standby', STANDBY],
 ] as const)
   describe(`in the ${site} site`, () => {
-    test('the lag is the age and the size of the missing WAL, and a stream that stands still gets a warning', async () => {
+    test("the standby site's lag is reported as the age and the size of the WAL that it lacks, with a warning if it has received none for a minute", async () => {
       const sites = new Sites(config)
       await sites.after(30)
       Object.assign(sites, { bytesPerSecond: 1000, receives: false })
@@ -191,7 +191,7 @@ for (const [site, config] of [
       assert.deepEqual(reasons(await sites.after(50)), [])
     })
 
-    test('the other site is not taken for lost if it refuses the login, or does not answer while WAL still streams', async () => {
+    test('if the other site refuses the login, or does not answer while WAL still streams, the problem says that it cannot be queried, not that it is lost', async () => {
       for (const a of [{ kind: 'refused', reason: 'password authentication failed' }, SILENT] as const) {
         const sites = new Sites(config)
         Object.assign(sites, { a, b: SILENT, bytesPerSecond: a === SILENT ? 1000 : 0 })
@@ -215,7 +215,7 @@ for (const [site, config] of [
     })
   })
 
-test('a silent loss of the primary site is reported within 30 s, and its repair is advised before a promotion', async () => {
+test('the standby site reports within 30 s that the primary site has stopped answering, and lists its repair as the first remedy and a promotion as the second', async () => {
   for (let phase = 0; phase < 3; phase++) {
     const sites = new Sites(STANDBY)
     sites.bytesPerSecond = 1000
@@ -236,7 +236,7 @@ test('a silent loss of the primary site is reported within 30 s, and its repair 
   }
 })
 
-test('WAL that the standby site is known to lack is the lower bound of what a promotion loses', async () => {
+test('when the primary site is lost, the WAL that the standby site is known to lack is reported as the least that a promotion would lose', async () => {
   const sites = new Sites(STANDBY)
   await sites.after(9)
   Object.assign(sites, { bytesPerSecond: 1000, receives: false })
@@ -246,7 +246,7 @@ test('WAL that the standby site is known to lack is the lower bound of what a pr
   assert.deepEqual([loses?.bytes, loses?.bound], [9000, 'at_least'])
 })
 
-test('a primary site without a primary is reported after a minute, and during a swap after five', async () => {
+test('the standby site reports that the primary site has no primary after one minute, or after five minutes during a swap', async () => {
   const swap = { cluster_swap: { id: 'a', role: 'source', peer: 'there', phase: 'demoted' } }
   for (const [config, seconds] of [
     [STANDBY, 60],
@@ -270,7 +270,7 @@ test('the primary site warns of a silent standby site after a minute, and gives 
   assert.match(state.otherSite?.text ?? '', /^Other site there: no answer; it is at most 6\d s and 6\d kB behind/)
 })
 
-test('two primary sites are reported, and a promotion discards what was measured before', async () => {
+test('when the standby site is promoted, what it knew about the other site is discarded, and if that site is still a primary site, two primary sites are reported', async () => {
   const sites = new Sites(STANDBY)
   await sites.after(10)
   sites.config = { partner_site: PARTNER }
@@ -279,7 +279,7 @@ test('two primary sites are reported, and a promotion discards what was measured
   assert.deepEqual([reasons(state), state.problems[0]?.command], [['two_primary_sites'], null])
 })
 
-test('a primary site is never told to replace another primary site, which may be the upgraded one', async () => {
+test('if both sites are primary sites and their system identifiers differ, --rejoin is not advised, because the other site may be the upgraded one', async () => {
   const sites = new Sites()
   sites.a = { kind: 'primary', systemIdentifier: '8', major: 18 }
   const state = await sites.after(20)
@@ -287,7 +287,7 @@ test('a primary site is never told to replace another primary site, which may be
   assert.doesNotMatch(JSON.stringify(state.problems), /rejoin/)
 })
 
-test('missing backups change the exit code of status only in a site that has become the primary site', async () => {
+test('missing backups make status exit with 1 only in a primary site that has partner_site.expect_backups, which a promotion sets', async () => {
   const told = async (config: JsonObject, archives = false): Promise<readonly (number | string)[]> => {
     const state = await Object.assign(new Sites(config), { archives }).after(5)
     return [exitCode(state), ...reasons(state)]

@@ -6,7 +6,7 @@ import { Scene } from '../ha/testing/scene.ts'
 import type { MemberReply } from '../ports/insight.ts'
 import { PeerPorts } from './peer-ports.ts'
 
-test('a standby tries the REST and PostgreSQL ports of the other standbys, and forgets a fault that is repaired', async (t) => {
+test('a standby reports the REST and PostgreSQL ports of other standbys that it cannot reach, until they can be reached again', async (t) => {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   t.after(() => server.close())
   await once(server, 'listening')

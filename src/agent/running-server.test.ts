@@ -16,7 +16,7 @@ test('an access rule that continues on the next line is copied whole, and commen
   assert.deepEqual(await recordsOf(path, 130000), ['local all all peer'])
 })
 
-test('a missing file is an error, unless it is pg_hosts.conf', async () => {
+test('when the access files of a running server are copied, a missing pg_hosts.conf is treated as empty, but a missing pg_ident.conf is an error', async () => {
   assert.deepEqual(await recordsOf(join(folder, 'pg_hosts.conf'), 190000), [])
   await assert.rejects(recordsOf(join(folder, 'pg_ident.conf'), 190000), /pg_ident.conf cannot be copied: ENOENT/)
   assert.throws(() => binDirOf(folder), /sees no postmaster/)

@@ -36,7 +36,7 @@ function scene() {
   return { clock, store, probe, ask }
 }
 
-test('while a person watches the cluster, a DCS that hangs is reported as silent after 3 s, until it answers again', async () => {
+test("while clients ask for the cluster's status, a DCS that hangs is reported as silent after 3 s, until it answers again", async () => {
   const { store, probe, ask } = scene()
   await ask(5, 1000)
   assert.equal(probe.silentForMs, null)
@@ -48,7 +48,7 @@ test('while a person watches the cluster, a DCS that hangs is reported as silent
   assert.equal(probe.silentForMs, null)
 })
 
-test('many viewers together cause one DCS read a second, and the reads stop soon after they have left', async () => {
+test("many clients that ask for the cluster's status cause one DCS read a second in total, and the reads stop soon after the last request", async () => {
   const { clock, store, probe, ask } = scene()
   await ask(100, 50)
   assert.deepEqual([store.connections, store.reads], [1, 5])
@@ -62,14 +62,14 @@ test('Prometheus scrapes cause no reads of the DCS', async () => {
   assert.equal(store.reads, 0)
 })
 
-test('a connection that has never worked does not report the DCS as silent', async () => {
+test("the DCS is not reported as silent if the probe's own connection has never had an answer", async () => {
   const { store, probe, ask } = scene()
   store.hangs = true
   await ask(20, 1000)
   assert.equal(probe.silentForMs, null)
 })
 
-test('a connection that fails for good, as after a change of password, is replaced after a minute', async () => {
+test('a connection of the probe that keeps failing, as after a change of password, is replaced after a minute', async () => {
   const { store, probe, ask } = scene()
   await ask(5, 1000)
   store.hangs = true
@@ -77,7 +77,7 @@ test('a connection that fails for good, as after a change of password, is replac
   assert.deepEqual([probe.silentForMs, store.connections], [null, 1])
 })
 
-test('a single read uses a connection of its own, and closes it', async () => {
+test('readOnce opens its own connection to the DCS, and closes it after the read', async () => {
   const { clock, store, probe } = scene()
   const view = await probe.readOnce({ deadline: clock.now(), signal: new AbortController().signal })
   assert.deepEqual([view, store.reads, store.connections], [EMPTY_VIEW, 1, 0])

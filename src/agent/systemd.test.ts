@@ -20,7 +20,7 @@ function scene() {
   return { clock, sent, service }
 }
 
-test('an agent that waits for the DCS is ready after 10 s, and answers a reload meanwhile', async () => {
+test('an agent that still waits for the DCS sends READY=1 to systemd after 10 s, and from then on acknowledges reloads', async () => {
   const { clock, sent, service } = scene()
   service.reloadAsked()
   await clock.advance(9999)
@@ -34,7 +34,7 @@ test('an agent that waits for the DCS is ready after 10 s, and answers a reload 
   assert.deepEqual(sent, ['READY=1', 'RELOADING=1', 'READY=1', 'READY=1'])
 })
 
-test('an agent that stops does not become ready afterwards', async () => {
+test('an agent that has sent STOPPING=1 to systemd does not send READY=1 afterwards', async () => {
   const { clock, sent, service } = scene()
   service.stops()
   await clock.advance(60_000)
@@ -79,7 +79,7 @@ for (const kind of ['file', 'abstract'])
     assert.ok(JSON.parse(String(first))[2] <= sentUs && sentUs <= arrivedUs, `${first} ${text} ${arrivedUs}`)
   })
 
-test('a socket that is not there is named in the log', async (t) => {
+test('if the socket in NOTIFY_SOCKET does not exist, a warning names it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'notify-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const log = new LogBook()

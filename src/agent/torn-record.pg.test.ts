@@ -34,7 +34,7 @@ async function look(member: TestMember): Promise<Observation> {
   return outcome.observation
 }
 
-/** Both standbys are left with the first part of a record that breaks off at the end of a segment. */
+/** Leaves both standbys with only the first part of a WAL record, which breaks off at the end of a segment. */
 async function tearRecord(): Promise<void> {
   const primary = await herd.primary('node-1', SETTINGS)
   const delayed = { ...SETTINGS, postgresql: { recoveryConf: { recovery_min_apply_delay: '1h' } } }
@@ -95,7 +95,7 @@ async function streamBeyondTheGap(): Promise<void> {
   await until(async () => (await successor.ask(confirmed)) === 1, 'PostgreSQL says that the standby has all WAL')
 }
 
-test('a standby that streams from beyond the fork does not count as having the WAL in between', async () => {
+test("if a standby streams WAL from after the timeline's fork but lacks the WAL in between, the new primary's agent takes the fork as that standby's position", async () => {
   assert.equal(await standby.ask('SELECT count(*)::int FROM public.orders'), 0)
   const [sender] = (await look(successor)).walSenders
   assert.deepEqual([sender?.writeLsn, sender?.flushLsn, sender?.replayLsn], [fork, fork, fork])
@@ -107,7 +107,7 @@ test('a standby that lacks the WAL after the fork does not tell an election that
   assert.equal(await standby.sql.identifyTimeline(never), 1)
 })
 
-test('a standby that lacked the WAL after the fork counts again when it has fetched that WAL', async () => {
+test('once a standby has fetched the WAL that it lacked after the fork, its real position and the new timeline are reported again', async () => {
   const tornRecords = new TornRecords()
   const pass = async (): Promise<unknown> => {
     await tornRecords.pass(successor.sql, { members: [], seen: await look(successor), log: successor.log }, never)

@@ -13,7 +13,7 @@ function waits(received: number, replayed: number, end = END): boolean {
   return waitsBeyond([parseMember('n2', key, version('1'), null)], lsn(end)) !== null
 }
 
-test('a standby waits for a torn record if its WAL reaches the end of a segment that the primary is still writing', () => {
+test("a standby is recognized as waiting for the rest of a torn WAL record if it has received WAL up to a segment boundary beyond the end of the primary's WAL", () => {
   assert.ok(waits(5 * SEGMENT, END - 200))
   assert.ok(waits(7 * SEGMENT, END - 200))
 })

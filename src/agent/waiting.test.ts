@@ -28,7 +28,7 @@ test("an agent that waits for a Raft majority tells a router why, in an answer t
   assert.match(await ask('/routing', { members: voters(true, false, false) }), /^its agent waits for a Raft majority/)
 })
 
-test('an agent that waits for a Raft majority names the hosts to start, unless starting them would not let it join', async () => {
+test('the status of an agent that waits for a Raft majority names the agents to start, unless starting them would not help, as after its removal from the group', async () => {
   const members = voters(true, false, false, false, false)
   assert.match(await ask('/dashboard/state', { members }), /Start 2 of the agents at db2:2380, .* db5:2380/)
   const removed = await ask('/dashboard/state', { members, waiting: 'raft: this member was removed' })

@@ -49,7 +49,7 @@ function standby() {
 
 const CYCLES_PER_ROUND = 6
 
-test('a standby that may be promoted asks a new leader for no hot blocks for 10 s, then warms its cache once a minute', async () => {
+test('a standby that can be promoted waits 10 s before it asks a new leader for its hot blocks, and then warms its cache once a minute', async () => {
   const { world, warming, cycles } = standby()
   await cycles(1)
   assert.deepEqual([world.asked, warming.warmth], [[], { ratio: null, obstacle: null }])
@@ -75,7 +75,7 @@ test('warming leaves page cache to the sessions that read from a standby, unless
   assert.equal(await hasReadersInNextRound(), true, 'readers are remembered over a quiet minute')
 })
 
-test('a member that may no longer be promoted does not warm its cache, not even before a switchover, and reports no warmth', async () => {
+test('a member that is no longer eligible for promotion does not warm its cache, not even before a switchover, and reports no warming status', async () => {
   const { world, warming, cycles } = standby()
   await cycles(CYCLES_PER_ROUND)
   world.facts = { ...world.facts, role: 'other' }
@@ -104,7 +104,7 @@ test('a standby reports why the leader gave it no list of hot blocks', async () 
   }
 })
 
-test('the warming before a switchover ends in time if a regular round hangs, and starts no second round', async () => {
+test('if the periodic cache warming hangs, the extra warming before a switchover still ends at its time limit, and sends no second request to the leader', async () => {
   const { clock, world, warming, cycles } = standby()
   world.reply = new Promise(() => {})
   await cycles(2)

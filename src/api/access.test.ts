@@ -17,15 +17,20 @@ const RIGHT = `Basic ${Buffer.from('admin:s3crét').toString('base64')}`
 const NEAR = { address: '10.0.0.1', hasCertificate: true }
 
 const CASES: readonly (readonly [title: string, client: typeof NEAR, header: string | undefined, answer: string])[] = [
-  ['the address is checked first', { address: '10.0.0.2', hasCertificate: false }, undefined, '403 Access is denied'],
   [
-    'the certificate is checked second',
+    'a forbidden address without certificate or password is refused for its address',
+    { address: '10.0.0.2', hasCertificate: false },
+    undefined,
+    '403 Access is denied',
+  ],
+  [
+    'an allowed address without certificate or password is refused for the missing certificate',
     { ...NEAR, hasCertificate: false },
     undefined,
     '403 client certificate required',
   ],
-  ['no header', NEAR, undefined, '401 no auth header received'],
-  ['empty header', NEAR, '', '401 not authenticated'],
+  ['no Authorization header', NEAR, undefined, '401 no auth header received'],
+  ['an empty Authorization header', NEAR, '', '401 not authenticated'],
   ['wrong password', NEAR, `Basic ${Buffer.from('admin:secret').toString('base64')}`, '401 not authenticated'],
   ['"basic" in lower case', NEAR, RIGHT.replace('Basic', 'basic'), '401 not authenticated'],
   ['two blanks after "Basic"', NEAR, RIGHT.replace(' ', '  '), '401 not authenticated'],
@@ -35,7 +40,7 @@ const CASES: readonly (readonly [title: string, client: typeof NEAR, header: str
 ]
 describe('4 access control', () => {
   for (const [title, client, header, answer] of CASES)
-    test(`${title}: ${answer}`, () => {
+    test(`${title}: ${answer === 'may' ? 'allowed' : answer}`, () => {
       const denied = accessDenial(client, header, LOCKED)
       assert.equal(denied ? `${denied.status} ${String(denied.body)}` : 'may', answer)
       const challenge = denied?.status === 401 ? [['WWW-Authenticate', 'Basic realm="Patroni"']] : []
@@ -46,7 +51,7 @@ describe('4 access control', () => {
     assert.equal(accessDenial({ address: 'x', hasCertificate: false }, undefined, OPEN), null)
   })
 
-  test('21.5 an IPv4 client of a dual-stack socket has its IPv4 address', () => {
+  test('21.5 an IPv4 client of a dual-stack socket, such as ::ffff:10.0.0.1, is identified by its plain IPv4 address', () => {
     assert.equal(clientAddress('::ffff:10.0.0.1'), '10.0.0.1')
     assert.equal(clientAddress('::FFFF:10.0.0.1'), '10.0.0.1')
     assert.equal(clientAddress('2001:db8::1'), '2001:db8::1')
@@ -89,7 +94,7 @@ describe('4 address filter', () => {
       for (const address of [...outside, '', 'nonsense']) assert.equal(filter.has(address), false, address)
     })
 
-  test('bad entries are reported and skipped, and a list of only bad entries admits no client', async () => {
+  test('invalid entries of restapi.allowlist are logged and skipped, and a list of only invalid entries admits no client', async () => {
     const { made, log } = await allowlist(['10.0.0.0/33', 'x/8', '10.0.0.0/', '', 'gone.example'])
     assert.deepEqual(log.lines, [
       'ERROR: restapi.allowlist: "10.0.0.0/33" is no address, CIDR network or host name, and admits no client',
@@ -102,7 +107,7 @@ describe('4 address filter', () => {
     assert.equal((await made.allowed([])).has('10.0.0.1'), false)
   })
 
-  test('a name server that hangs does not block a request for ever', async () => {
+  test('if the DNS lookup of a host name in the allowlist hangs, the other entries still admit their clients after 2 s', async () => {
     const clock = new ManualClock()
     const made = new Allowlist({ addresses: () => new Promise(() => {}) }, clock, keptLog())
     const configured = made.configure(['slow.example', '10.0.0.1'])
@@ -154,9 +159,9 @@ const FILTERED: readonly Filtered[] = [
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '10.0.0.7', may: true, noView: true },
   { list: ['10.9.0.0/16'], includeMembers: true, guard: F, from: '9.9.9.9', may: false },
 ]
-describe('4 the allowlist depends on the route', () => {
+describe('4 which members allowlist_include_members admits depends on the route: those in the view of the DCS, or those in the failsafe record', () => {
   for (const { list, includeMembers, guard, from, may, noView } of FILTERED)
-    test(`guard ${guard}, allowlist [${list.join()}], allowlist_include_members ${includeMembers}${noView ? ', no view of the DCS' : ''}: ${from} is ${may ? 'allowed' : 'refused'}`, async () => {
+    test(`a route for ${guard}, allowlist [${list.join()}], allowlist_include_members ${includeMembers}${noView ? ', no view of the DCS' : ''}: ${from} is ${may ? 'allowed' : 'refused'}`, async () => {
       const { made } = await allowlist(list, { 'n3.example': ['10.0.0.3'] })
       const denied = await denial(guard, { address: from, hasCertificate: false }, undefined, {
         config: restConfig({ allowlist: list, allowlistIncludeMembers: includeMembers }),

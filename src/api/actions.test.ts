@@ -23,7 +23,7 @@ const PATCHES: readonly (readonly [
 ])[] = [
   ['a new key is added', { a: 1 }, { b: 2 }, { a: 1, b: 2 }],
   ['null removes a key', { a: 1, b: 2 }, { b: null }, { a: 1 }],
-  ['null removes a stored null (21.9)', { a: 1, b: null }, { b: null }, { a: 1 }],
+  ['null in the patch also removes a key whose stored value is null (21.9)', { a: 1, b: null }, { b: null }, { a: 1 }],
   ['null for a missing key changes nothing', { a: 1 }, { b: null }, 'same'],
   ['objects merge', { p: { x: 1, y: 2 } }, { p: { y: 3 } }, { p: { x: 1, y: 3 } }],
   ['an object replaces a scalar', { p: 1 }, { p: { y: null } }, { p: { y: null } }],
@@ -44,7 +44,7 @@ const PATCHES: readonly (readonly [
   ['lists are replaced', { l: [1, 2] }, { l: [2] }, { l: [2] }],
 ]
 describe('9.1 PATCH /config', () => {
-  test('PATCH changes the configuration in force if the DCS has lost the key, so that a pause can still be ended', async () => {
+  test('if the DCS has lost the config key, the patch is applied to the configuration that the member still uses, so that a pause can be ended', async () => {
     const agent = fakeAgent(statusOf({ dynamicConfig: { pause: true, ttl: 20 } }))
     agent.read = async () => viewFromKeys(new Map())
     assert.equal(shown(await ask('PATCH /config', { pause: null }, { agent })), '200 {"ttl": 20}')
@@ -81,7 +81,7 @@ describe('9.1 PATCH /config', () => {
     )
   })
 
-  test('a bad body changes nothing', async () => {
+  test('a body that is missing, empty or no JSON object is refused, and changes nothing', async () => {
     const agent = withConfig({})
     const log = keptLog()
     for (const body of ['', '{}', '[]', 'rubbish'])
@@ -93,7 +93,7 @@ describe('9.1 PATCH /config', () => {
 })
 
 for (const method of ['PATCH', 'PUT'])
-  test(`21.18 ${method} /config stores a value that members reject, and logs why they do`, async () => {
+  test(`21.18 ${method} /config stores an unusable value of one of Patroni's settings, or an unknown key, and logs a warning about it`, async () => {
     const log = keptLog()
     const agent = withConfig({ loop_wait: 5 })
     assert.equal((await ask(`${method} /config`, { ttl: [1] }, { agent, log })).status, 200)
@@ -125,7 +125,7 @@ const INVALID: readonly (readonly [document: JsonObject, told: string])[] = [
 ]
 
 for (const method of ['PATCH', 'PUT']) {
-  test(`${method} /config refuses an invalid value of every setting that Patroni lacks`, async () => {
+  test(`${method} /config refuses an invalid value of a setting that only Matriarch has with 400, and stores nothing`, async () => {
     for (const [document, told] of INVALID) {
       const agent = withConfig({ loop_wait: 5 })
       assert.equal(shown(await ask(`${method} /config`, document, { agent })), `400 ${told}`)
@@ -136,7 +136,7 @@ for (const method of ['PATCH', 'PUT']) {
     }
   })
 
-  test(`${method} /config is not blocked by an invalid value that was stored before`, async () => {
+  test(`${method} /config accepts another change although the document keeps an invalid value that was stored before`, async () => {
     for (const [document] of INVALID) {
       const agent = withConfig(document)
       assert.equal(
@@ -146,7 +146,7 @@ for (const method of ['PATCH', 'PUT']) {
     }
   })
 
-  test(`${method} /config takes a stall timeout of 5 s only with fast failover and a synchronous mode`, async () => {
+  test(`${method} /config accepts a new primary_stall_timeout of 5 s only together with fast failover and a synchronous mode`, async () => {
     const quick = { primary_stall_timeout: 5, fast_failover: true, synchronous_mode: 'quorum' }
     const status = async (stored: JsonObject, document: JsonObject): Promise<number> =>
       (await ask(`${method} /config`, document, { agent: withConfig(stored), log: keptLog() })).status
@@ -156,7 +156,7 @@ for (const method of ['PATCH', 'PUT']) {
     assert.equal(await status(quick, { ...quick, synchronous_mode: false }), 200)
   })
 
-  test(`${method} /config passes on why the DCS rejects a document`, async () => {
+  test(`${method} /config answers with the reason for which the DCS rejects a document, and with 413 if it is too large`, async () => {
     for (const [reason, status] of [
       ['etcdserver: request is too large', 413],
       ['config has 1900000 bytes, more than ZooKeeper takes (1 MiB)', 413],
@@ -173,14 +173,14 @@ for (const method of ['PATCH', 'PUT']) {
 }
 
 describe('9.2 PUT /config', () => {
-  test('the body replaces whatever the key holds', async () => {
+  test('the body replaces the whole stored configuration', async () => {
     const agent = withConfig({ a: 1 })
     const answer = await ask('PUT /config', { b: null }, { agent })
     assert.equal(shown(answer), '200 {"b": null}')
     assert.deepEqual(agent.asked, [['loadView'], ['writeConfig', { document: { b: null }, version: null }], ['wake']])
   })
 
-  test('an equal document is not written', async () => {
+  test('a document that equals the stored one is not written to the DCS', async () => {
     const agent = withConfig({ a: 1, b: { c: 'x' } })
     assert.equal(
       shown(await ask('PUT /config', { b: { c: 'x' }, a: '1' }, { agent })),
@@ -192,7 +192,7 @@ describe('9.2 PUT /config', () => {
     )
   })
 
-  test('a null and a missing key differ', async () => {
+  test('a document that only adds a key with the value null is written to the DCS', async () => {
     const agent = withConfig({ a: 1 })
     await ask('PUT /config', { a: 1, b: null }, { agent })
     assert.equal(
@@ -201,7 +201,7 @@ describe('9.2 PUT /config', () => {
     )
   })
 
-  test('the key is created if it is missing, and a failed write is 502', async () => {
+  test('the config key is created if the DCS lacks it, and a failed write gives 502', async () => {
     const agent = fakeAgent()
     agent.read = async () => viewFromKeys(new Map())
     assert.equal((await ask('PUT /config', { a: 1 }, { agent })).status, 200)
@@ -216,7 +216,7 @@ test('10 POST /reload schedules a reload and answers 202', async () => {
   assert.deepEqual(agent.asked, [['reload']])
 })
 
-test('17 POST /sigterm does nothing', async () => {
+test('17 POST /sigterm answers 202, but does not shut the agent down', async () => {
   const agent = fakeAgent()
   assert.equal(shown(await ask('POST /sigterm', undefined, { agent })), '202 shutdown scheduled')
   assert.deepEqual(agent.asked, [])
@@ -251,7 +251,7 @@ const REFUSALS: readonly (readonly [body: JsonObject, answer: string])[] = [
 ]
 describe('11.1 POST /restart', () => {
   for (const [body, answer] of REFUSALS)
-    test(`${JSON.stringify(body)}: ${answer}`, async () => {
+    test(`the body ${JSON.stringify(body)} is refused with ${answer}`, async () => {
       const agent = fakeAgent()
       assert.equal(shown(await ask('POST /restart', body, { agent })), answer)
       assert.deepEqual(agent.asked, [])
@@ -265,7 +265,7 @@ describe('11.1 POST /restart', () => {
     }
   })
 
-  test('the filters are passed to the agent', async () => {
+  test('role, postgres_version, restart_pending and timeout in the body are passed on to the agent', async () => {
     const agent = fakeAgent()
     const body = { role: 'replica', postgres_version: '9.6.24', timeout: '1min', restart_pending: true }
     await ask('POST /restart', body, { agent })
@@ -273,7 +273,7 @@ describe('11.1 POST /restart', () => {
     assert.deepEqual(agent.asked, [['restart', wanted]])
   })
 
-  test('21.3 restart_pending is a filter unless it is false', async () => {
+  test('21.3 any value of restart_pending that does not mean false makes the restart conditional on a pending restart', async () => {
     for (const [value, filter] of [
       [false, false],
       ['off', false],
@@ -288,7 +288,7 @@ describe('11.1 POST /restart', () => {
     }
   })
 
-  test('the outcome of the restart decides the status code', async () => {
+  test('a successful restart gives 200, and any other outcome gives 503 with the reason', async () => {
     for (const [ok, text, answer] of [
       [true, 'restarted successfully', '200 restarted successfully'],
       [false, 'restart failed', '503 restart failed'],
@@ -302,7 +302,7 @@ describe('11.1 POST /restart', () => {
     }
   })
 
-  test('a schedule is stored with its filters as they were sent', async () => {
+  test('a scheduled restart gives 202, and is passed to the agent with its conditions, both parsed and as JSON', async () => {
     const agent = fakeAgent()
     const body = { schedule: '2030-01-01 10:00:00.5Z', timeout: '2min', restart_pending: '', role: 'primary' }
     assert.equal(shown(await ask('POST /restart', body, { agent })), '202 Restart scheduled')
@@ -343,25 +343,25 @@ describe('12 POST /reinitialize', () => {
     [{ force: 'maybe', 'from-leader': true, other: 1 }, false, false],
   ]
   for (const [body, force, fromLeader] of ASKED)
-    test(JSON.stringify(body ?? 'no body'), async () => {
+    test(`${JSON.stringify(body ?? 'no body')} starts a new copy with force ${force} and from_leader ${fromLeader}`, async () => {
       const agent = fakeAgent()
       assert.equal(shown(await ask('POST /reinitialize', body, { agent })), '200 reinitialize started')
       assert.deepEqual(agent.asked, [['reinitialize', { force, fromLeader }]])
     })
 
-  test('allow_slot_loss is passed on separately from force', async () => {
+  test('allow_slot_loss: false is passed on to the agent even together with force: true', async () => {
     const agent = fakeAgent()
     await ask('POST /reinitialize', { force: true, allow_slot_loss: false }, { agent })
     assert.deepEqual(agent.asked, [['reinitialize', { force: true, fromLeader: false, allowSlotLoss: false }]])
   })
 
-  test('a refusal of the agent gives 503 with its reason', async () => {
+  test('if the agent refuses to reinitialize, the answer is 503 with its reason', async () => {
     const agent = fakeAgent()
     agent.answers.reinitialize = async () => ({ ok: false, text: 'restart already in progress' })
     assert.equal(shown(await ask('POST /reinitialize', {}, { agent })), '503 restart already in progress')
   })
 
-  test('21.2 a bad body is answered once and does nothing', async () => {
+  test('21.2 a body that is no JSON object gives 400, and reinitializes nothing', async () => {
     const agent = fakeAgent()
     assert.equal((await ask('POST /reinitialize', '[]', { agent })).status, 400)
     assert.deepEqual(agent.asked, [])
@@ -377,7 +377,7 @@ describe('15 POST /failsafe', () => {
     assert.equal((await ask('POST /failsafe', 'rubbish')).status, 502)
   })
 
-  test('a replica consents, and reports its own WAL position', async () => {
+  test('a replica that consents answers 200 Accepted, with its WAL position in the header lsn', async () => {
     const agent = on()
     agent.answers.receiveFailsafe = () => ({ status: 200, body: 'Accepted', lsn: lsn(123) })
     const answer = await ask('POST /failsafe', PING, { agent })
@@ -386,7 +386,7 @@ describe('15 POST /failsafe', () => {
     assert.deepEqual((await ask('POST /failsafe', PING, { agent: on() })).headers, [])
   })
 
-  test('a primary refuses', async () => {
+  test('a member that itself runs as primary refuses its consent with 500', async () => {
     const agent = on()
     agent.answers.receiveFailsafe = () => ({ status: 500, body: 'Running as a leader', lsn: null })
     assert.equal(shown(await ask('POST /failsafe', PING, { agent })), '500 Running as a leader')

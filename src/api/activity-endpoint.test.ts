@@ -68,7 +68,7 @@ test('GET /activity shows no query texts on an API without authentication', () =
     agentOf(),
   ))
 
-test('GET /activity forwards to another member, and never to a name that is no member', async () => {
+test('GET /activity?member=NAME is forwarded to that member, and gives 404 if no member has the name', async () => {
   const asked: string[] = []
   const agent = agentOf(asked)
   assert.equal((await ask('GET /activity?member=n2', undefined, { agent })).status, 200)

@@ -4,7 +4,7 @@ import type { BackupApi } from '../ports/backups.ts'
 import { ask, shown } from './testing/ask.ts'
 import { fakeAgent } from './testing/fake-agent.ts'
 
-test('/backups shows the report, begins the requested work, and refuses unknown work', async () => {
+test('GET /backups returns the backup report, and POST /backups starts the requested backup or restore test and refuses an unknown kind of work', async () => {
   const agent = fakeAgent()
   assert.equal((await ask('GET /backups', undefined, { agent })).status, 404)
   const begun: string[] = []

@@ -6,7 +6,7 @@ import { exchange, withServer } from './testing/wire.ts'
 
 const EVENT = { type: 'before_demote', group: 2, leader: 'w1', timeout: 30, cooldown: 10 }
 
-test("16 a member of the Citus coordinator receives a worker's event, and any other member gives the same answer but does nothing", async () => {
+test("16 POST /citus passes a worker's event to the agent on a coordinator member, while any other member also answers 200 but does nothing", async () => {
   const told: WorkerEvent[] = []
   const coordinator = { receive: async (event: WorkerEvent) => void told.push(event) }
   const agent = { ...fakeAgent(), coordinator }

@@ -61,12 +61,12 @@ describe('when there are too many connections', () => {
     assert.deepEqual(open(sockets), [0, 2, 3, 4])
   })
 
-  test('a client that has reached its own limit loses one of its own connections', () => {
+  test('a client that has reached the limit for one client loses its oldest connection, and other clients lose none', () => {
     const connections = new Connections(LIMITS)
     assert.deepEqual(open(opened(connections, 'a', 'b', 'b', 'b', 'b')), [0, 2, 3, 4])
   })
 
-  test('busy and recently used connections stay', () => {
+  test('an idle connection is closed in preference to busy or recently used ones', () => {
     const connections = new Connections(LIMITS)
     const sockets = opened(connections, 'a', 'a', 'a')
     const [first, second] = sockets as [FakeSocket, FakeSocket]
@@ -84,7 +84,7 @@ describe('when there are too many connections', () => {
 })
 
 describe('requests on one connection', () => {
-  test('wait until the client has read the previous answer', () => {
+  test('a request is served only after the answer to the previous one has been sent', () => {
     const connections = new Connections(LIMITS)
     const [socket] = opened(connections, 'a') as [FakeSocket]
     const served: number[] = []
@@ -98,7 +98,7 @@ describe('requests on one connection', () => {
     assert.deepEqual(served, [1, 2])
   })
 
-  test('close the connection when too many are pipelined', () => {
+  test('the connection is closed if too many requests are pipelined', () => {
     const connections = new Connections(LIMITS)
     const [socket] = opened(connections, 'a') as [FakeSocket]
     for (let i = 0; i < 3; i++) ask(connections, socket)
@@ -111,7 +111,7 @@ describe('requests on one connection', () => {
 const CHECK = 'GET /primary HTTP/1.1\r\nHost: x\r\n\r\n'
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-describe('on the wire', () => {
+describe('with a real server and real sockets', () => {
   test('a client that sends thousands of requests and reads nothing is disconnected', () =>
     withServer({}, async ({ port, agent }) => {
       const socket = connect(port, '127.0.0.1').on('error', () => {})
@@ -130,7 +130,7 @@ describe('on the wire', () => {
       assert.match(await answer, /^HTTP\/1\.1 200/)
     }))
 
-  test('a stop closes idle connections, and waits for pending answers', async () => {
+  test('stopping the server closes idle connections, and waits for the answers to running requests', async () => {
     const agent = fakeAgent(replicaStatus(), replicaSeen())
     let finish: (outcome: ObservationOutcome) => void = () => {}
     agent.look = () =>

@@ -93,7 +93,7 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
     '. + . . . . . . . . + + +',
   ],
   ['running primary without lock', statusOf({ holdsLock: false }), seen(primarySeen()), '. . . . . . . . . . + . +'],
-  // read-only-sync and read-only-quorum also accept the primary when the view is missing.
+  // /read-only-sync and /read-only-quorum also pass on a primary that has no view of the DCS.
   ['no view, paused, primary', statusOf(PAUSED), seen(primarySeen()), '+ + . . + . + . + . + . +'],
   [
     'no view, paused, primary, crashed',
@@ -165,7 +165,7 @@ test('with ?writable=true a leader is healthy only once its server takes writes'
     assert.equal(healthCode(target, takePicture(status, look)), code)
 })
 
-test('?writable=true tolerates a short commit stall, and plain /primary ignores stalls', () => {
+test('/primary?writable=true passes during a short commit stall and fails during a long one, while plain /primary ignores stalls', () => {
   for (const [cause, forMs, confirmed, code] of [
     ['disk_stalled', 10_000, true, 200],
     ['disk_stalled', 12_000, true, 503],
@@ -181,7 +181,7 @@ test('?writable=true tolerates a short commit stall, and plain /primary ignores 
   }
 })
 
-describe('6.3 which health checks pass in each state of a member', () => {
+describe('6.3 in each of these states of a member, exactly the health checks that the specification lists answer 200', () => {
   for (const [node, status, look, row] of TRUTH)
     test(node, () => {
       assert.equal(COLUMNS.map((path) => (isOk(path, status, look) ? '+' : '.')).join(' '), row)
@@ -225,7 +225,7 @@ const PATHS: readonly (readonly [path: string, primary: boolean, replica: boolea
   ['/PRIMARY', false, false, false],
   ['/%70rimary', false, false, false],
 ]
-describe('6.2 path matching', () => {
+describe('6.2 whether a path answers 200 on a primary, on a replica and on a synchronous standby', () => {
   for (const [path, primary, replica, syncStandby] of PATHS)
     test(`${path}: primary ${primary}, replica ${replica}, synchronous standby ${syncStandby}`, () => {
       assert.deepEqual(
@@ -266,14 +266,14 @@ const LAGS: readonly (readonly [query: string, look: Look, view: boolean, ok: bo
   ['replication_state=nonsense', seen(replicaSeen()), true, false],
   ['other=1', seen(replicaSeen()), true, true],
 ]
-describe('6.1 lag and state filters', () => {
+describe('6.1 the query parameters lag and replication_state of a health check', () => {
   for (const [query, look, hasView, ok] of LAGS)
     test(`/replica?${query}${hasView ? '' : ' without a view'} is ${ok ? 200 : 503}`, () => {
       assert.equal(isOk(`/replica?${query}`, replicaStatus(hasView ? {} : { view: null }), look), ok)
       assert.equal(isOk(`/read-only?${query}`, replicaStatus(hasView ? {} : { view: null }), look), ok)
     })
 
-  test('the filters do not apply to a primary', () => {
+  test('lag and replication_state are ignored on a primary', () => {
     assert.equal(isOk('/read-only?lag=-1&replication_state=x', ...PRIMARY), true)
     assert.equal(isOk('/primary?lag=-1&replication_state=x', ...PRIMARY), true)
   })
@@ -305,7 +305,7 @@ const TAG_CASES: readonly (readonly [query: string, ok: boolean])[] = [
   ['tag_region=', true],
   ['tag_constructor={}', false],
 ]
-describe('6.2 tag filter', () => {
+describe('6.2 tag_NAME=VALUE in the query makes a health check such as /replica pass only on a member with that tag', () => {
   for (const [query, ok] of TAG_CASES)
     test(`?${query} is ${ok ? 200 : 503}`, () => {
       const status = replicaStatus({ configuredTags: TAGS })
@@ -318,12 +318,12 @@ describe('6.2 tag filter', () => {
         assert.equal(isOk(`${path}?${query}`, primary, seen(primarySeen())), true)
     })
 
-  test('the filter uses the configured tags, not temporary ones such as nosync on a standby that is about to stop', () => {
+  test('the query is compared with the configured tags, not with temporary ones such as nosync on a standby that is about to stop', () => {
     const status = replicaStatus({ effectiveTags: { nosync: true } })
     assert.equal(isOk('/replica?tag_nosync=true', status, seen(replicaSeen())), false)
   })
 
-  test('a configured nofailover: false matches the filter even if failover_priority is set too', () => {
+  test('?tag_nofailover=false matches a member that has nofailover: false together with failover_priority', () => {
     const status = replicaStatus({ configuredTags: { nofailover: false, failover_priority: 1 } })
     assert.equal(isOk('/replica?tag_nofailover=false', status, seen(replicaSeen())), true)
   })
@@ -332,7 +332,7 @@ describe('6.2 tag filter', () => {
 describe('6.4 liveness', () => {
   const at = (status: MemberStatus, afterMs: number) =>
     isLive(status, (status.nextRunAt + afterMs) as typeof status.nextRunAt)
-  test('a primary counts as alive until its loop is late by ttl, and any other member until twice that', () => {
+  test('a primary passes the liveness check until its next cycle is overdue by ttl, and any other member until it is overdue by twice the ttl', () => {
     assert.equal(at(statusOf(), 29_999), true)
     assert.equal(at(statusOf(), 30_000), false)
     assert.equal(at(replicaStatus(), 59_999), true)
@@ -340,7 +340,7 @@ describe('6.4 liveness', () => {
     assert.equal(at(statusOf({ postmasterAlive: false }), 59_999), true)
     assert.equal(at(statusOf({ state: 'crashed' }), 59_999), true)
   })
-  test('a member of a paused cluster always counts as alive', () => {
+  test('a member of a paused cluster passes the liveness check however overdue its next cycle is', () => {
     assert.equal(at(statusOf({ settings: settingsFrom({ pause: true }) }), 1e9), true)
   })
 })
@@ -420,7 +420,7 @@ const READY: readonly (readonly [title: string, status: MemberStatus, look: Look
     'ready',
   ],
   [
-    'noloadbalance plays no part',
+    'a replica with the tag noloadbalance',
     replicaStatus({ configuredTags: { noloadbalance: true } }),
     seen(replicaSeen()),
     '',

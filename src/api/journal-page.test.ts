@@ -33,14 +33,15 @@ const PAGES: readonly (readonly [line: string, first: number, last: number, earl
   ['GET /journal?before=1', 0, 0, false],
 ]
 for (const [line, ...expected] of PAGES)
-  test(`${line}: ${expected.join(', ')}`, async () => assert.deepEqual(await numbers(line), expected))
+  test(`${line} returns the records ${expected[0]} to ${expected[1]} (0 for none), and the field "earlier" is ${expected[2]}`, async () =>
+    assert.deepEqual(await numbers(line), expected))
 
-test('long records come in small pages of at least one record', async () => {
+test('if the records are large, a page has fewer of them than the limit, but always at least one', async () => {
   assert.deepEqual(await numbers('GET /journal?limit=1000', agentWith(1000, 'x'.repeat(100_000))), [996, 1000, true])
   assert.deepEqual(await numbers('GET /journal', agentWith(3, 'x'.repeat(1_000_000))), [3, 3, true])
 })
 
-test('an invalid number is refused', async () => {
+test('an invalid number in limit, before or since gives 400', async () => {
   for (const query of ['limit=0', 'limit=x', 'before=-1', 'since=x', 'since=2026'])
     assert.equal((await ask(`GET /journal?${query}`)).status, query === 'since=2026' ? 200 : 400, query)
 })

@@ -69,7 +69,7 @@ function samples(status: MemberStatus, look: Look): Record<string, string> {
   return Object.fromEntries(found.filter(([, value]) => value !== '0'))
 }
 
-test('8 names, order and types are those that dashboards know, and each has a help text', () => {
+test("8 the metrics have the names, order and types of Patroni's, which existing dashboards expect, and each has a help text", () => {
   const lines = text(statusOf(), seenPrimary).split('\n')
   assert.equal(lines.pop(), '')
   const shown = lines.filter((line) => line.startsWith('# HELP') || line.startsWith('# TYPE'))
@@ -202,7 +202,7 @@ test('the metrics of the other site show a problem only if it lasts, and a lag o
   assert.deepEqual(own({ ...OTHER_SITE, fault, lag: { bytes: 5, ms: 3000, bound: 'at_most' } }), [])
 })
 
-test('a stall has its cause and its duration', () => {
+test('the metrics of a stalled primary show the cause and the duration of the stall', () => {
   assert.match(tellingAll(), /^matriarch_stall_seconds\{.*cause="disk_stalled"\} 4.5$/m)
   assert.match(tellingAll(), /^matriarch_writes_stalled\{.*\} 1$/m)
 })
@@ -215,7 +215,7 @@ function standbyLeaderText(
   return text(status, { kind: 'observed', observation: replicaSeen({ withoutWalMs: 90_500 }) })
 }
 
-test('a standby leader reports the age of its last WAL, and whether it should stream', () => {
+test('a standby leader reports the age of the last WAL that it got, labelled with whether its configured source is a stream or the archive', () => {
   assert.match(standbyLeaderText({ host: 'east' }), /^matriarch_standby_wal_age_seconds\{.*source="stream"\} 90.5$/m)
   assert.match(
     standbyLeaderText({ restore_command: 'x' }),
@@ -290,7 +290,7 @@ test('8 a synchronous standby in a paused failsafe cluster reports each of these
   })
 })
 
-test('8 a standby leader is neither primary nor replica', () => {
+test('8 on a standby leader the metric patroni_standby_leader is 1, and patroni_primary and patroni_replica are 0', () => {
   const status = statusOf({ role: 'standby_leader', settings: settingsFrom({ standby_cluster: { host: 'x' } }) })
   const found = samples(status, {
     kind: 'observed',
@@ -300,14 +300,14 @@ test('8 a standby leader is neither primary nor replica', () => {
   assert.deepEqual([standby_leader, primary, replica, postgres_in_archive_recovery], ['1', undefined, undefined, '1'])
 })
 
-test('8 the two replication states are left out while PostgreSQL gives no data', () => {
+test('8 patroni_postgres_streaming and patroni_postgres_in_archive_recovery are left out while PostgreSQL is stopped or does not answer', () => {
   for (const shown of [text(statusOf(), FAILED), text(statusOf({ state: 'stopped' }), NOT_ASKED)]) {
     assert.equal(shown.includes('patroni_postgres_streaming'), false)
     assert.equal(shown.includes('patroni_postgres_in_archive_recovery'), false)
   }
 })
 
-test('8 a server that does not answer has state -1 and is not running', () => {
+test('8 if PostgreSQL does not answer, patroni_postgres_state is -1 and patroni_postgres_running is 0', () => {
   const found = samples(statusOf(), FAILED)
   assert.equal(found['postgres_state'], '-1')
   assert.equal(found['postgres_running'], undefined)
@@ -322,7 +322,7 @@ test('8 nofailover gives failover priority 0, and membership in the failsafe rec
   assert.equal(samples(away, NOT_ASKED)['failsafe_member'], '1')
 })
 
-test('21.21 labels are escaped', () => {
+test("21.21 quotes, backslashes and line breaks in a label's value are escaped", () => {
   const shown = text(statusOf({ name: 'a"b\\c\nd' }), NOT_ASKED)
   assert.match(shown, /^patroni_primary\{scope="demo",name="a\\"b\\\\c\\nd"\} 1$/m)
 })

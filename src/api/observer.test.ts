@@ -19,7 +19,7 @@ function world() {
 const shown = (look: Look) => (look.kind === 'observed' ? look.observation.primaryLsn : look.kind)
 const HANGS = () => new Promise<ObservationOutcome>(() => {})
 
-describe('21.19 observations are shared', () => {
+describe('21.19 REST requests share one observation, which is the result of a status query to PostgreSQL', () => {
   test('many simultaneous requests cause one observation', async () => {
     const { observer, looks } = world()
     const all = await Promise.all(Array.from({ length: 100 }, async () => observer.recent(statusOf(), 2_000)))
@@ -47,7 +47,7 @@ describe('21.19 observations are shared', () => {
     assert.deepEqual([shown(stillOld), shown(renewed), looks()], [1, 2, 2])
   })
 
-  test('nothing older than a second is shown', async () => {
+  test('an observation that is older than a second is not returned, and PostgreSQL is queried again', async () => {
     const { observer, clock } = world()
     await observer.recent(statusOf(), 2_000)
     await clock.advance(1_001)
@@ -70,7 +70,7 @@ describe('21.19 observations are shared', () => {
 })
 
 describe('18 a server that hangs', () => {
-  test('the first caller waits no longer than its own limit', async () => {
+  test('the first caller gets a failure when its own time limit ends', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const asked = observer.recent(statusOf(), 2_000)
@@ -105,7 +105,7 @@ describe('18 a server that hangs', () => {
     assert.equal(looks(), 1)
   })
 
-  test('queries do not pile up', async () => {
+  test('fifty simultaneous callers cause only one query', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const asked = Array.from({ length: 50 }, async () => observer.recent(statusOf(), 100))
@@ -122,15 +122,15 @@ describe('18 a server that hangs', () => {
   })
 })
 
-describe('for an election', () => {
-  test('every request makes its own observation, which others may then use', async () => {
+describe('the fresh observations that an election asks for', () => {
+  test('every request queries PostgreSQL anew, and ordinary requests can then reuse the result', async () => {
     const { observer } = world()
     assert.equal(shown(await observer.fresh(statusOf())), 1)
     assert.equal(shown(await observer.fresh(statusOf())), 2)
     assert.equal(shown(await observer.recent(statusOf(), 0)), 2)
   })
 
-  test('the answer is there within the 2 s that peers wait', async () => {
+  test('if PostgreSQL hangs, the failure is returned within the 2 s for which the other members wait', async () => {
     const { observer, agent, clock } = world()
     agent.look = HANGS
     const asked = observer.fresh(statusOf())

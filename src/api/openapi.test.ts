@@ -74,7 +74,7 @@ const SENDER = {
 /** These fake members cover all states that change the shape of an answer. */
 const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
   primary: () => fakeAgent(statusOf(), primarySeen({ walSenders: [SENDER] })),
-  'replica with everything': () =>
+  'replica with every optional field': () =>
     fakeAgent(
       replicaStatus({
         view: viewOf({
@@ -112,7 +112,7 @@ const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
   'replica without timeline': () =>
     fakeAgent(replicaStatus({ localTimeline: null }), replicaSeen({ walReceiver: null, replayedAt: null })),
   stopped: () => fakeAgent(statusOf({ state: 'stopped', role: 'demoted', holdsLock: false, systemIdentifier: null })),
-  'no answer': () => {
+  'PostgreSQL does not answer': () => {
     const agent = fakeAgent()
     agent.look = async () => ({ kind: 'unreachable', reason: 'x' })
     return agent
@@ -148,7 +148,7 @@ const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
     agent.answers.receiveFailsafe = () => ({ status: 200, body: 'Accepted', lsn: lsn(5) })
     return agent
   },
-  'with a story': () => {
+  'with a journal record': () => {
     const agent = fakeAgent()
     const step = { at: 5, kind: 'did' as const, what: 'promote', detail: { outcome: 'promoted' } }
     const cycle = { number: 1, at: 5, until: 9, times: 2, rule: 'r', text: 't', tookMs: 1.5, entries: [step] }
@@ -228,7 +228,7 @@ const ACTIONS: readonly (readonly [line: string, body?: string])[] = [
   ['PUT /unknown/path'],
 ]
 
-describe('every answer is as openapi.yaml says', () => {
+describe('every answer matches openapi.yaml, for a fake member in each of these states', () => {
   for (const [name, world] of Object.entries(WORLDS))
     test(name, async () => {
       const found: string[] = []
@@ -267,13 +267,13 @@ describe('every answer is as openapi.yaml says', () => {
       assert.deepEqual(found, [])
     })
 
-  test('the answers to a client without credentials are as described', () =>
+  test('the answers to a client without credentials match openapi.yaml', () =>
     withServer({ authentication: { username: 'a', password: 'b' } }, async ({ port }) => {
       for (const [line, body] of ACTIONS)
         assert.deepEqual(complaints(line, await exchange(port, line, body === undefined ? {} : { body })), [])
     }))
 
-  test('the answers to a client outside the allowlist are as described', () =>
+  test('the answers to a client outside the allowlist match openapi.yaml', () =>
     withServer({ allowlist: ['10.0.0.1'] }, async ({ port }) => {
       for (const [line, body] of ACTIONS)
         assert.deepEqual(complaints(line, await exchange(port, line, body === undefined ? {} : { body })), [])

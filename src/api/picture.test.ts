@@ -32,7 +32,7 @@ const SENDER = {
   replayLsn: null,
 }
 
-describe('5.2 worked examples, byte for byte', () => {
+describe('5.2 the status document equals the example of the specification, byte for byte', () => {
   test('a primary', () => {
     const status = statusOf({ effectiveTags: { clonefrom: true } })
     assert.equal(
@@ -102,8 +102,8 @@ describe('5.2 worked examples, byte for byte', () => {
 
 const keys = (status: MemberStatus, look: Look) => Object.keys(document(status, look))
 
-describe('5.1 presence of keys', () => {
-  test('only a server that is about to be started reports how far its WAL on disk goes', () => {
+describe('5.1 which keys the status document has', () => {
+  test('a stopped server that is about to be started reports the end of its WAL as wal_on_disk, and other servers omit that key', () => {
     const at = { lsn: lsn(700), timeline: timeline(3) }
     const onDisk = (walOnDisk: MemberStatus['walOnDisk'], look: Look = NOT_ASKED) =>
       document(statusOf({ state: 'stopped', walOnDisk: walOnDisk ?? null }), look)['wal_on_disk']
@@ -119,7 +119,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(document(statusOf({ role: 'promoted' }), FAILED)['role'], 'promoted')
   })
 
-  test('the role follows whether the server is in recovery, and a standby leader in recovery is shown as standby_leader', () => {
+  test('the role is primary if PostgreSQL is not in recovery, and otherwise replica, or standby_leader for the leader of a standby cluster', () => {
     assert.equal(document(statusOf(), seen(replicaSeen()))['role'], 'replica')
     assert.equal(document(replicaStatus(), seen(primarySeen()))['role'], 'primary')
     const settings = settingsFrom({ standby_cluster: { port: 5432 } })
@@ -130,7 +130,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(document(statusOf({ role: 'standby_leader', settings }), seen(primarySeen()))['role'], 'primary')
   })
 
-  test('received_location falls back to replayed_location', () => {
+  test('a replica that has received no WAL by streaming shows its replayed_location as received_location', () => {
     const xlog = document(replicaStatus(), seen(replicaSeen({ receivedLsn: ZERO_LSN, replayedAt: null })))['xlog']
     assert.deepEqual(xlog, {
       received_location: 91750832,
@@ -140,7 +140,7 @@ describe('5.1 presence of keys', () => {
     })
   })
 
-  test('a replica shows its cached timeline, null included', () => {
+  test('a replica shows the timeline that its agent has cached, or null if the agent knows none', () => {
     assert.equal(document(replicaStatus({ localTimeline: timeline(7) }), seen(replicaSeen()))['timeline'], 7)
     assert.equal(document(replicaStatus({ localTimeline: null }), seen(replicaSeen()))['timeline'], null)
     assert.equal(document(statusOf({ localTimeline: timeline(7) }), seen(primarySeen()))['timeline'], 1)
@@ -160,7 +160,7 @@ describe('5.1 presence of keys', () => {
       }),
       seen(replicaSeen()),
     ).find((key) => key.endsWith('_standby'))
-  test('a synchronous standby has the key sync_standby or quorum_standby, by the mode, even if the sync key has its name in another case', () => {
+  test('a synchronous standby has sync_standby, or quorum_standby in quorum mode, even if the sync key spells its name in another letter case', () => {
     assert.equal(sync({}), 'sync_standby')
     assert.equal(sync({}, 'quorum'), 'quorum_standby')
     assert.equal(sync({}, false), undefined)
@@ -168,7 +168,7 @@ describe('5.1 presence of keys', () => {
     assert.equal(sync({ name: 'n4' }), undefined)
   })
 
-  test('flags are there only while they are true', () => {
+  test('boolean keys such as pause and pending_restart are present only while they are true', () => {
     const flags = ['pause', 'cluster_unlocked', 'failsafe_mode_is_active', 'watchdog_failed', 'pending_restart']
     assert.deepEqual(
       flags.filter((flag) => keys(statusOf(), seen(primarySeen())).includes(flag)),
@@ -189,7 +189,7 @@ describe('5.1 presence of keys', () => {
     assert.deepEqual(document(all, NOT_ASKED)['clone'], { done_bytes: 4096, total_bytes: 8192 })
   })
 
-  test('empty tags, an unknown identifier and a quiet log are left out', () => {
+  test("tags is left out if no tag is set, database_system_identifier if it is unknown, and the logger's figures if the log queue is short", () => {
     const bare = statusOf({
       systemIdentifier: null,
       effectiveTags: { nofailover: false },

@@ -23,7 +23,7 @@ test('a stream produces nothing more for a client that does not read, and finall
   assert.deepEqual([made, client.destroyed], [[0, 1, 2], true])
 })
 
-test('a client that reads gets everything, and a source that fails ends the connection', async () => {
+test('a client that keeps reading gets every piece of a streamed answer, and its connection is closed when the producer throws', async () => {
   const taken: string[] = []
   const client = new Writable({
     highWaterMark: 1,

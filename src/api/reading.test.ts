@@ -25,7 +25,7 @@ function awayAgent() {
 describe('2.3 routing', () => {
   const HEALTH_503 = 'foo restart switchover failover reload reinitialize sigterm citus mpp constructor'.split(' ')
   for (const segment of HEALTH_503)
-    test(`GET /${segment} is a failed health check with the status document, and HEAD gets the same code without a body`, async () => {
+    test(`GET /${segment}, which has no GET handler, answers like a failed health check, with 503 and the status document, and HEAD gets 503 without a body`, async () => {
       const answer = await ask(`GET /${segment}`)
       assert.equal(answer.status, 503)
       assert.equal(JSON.parse(answer.body).role, 'primary')
@@ -37,7 +37,7 @@ describe('2.3 routing', () => {
       '|',
     )
   for (const line of UNSUPPORTED)
-    test(`${line} is 501 with the words that patronictl looks for`, async () => {
+    test(`${line} gives 501, with the error text that patronictl looks for`, async () => {
       const answer = await ask(line)
       assert.equal(answer.status, 501)
       assert.equal(answer.reason, `Unsupported method ('${line.split(' ')[0]}')`)
@@ -45,7 +45,7 @@ describe('2.3 routing', () => {
       assert.match(answer.body, /Error code: 501/)
     })
 
-  test('the rest of a path is ignored where its beginning has a handler', async () => {
+  test('only the first segment of a path selects the handler, so /config/x/y is served as /config', async () => {
     assert.equal((await ask('GET /config/x/y')).status, 200)
     assert.equal((await ask('GET //history')).body, '[]')
   })
@@ -60,7 +60,7 @@ describe('6 health checks', () => {
       assert.deepEqual(await ask(`${method} /`), { status: 200, shape: 'bare', body: '' })
   })
 
-  test('the lock holder answers primary checks at once while PostgreSQL hangs', async () => {
+  test('the holder of the leader lock answers /primary with 200 within 200 ms, even while PostgreSQL hangs', async () => {
     const agent = fakeAgent()
     agent.look = HANGS
     const clock = new ManualClock()
@@ -82,16 +82,16 @@ describe('6 health checks', () => {
     assert.equal((await check).status, 503)
   })
 
-  test('a stopped server is not asked', async () => {
+  test('if PostgreSQL is stopped, /health gives 503 without a query to it', async () => {
     const agent = fakeAgent(statusOf({ state: 'stopped', holdsLock: false }))
     const answer = await ask('GET /health', undefined, { agent })
     assert.deepEqual([answer.status, agent.asked.length], [503, 0])
   })
 })
 
-describe('6.4, 6.5 probes', () => {
+describe('6.4, 6.5 /liveness and /readiness', () => {
   for (const method of ['GET', 'HEAD', 'OPTIONS'])
-    test(`${method} is answered by the code alone`, async () => {
+    test(`${method} gets only a status code, without a body`, async () => {
       for (const probe of ['liveness', 'readiness'])
         assert.deepEqual(await ask(`${method} /${probe}`), { status: 200, shape: 'bare', body: '' })
     })
@@ -103,7 +103,7 @@ describe('6.4, 6.5 probes', () => {
     assert.deepEqual(log.lines, ['DEBUG: /readiness answers 503: PostgreSQL is not running'])
   })
 
-  test('a member whose loop is late is not alive', async () => {
+  test("/liveness gives 503 if the primary's next cycle is overdue by ttl", async () => {
     const clock = new ManualClock()
     await clock.advance(30_000)
     assert.equal((await ask('GET /liveness', undefined, { clock })).status, 503)
@@ -138,8 +138,8 @@ describe('7.1 GET /patroni', () => {
   })
 })
 
-describe('7 other reads', () => {
-  test('7.2 /cluster reads the DCS anew, including its settings', async () => {
+describe('7 the other GET endpoints', () => {
+  test('7.2 /cluster reads the DCS anew, and takes settings such as pause from that read', async () => {
     const agent = fakeAgent()
     agent.read = async () => viewOf({ ...HEALTHY_KEYS, config: { pause: true } })
     const answer = await ask('GET /cluster', undefined, { agent })
@@ -150,7 +150,7 @@ describe('7 other reads', () => {
     assert.deepEqual(agent.asked, [['loadView']])
   })
 
-  test('7.3 /history is the stored list', async () => {
+  test('7.3 /history returns the list in the DCS key history, or an empty list if that key is missing or invalid', async () => {
     const rows = [
       [1, 31457912, 'no recovery target specified'],
       [2, 33555168, 'no recovery target specified', '2030-04-09T11:24:08+02:00', 'n1'],
@@ -162,14 +162,14 @@ describe('7 other reads', () => {
     assert.equal((await ask('GET /history', undefined, { status: broken })).body, '[]')
   })
 
-  test('7.4 /config is the stored object, nulls included', async () => {
+  test('7.4 /config returns the stored dynamic configuration with its nulls, or 502 if it is missing or invalid', async () => {
     const status = statusOf({ view: viewOf({ config: { a: null, b: { c: [1, 'x'] } } }) })
     assert.equal((await ask('GET /config', undefined, { status })).body, '{"a": null, "b": {"c": [1, "x"]}}')
     for (const keys of [{}, { config: [1] }, { config: 'rubbish' }])
       assert.equal((await ask('GET /config', undefined, { status: statusOf({ view: viewOf(keys) }) })).status, 502)
   })
 
-  test('7.3, 7.4 without a cached view the DCS is read', async () => {
+  test('7.3, 7.4 /history and /config read the DCS if the agent has no cached view of it', async () => {
     for (const path of ['/history', '/config']) {
       const agent = fakeAgent(statusOf({ view: null }))
       agent.read = async () => viewOf(HEALTHY_KEYS)
@@ -177,7 +177,7 @@ describe('7 other reads', () => {
     }
   })
 
-  test('21.8 a DCS that does not answer gives 503 and no closed connection', async () => {
+  test('21.8 if the DCS does not answer, /cluster, /history and /config give 503 instead of closing the connection', async () => {
     for (const path of ['/cluster', '/history', '/config'])
       assert.equal(shown(await ask(`GET ${path}`, undefined, { agent: awayAgent() })), '503 DCS is not accessible')
   })
@@ -194,13 +194,13 @@ describe('7 other reads', () => {
     assert.equal((await ask('GET /failsafe', undefined, { status: kept })).body, '{"n1": "u"}')
   })
 
-  test('8 /metrics is text, and answers when PostgreSQL is down', async () => {
+  test('8 /metrics answers 200 in the Prometheus text format even when PostgreSQL is stopped', async () => {
     const answer = await ask('GET /metrics', undefined, { status: statusOf({ state: 'stopped' }) })
     assert.deepEqual([answer.status, answer.shape], [200, 'metrics'])
     assert.match(answer.body, /^patroni_postgres_state\{.*\} 12$/m)
   })
 
-  test('/openapi.yaml is served where it is installed', async () => {
+  test('/openapi.yaml is served if that file is installed, and gives 503 otherwise', async () => {
     assert.deepEqual(await ask('GET /openapi.yaml', undefined, { openApi: 'openapi: 3.1.0' }), {
       status: 200,
       shape: 'yaml',
@@ -210,7 +210,7 @@ describe('7 other reads', () => {
   })
 })
 
-test('in a pause without a DCS, health checks go by the role that PostgreSQL reports', async () => {
+test('while the cluster is paused and the DCS is unreachable, a running primary passes /primary without the leader lock', async () => {
   const status = statusOf({ view: null, settings: settingsFrom({ pause: true }), holdsLock: false })
   assert.equal((await ask('GET /primary', undefined, { status })).status, 200)
 })

@@ -33,7 +33,7 @@ const TARGETS: readonly (readonly [target: string, path: string, segment: string
   ['*', '/*', '*'],
   ['', '/', ''],
 ]
-describe('2.2 request targets', () => {
+describe('2.2 a request target is split into its path, its first segment and its query parameters', () => {
   for (const [target, path, segment, query] of TARGETS)
     test(JSON.stringify(target), () => {
       const parsed = parseTarget(target)
@@ -87,7 +87,7 @@ describe('2.5 which request bodies are accepted, where one is required and where
       }
     })
 
-  test('__proto__ is an ordinary key', () => {
+  test('__proto__ in a JSON body becomes an ordinary key, and changes no prototype', () => {
     const parsed = parseBody(bytes('{"__proto__": {"x": 1}}'), 'required')
     assert.ok(parsed.kind === 'object')
     assert.deepEqual(Object.keys(parsed.object), ['__proto__'])

@@ -56,19 +56,19 @@ describe('4.1 TLS', () => {
       },
     ))
 
-  test('the certificate and the key may be in one file', () =>
+  test('a certfile that holds both the certificate and the key is accepted', () =>
     withServer({ certfile: made.combined(server, 'server') }, async ({ port }) => {
       assert.equal(await code(port, 'HEAD /', trusting()), 200)
     }))
 
-  test('the key may be encrypted', () => {
+  test('an encrypted key is decrypted with keyfile_password', () => {
     const keyfile = made.encryptedKey(server, 'pass word')
     return withServer({ certfile: server.certfile, keyfile, keyfilePassword: 'pass word' }, async ({ port }) => {
       assert.equal(await code(port, 'HEAD /', trusting()), 200)
     })
   })
 
-  test('ciphers apply to TLS 1.2', () =>
+  test('a TLS 1.2 client is accepted only with a cipher that restapi.ciphers lists', () =>
     withServer(files('none', { ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' }), async ({ port }) => {
       const tls12 = { maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' } as const
       assert.equal(await code(port, 'HEAD /', trusting(tls12)), 200)
@@ -76,7 +76,7 @@ describe('4.1 TLS', () => {
       assert.equal(await code(port, 'HEAD /', trusting(other)), 'refused')
     }))
 
-  test('one self-signed certificate may serve as server certificate, CA and client certificate', () => {
+  test('one self-signed certificate works as server certificate, CA and client certificate at once', () => {
     const own = made.selfSigned('own')
     const config = {
       certfile: own.certfile,
@@ -181,7 +181,7 @@ describe('4 verify_client', () => {
     }))
 
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const)
-    test(`${maxVersion}: a resumed session without a client certificate does not count as having one`, () =>
+    test(`${maxVersion}: a client without a certificate that resumes a TLS session still gets 403 for an action`, () =>
       withServer(files('optional'), async ({ port }) => {
         const session = await sessionOf(port, { ...anonymous(), maxVersion })
         const again = { ...anonymous(), maxVersion, ...(session ? { session } : {}) }
@@ -228,7 +228,7 @@ describe('3 reload of certificates', () => {
     })
   })
 
-  test('a request under way is answered under the old certificate', () => {
+  test('a request that is running while the certificate is reloaded still gets its answer', () => {
     const agent = fakeAgent()
     let finish = (): void => {}
     agent.answers.restart = () =>
@@ -251,7 +251,7 @@ describe('3 reload of certificates', () => {
     )
   })
 
-  test('21.15 a bad certificate changes nothing', () => {
+  test('21.15 a reload with an invalid certificate fails, and the old certificate and settings stay in force', () => {
     const first = made.signed('breaking')
     const config = { certfile: first.certfile, keyfile: first.keyfile }
     return withServer(config, async ({ server: rest, port }) => {

@@ -34,7 +34,7 @@ describe('2.4 headers and bodies of each kind of answer', () => {
       },
     ))
 
-  test('extra headers are appended and replace none, and invalid ones are logged and left out', () =>
+  test('the configured extra headers are appended without replacing a standard header, and invalid ones are logged and left out', () =>
     withServer({ httpExtraHeaders: { 'Content-Type': 'x/y', 'Bad Name': 'v', Bad: 'a\nb' } }, async ({ port, log }) => {
       const { headers } = await exchange(port, 'GET /primary')
       const types = headers.filter(([name]) => name === 'Content-Type').map(([, value]) => value)
@@ -91,7 +91,7 @@ describe('2.4 headers and bodies of each kind of answer', () => {
 
   const SERVERS = { original: /^node\/\d+/, minimal: /^Patroni\/4\.1\.4$/, productonly: /^Patroni$/ } as const
   for (const [serverTokens, pattern] of Object.entries(SERVERS))
-    test(`server_tokens ${serverTokens}`, () =>
+    test(`with server_tokens: ${serverTokens}, the Server header matches ${pattern.source}`, () =>
       withServer({ serverTokens: serverTokens as keyof typeof SERVERS }, async ({ port }) => {
         assert.match(Object.fromEntries((await exchange(port, 'GET /primary')).headers)['Server'] ?? '', pattern)
       }))
@@ -112,25 +112,30 @@ describe('2.2 keep-alive', () => {
     `HEAD / HTTP/${version}\r\nHost: x\r\n${headers}\r\nHEAD /replica HTTP/${version}\r\nHost: x\r\nConnection: close\r\n\r\n`
   const CASES: readonly (readonly [title: string, version: string, headers: string, kept: boolean])[] = [
     ['HTTP/1.1', '1.1', '', true],
-    ['HTTP/1.1 that asks to close', '1.1', 'Connection: close\r\n', false],
+    ['an HTTP/1.1 request with Connection: close', '1.1', 'Connection: close\r\n', false],
     ['HTTP/1.0', '1.0', '', false],
-    ['HTTP/1.0 that asks to keep', '1.0', 'Connection: keep-alive\r\n', true],
+    ['an HTTP/1.0 request with Connection: keep-alive', '1.0', 'Connection: keep-alive\r\n', true],
     [
-      'Patroni, which would reuse the connection without asking for keep-alive',
+      'a request from Patroni without Connection: keep-alive',
       '1.1',
       'User-Agent: Patroni/4.1.4 Python/3.11\r\n',
       false,
     ],
-    ['Patroni that asks for keep-alive', '1.1', 'User-Agent: Patroni/4.1.4\r\nConnection: keep-alive\r\n', true],
+    [
+      'a request from Patroni with Connection: keep-alive',
+      '1.1',
+      'User-Agent: Patroni/4.1.4\r\nConnection: keep-alive\r\n',
+      true,
+    ],
   ]
   for (const [title, version, headers, kept] of CASES)
-    test(`${title}: ${kept ? 'kept' : 'closed'}`, () =>
+    test(`${title}: the connection is ${kept ? 'kept open' : 'closed'}`, () =>
       withServer({}, async ({ port }) => {
         const answers = (await send(port, twice(version, headers))).match(/HTTP\/1\.1 \d+/g)
         assert.deepEqual(answers, kept ? ['HTTP/1.1 200', 'HTTP/1.1 503'] : ['HTTP/1.1 200'])
       }))
 
-  test('a pool uses one connection for many requests', () =>
+  test('a keep-alive client can send 20 requests over one connection', () =>
     withServer({}, async ({ port }) => {
       const agent = new Agent({ keepAlive: true, maxSockets: 1 })
       const ports = new Set<number | undefined>()
@@ -203,7 +208,7 @@ describe('2.2 and 2.5 malformed and unusual requests', () => {
     ['a broken chunk', 'PATCH /config HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n', 400],
   ]
   for (const [title, text, status] of GARBAGE)
-    test(`${title}: ${status}`, () =>
+    test(`${title} gives ${status}, and the server goes on serving`, () =>
       withServer({}, async ({ port, agent }) => {
         assert.equal(await page(port, text), status)
         assert.equal(
@@ -213,7 +218,7 @@ describe('2.2 and 2.5 malformed and unusual requests', () => {
         assert.equal((await exchange(port, 'HEAD /')).status, 200)
       }))
 
-  test('21.4 a chunked body is read, so that a restart does not lose its conditions', () =>
+  test('21.4 a chunked body of POST /restart is read, so that the conditions in it are not lost', () =>
     withServer({}, async ({ port, agent }) => {
       const body = '{"role": "replica"}'
       const chunks = Array.from(body, (c) => `1\r\n${c}\r\n`).join('')
@@ -293,7 +298,7 @@ describe('2.2 and 2.5 malformed and unusual requests', () => {
       }),
   )
 
-  test('one client cannot take all connections', { timeout: 30_000 }, () =>
+  test('one client can keep at most 512 connections open', { timeout: 30_000 }, () =>
     withServer({ requestQueueSize: 600 }, async ({ port }) => {
       const sockets = Array.from({ length: 560 }, () => connect(port, '127.0.0.1').on('error', () => {}))
       const opened = sockets.map(
@@ -312,7 +317,7 @@ describe('2.2 and 2.5 malformed and unusual requests', () => {
 })
 
 describe('an exception in a handler', () => {
-  test('is a 500, is in the log, and does not stop the server', () => {
+  test('gives status 500, is logged, and does not stop the server', () => {
     const agent = fakeAgent()
     agent.answers.deleteScheduledRestart = () => Promise.reject(new Error('a bug'))
     return withServer(
@@ -336,7 +341,7 @@ describe('an exception in a handler', () => {
   })
 })
 
-describe('4 access control on the wire', () => {
+describe('4 access control with a real server and real sockets', () => {
   const authentication = { username: 'admin', password: 'secret' }
   const right = `Authorization: Basic ${Buffer.from('admin:secret').toString('base64')}`
   test('requests that change something need the password, and reads do not', () =>
@@ -363,7 +368,7 @@ describe('4 access control on the wire', () => {
       )
     }))
 
-  test('an unknown operation is 501, without a request for a password', () =>
+  test('an unsupported method gives 501, without asking for a password first', () =>
     withServer({ authentication }, async ({ port }) => {
       assert.equal((await exchange(port, 'DELETE /config')).status, 501)
     }))
@@ -381,12 +386,12 @@ describe('4 access control on the wire', () => {
       assert.equal((await exchange(port, 'GET /config')).status, 200)
     }))
 
-  test('21.5 an IPv4 entry works on a wildcard listener', () =>
+  test('21.5 an IPv4 network in the allowlist admits its clients when the server listens on *', () =>
     withServer({ listen: '*:0', allowlist: ['127.0.0.0/8'] }, async ({ port }) => {
       assert.equal((await exchange(port, 'POST /reload')).status, 202)
     }))
 
-  test('a member is allowed if its address is the host of its REST URL', () => {
+  test("allowlist_include_members admits a client whose address is the host in a member's REST URL, but only while there is a view of the DCS", () => {
     const agent = fakeAgent(
       statusOf({ view: viewOf({ ...HEALTHY_KEYS, 'members/n2': { api_url: 'http://127.0.0.1:8009/patroni' } }) }),
     )
@@ -414,21 +419,21 @@ describe('2.1 listening', () => {
   }
 
   for (const listen of ['127.0.0.1', 'localhost', '127.0.0.1:http', '127.0.0.1:99999', ''])
-    test(`"${listen}" is refused`, async () => {
+    test(`listen: "${listen}" is refused, because it is no HOST:PORT`, async () => {
       const started = await outcome(listen)
       const reason = `Invalid "restapi" config: expected <HOST>:<PORT> for "listen", but got "${listen}"`
       assert.deepEqual(started, { kind: 'failed', reason })
     })
 
   for (const listen of ['127.0.0.1:0', '*:0', ':0', '[::1]:0', '::1:0', 'localhost:0', '0.0.0.0:0', '[::]:0'])
-    test(`"${listen}" is bound`, async (t) => {
+    test(`the server starts with listen: "${listen}"`, async (t) => {
       const started = await outcome(listen)
       if (started.kind === 'failed' && listen.includes('::') && /EADDRNOTAVAIL|EAFNOSUPPORT/.test(started.reason))
         return t.skip('this machine has no IPv6')
       assert.equal(started.kind, 'listening')
     })
 
-  test('the error names a port that is taken', async () => {
+  test('if the port is in use, the start fails with an error that names the address and restapi.listen', async () => {
     const other = createServer().listen(0, '127.0.0.1')
     await new Promise((resolve) => other.once('listening', resolve))
     const { port } = other.address() as { port: number }
@@ -440,7 +445,7 @@ describe('2.1 listening', () => {
     assert.match(started.reason, /EADDRINUSE/)
   })
 
-  test('the error names a host that does not exist, and writes * for all interfaces', async () => {
+  test('if the server cannot listen, the error names the host as it is configured, also an unknown host name or *', async () => {
     const gone = await outcome('no-such-host.invalid:0')
     assert.ok(gone.kind === 'failed')
     assert.match(gone.reason, /cannot listen on no-such-host\.invalid:0 \(/)
@@ -471,7 +476,7 @@ describe('3 reload', () => {
       ])
     }))
 
-  test('a new address is bound before the old one is given up', () =>
+  test('a reload with a new listen address moves the server there, and closes the old port', () =>
     withServer({}, async ({ server, port }) => {
       const moved = await server.reload(restConfig({ listen: 'localhost:0' }))
       assert.ok(moved.kind === 'listening' && moved.port !== port)
@@ -487,7 +492,7 @@ describe('3 reload', () => {
       assert.equal((await exchange(port, 'HEAD /')).status, 200)
     }))
 
-  test('21.15 an address that cannot be bound changes nothing', () =>
+  test('21.15 a reload with an address that cannot be bound fails, and the old address and settings stay in force', () =>
     withServer({}, async ({ server, port }) => {
       const other = createServer().listen(0, '127.0.0.1')
       await new Promise((resolve) => other.once('listening', resolve))
@@ -502,7 +507,7 @@ describe('3 reload', () => {
       other.close()
     }))
 
-  test('requests under way finish on the old socket', () => {
+  test('a request that is running while the listen address changes still gets its answer', () => {
     const agent = fakeAgent()
     let finish = (): void => {}
     agent.answers.restart = () =>
@@ -523,7 +528,7 @@ describe('3 reload', () => {
   })
 })
 
-describe('stop', () => {
+describe('stopping the server', () => {
   test('waits for a request under way, and accepts no new one', () => {
     const agent = fakeAgent()
     let finish = (): void => {}
@@ -547,7 +552,7 @@ describe('stop', () => {
     )
   })
 
-  test('a client that waits for a switchover is answered, and a request that does not end in time is cut off', {
+  test('answers a client that waits for a switchover with "status unknown", and cuts off a request that outlasts the grace period', {
     timeout: 60_000,
   }, (t) => {
     const agent = fakeAgent()
@@ -581,7 +586,7 @@ describe('stop', () => {
   })
 })
 
-test('the server of an ending agent reports its status, and serves neither actions nor health checks', async () => {
+test('the status-only server of an agent that is shutting down answers GET /patroni, but neither actions nor health checks', async () => {
   const server = new RestServer({ control: fakeAgent(), clock: realClock, log: keptLog() }, restConfig())
   const started = await server.startForStatusOnly()
   assert.ok(started.kind === 'listening')

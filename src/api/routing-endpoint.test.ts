@@ -26,7 +26,7 @@ test('a router without a name, or with an invalid wait, gets 400', () =>
       assert.equal((await exchange(port, `GET /routing${query}`)).status, 400, query)
   }))
 
-test('a client without credentials is refused, so that no switchover waits for it', async () => {
+test('/routing gives 401 to a client without credentials, which is thus not registered as a router that a switchover would wait for', async () => {
   const agent = fakeAgent()
   const authentication = { username: 'router', password: 'secret' }
   await withServer(

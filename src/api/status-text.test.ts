@@ -46,7 +46,7 @@ const CHANGES: readonly Partial<MemberStatus>[] = [
   { logQueue: { size: 5, lost: 1 } },
 ]
 
-test('the cached text always equals the current document', () => {
+test("after any change of the member's status, the cached JSON text equals a newly printed status document", () => {
   const text = new StatusText()
   const looks: readonly Look[] = [SEEN, { kind: 'observed', observation: replicaSeen() }, FAILED, NOT_ASKED]
   let status = statusOf()
@@ -60,7 +60,7 @@ test('the cached text always equals the current document', () => {
   }
 })
 
-test('equal values in new objects do not invalidate the cached text', () => {
+test("the cached JSON text is reused if the member's status is a new object with equal values", () => {
   const text = new StatusText()
   const settings = settingsFrom({})
   let printed = 0

@@ -50,26 +50,26 @@ describe('13.1 requests that are refused', () => {
       )
     })
 
-  test('a switchover without a candidate, if the DCS now says that the cluster is paused', async () => {
+  test('a switchover without a candidate gives 400 if a fresh read of the DCS shows that the cluster is paused', async () => {
     const { agent } = cluster({ config: { pause: true } })
     const text = 'Switchover is possible only to a specific candidate in a paused state'
     assert.equal(shown(await ask('POST /switchover', { leader: 'n1' }, { agent })), `400 ${text}`)
   })
 
-  test('a switchover when no member can take over', async () => {
+  test('a switchover gives 412 if no member can take over', async () => {
     const { agent } = cluster()
     const text = 'switchover is not possible: no good candidates have been found'
     agent.answers.switchoverObstacle = async () => text
     assert.equal(shown(await ask('POST /switchover', { leader: 'n1' }, { agent })), `412 ${text}`)
   })
 
-  test('a switchover whose key cannot be written', async () => {
+  test('a switchover gives 503 if the failover key cannot be written', async () => {
     const { agent } = cluster()
     agent.store.writeFailover = async () => ({ kind: 'unknown', reason: 'time' })
     assert.equal(shown(await ask('POST /switchover', WISH, { agent })), '503 failed to write failover key into DCS')
   })
 
-  test('21.8 a switchover when the DCS cannot be read', async () => {
+  test('21.8 a switchover gives 503 if the DCS cannot be read', async () => {
     const { agent } = cluster()
     agent.read = async () => null
     assert.equal(shown(await ask('POST /switchover', WISH, { agent })), '503 DCS is not accessible')
@@ -77,7 +77,7 @@ describe('13.1 requests that are refused', () => {
 })
 
 describe('13.1 what is written to the failover key', () => {
-  test("a request as Zalando's operator sends it, with the old key member and an empty schedule, is accepted", async () => {
+  test("a request as Zalando's operator sends it, with the candidate in the old field named member and an empty schedule, is accepted", async () => {
     const { agent, store } = cluster()
     const log = keptLog()
     const body = { leader: 'n1', member: 'n2', scheduled_at: '' }
@@ -105,7 +105,7 @@ describe('13.1 what is written to the failover key', () => {
     assert.deepEqual(agent.asked.slice(1), [['writeFailover', written], ['wake']])
   })
 
-  test('a failover that names the leader becomes a switchover', async () => {
+  test('a failover request that names the current leader is handled as a switchover', async () => {
     const { agent, store } = cluster()
     const log = keptLog()
     const asked = ask('POST /failover', WISH, { agent, log })
@@ -139,7 +139,7 @@ describe('13.3 waiting for the result', () => {
     void ask('POST /switchover', WISH, { agent, clock }).then((response) => (answer = shown(response)))
     await settle()
     store.keys = { ...store.keys, leader: 'n2' }
-    // The first answer is that of a Patroni in promotion, and the second that of a primary that waits for its standbys.
+    // The new leader's first status is that of a Patroni that is still promoting, and the second that of a primary that waits for its standbys.
     for (const notYet of [
       { status: 200, role: 'replica' },
       { status: 503, role: 'primary' },
@@ -154,7 +154,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(answer, '200 Successfully switched over to "n2"')
   })
 
-  test('a promotion that does not end is no success, and the log says what it waits for', async () => {
+  test("if the new leader's promotion does not finish, the answer is 503 with an unknown status, and the log says what the promotion waits for", async () => {
     const { agent, store, leader } = cluster()
     const clock = new ManualClock()
     const log = keptLog()
@@ -171,7 +171,7 @@ describe('13.3 waiting for the result', () => {
     )
   })
 
-  test('a change while the DCS is being read is not missed', async () => {
+  test('a change of leader that happens during a read of the DCS is noticed without waiting for a poll', async () => {
     const { agent, store } = cluster()
     const clock = new ManualClock()
     let reads = 0
@@ -199,7 +199,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '503 Failover failed')
   })
 
-  test('a leader that dismisses the request says why', async () => {
+  test("if the leader dismisses the switchover, the answer is 503 with the leader's reason", async () => {
     const { agent, store } = cluster()
     const entry = { kind: 'did', what: 'dismiss request', at: Number.MAX_SAFE_INTEGER, detail: { because: 'busy' } }
     const record = { number: 1, at: 0, until: 0, times: 1, rule: '', text: '', tookMs: 0, entries: [entry] } as const
@@ -221,7 +221,7 @@ describe('13.3 waiting for the result', () => {
     assert.equal(shown(await asked), '200 Successfully switched over to "n2"')
   })
 
-  test('a DCS that fails meanwhile does not end the wait', async () => {
+  test('a failed read of the DCS does not end the wait', async () => {
     const { agent, store } = cluster()
     const clock = new ManualClock()
     const asked = ask('POST /switchover', WISH, { agent, clock })
@@ -251,7 +251,7 @@ describe('13.3 waiting for the result', () => {
       assert.equal(shown(await asked), `503 ${text}`)
     })
 
-  test('a wait that is cut short reports how long it has lasted', async () => {
+  test('if the server stops during the wait, the answer is 503 "status unknown" with the seconds waited so far', async () => {
     const { agent } = cluster()
     const clock = new ManualClock()
     const server = new AbortController()
@@ -296,7 +296,7 @@ describe('13.4 DELETE /switchover', () => {
     assert.equal((await ask('DELETE /switchover', undefined, { agent })).status, 503)
   })
 
-  test('a switchover under way is left alone', async () => {
+  test('without a scheduled switchover the answer is 404, and an immediate switchover that is under way is not cancelled', async () => {
     for (const keys of [{}, PENDING]) {
       const { agent } = cluster(keys)
       assert.equal(shown(await ask('DELETE /switchover', undefined, { agent })), '404 no switchover is scheduled')

@@ -6,7 +6,7 @@ import { ask, shown } from './testing/ask.ts'
 import { ManualClock } from './testing/clocks.ts'
 import { fakeAgent, HEALTHY_KEYS, viewOf } from './testing/fake-agent.ts'
 
-/** Candidates never answer, and the failover key cannot be written, which ends the request. */
+/** Sends the request, and returns its steps and its answer. The candidate never answers, and the write of the failover key fails, which ends it. */
 async function request(path: string, body: JsonObject, config: JsonObject, meanwhile: JsonObject = {}) {
   const [agent, clock] = [fakeAgent(), new ManualClock()]
   const steps: string[] = []

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { carryHistory } from './carry-history.ts'
 
-test("restored data get the history file of their backup's timeline, and keep one that they have", async (t) => {
+test("the history file of the backup's timeline is copied from the live data directory into the restored one, unless that already has it", async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'matriarch-history-'))
   t.after(() => rm(root, { recursive: true }))
   const [live, restored] = [join(root, 'live'), join(root, 'restored')]

@@ -45,7 +45,7 @@ class Site {
   readonly bad = new Set(['bad'])
   readonly writers: string[] = []
   readonly begun: string[] = []
-  /** For each request to archive the missing history files, the backup that was the newest then. */
+  /** For each request to archive the missing history files, the label of the backup that was the newest at that time. */
   readonly completed: unknown[] = []
   #finish: (() => void) | null = null
 
@@ -242,7 +242,7 @@ test('a repository that cannot be used is reported and tried again later, and no
   assert.deepEqual(site.begun, ['full'])
 })
 
-test('a missing stanza is made, and a backup that cannot be restored stays a problem', async () => {
+test('a missing stanza is created, and a backup that fails its restore test stays reported as a problem even after a new backup has been made', async () => {
   const site = new Site()
   site.repository = { backups: [], database: null, problem: null }
   const leader = site.member({ tests: true })
@@ -282,7 +282,7 @@ test('a restore test without disk space is reported, is not retried constantly, 
   leader.keeper.end()
 })
 
-test('the agent leaves backups to the host of the repository, tests them, and reports when one is overdue', async () => {
+test('if only the repository host can make backups, the agent runs restore tests on them, and reports a backup that is overdue', async () => {
   const site = new Site()
   site.hasHost = true
   const leader = site.member({ tests: true })
@@ -335,7 +335,7 @@ test('with backup.external the agent makes no backup although pgBackRest would a
   assert.match(leader.problems.list[0]?.text ?? '', /has not made the one that was due/)
 })
 
-test('backups go on while another repository is broken, and it is reported', async () => {
+test("backups continue while another of pgBackRest's repositories is broken, and the broken repository is reported", async () => {
   const site = new Site()
   site.repository = { ...site.repository, otherProblem: 'repo2: Permission denied' }
   const leader = site.member()
@@ -344,7 +344,7 @@ test('backups go on while another repository is broken, and it is reported', asy
   assert.deepEqual([site.begun, leader.problems.list[0]?.text], [['full'], 'repo2: Permission denied'])
 })
 
-test('a backup that fails while another repository is broken names that repository first', async () => {
+test("if a backup fails while another of pgBackRest's repositories is broken, the problem names the broken repository first", async () => {
   const site = new Site()
   site.repository = { ...site.repository, otherProblem: 'repo2: Permission denied' }
   site.backupFailure = 'WAL segment 000000010000000000000002 was not archived'
@@ -397,7 +397,7 @@ test('no backup begins before archive_mode is in effect, and the first one right
   assert.deepEqual([site.begun, codes(leader)], [['stanza', 'full'], []])
 })
 
-test('a backup that failed its test is replaced and the new one is tested, until two fail in a row', async () => {
+test('a backup that fails its restore test is replaced and the new one is tested, but after two failures in a row only a problem is reported', async () => {
   for (const [bad, problems] of [
     [['b0'], []],
     [['b0', 'b1'], ['backup_fails']],
@@ -445,7 +445,7 @@ test('a gap in the archive that closes by itself causes no backup, while a lasti
   assert.deepEqual([site.begun.length, codes(next), next.keeper.figures()?.window?.gaps.length], [2, [], 1])
 })
 
-test('a slow listing does not delay the backup that ends a gap', async () => {
+test('a gap in the WAL archive causes a new backup without delay, even if listing the archive takes a minute', async () => {
   const site = new Site()
   const leader = site.member({ plan: WEEKLY })
   await site.cycle(leader)
@@ -458,7 +458,7 @@ test('a slow listing does not delay the backup that ends a gap', async () => {
   assert.deepEqual([site.begun, codes(leader)], [['full', 'incremental'], ['archive_gap']])
 })
 
-test('a restore test does not pass across a gap, and a repository that cannot be read has no window', async () => {
+test('a restore test fails if the WAL archive has a gap after the backup, and the recovery window is unknown if the repository belongs to another cluster', async () => {
   const site = new Site()
   const leader = site.member({ plan: WEEKLY })
   await site.cycle(leader)
@@ -500,7 +500,7 @@ test('no member of a copied cluster makes, tests or reports a backup in the repo
   assert.match(JSON.stringify(report?.['failure']), /this cluster is a copy/)
 })
 
-test('a repository is taken over as soon as the waiting time ends, however long the backoff has become', async () => {
+test('a copied cluster takes a repository over as soon as the required quiet time has passed, however long the delay between its retries has become', async () => {
   const site = await siteOfSource()
   const plan = parseBackupPlan({ take_over: new Date(site.nowMs + 40 * 60_000).toISOString() })
   site.segments.clear()
@@ -529,7 +529,7 @@ test('a copied cluster that takes a repository over makes a full backup at once,
   next.keeper.end()
 })
 
-test('a cluster that is no copy keeps its repository, even if a copied cluster is listed there as a writer', async () => {
+test('a cluster that is no copy goes on making backups, even if a copied cluster is listed as a writer of its repository', async () => {
   const site = new Site()
   site.writers.push('copy')
   const leader = site.member()
@@ -538,13 +538,13 @@ test('a cluster that is no copy keeps its repository, even if a copied cluster i
   leader.keeper.end()
 })
 
-test('a copied cluster that was upgraded leaves the stanza of its source alone', async () => {
+test('a copied cluster that has had a major upgrade neither upgrades the stanza of its source nor makes a backup in it', async () => {
   const site = await siteOfSource()
   await site.cycle(site.member({ systemIdentifier: '8', formerSystemIdentifier: '7', major: '16' }, COPY))
   assert.deepEqual(site.begun, [])
 })
 
-test('with from_standby the replica makes the scheduled backups, and the leader the first and an overdue one', async () => {
+test('with from_standby the replica makes the scheduled backups, and the leader makes the first backup and any that is overdue', async () => {
   const site = new Site()
   const plan = parseBackupPlan({ tool: 'wal-g', from_standby: true, full: 'daily 13:00' })
   const [leader, replica] = [site.member({ plan }), site.member({ plan, leads: false, tests: true, archiving: null })]
@@ -577,7 +577,7 @@ test('of two copied clusters that find a repository unused at the same time, at 
   for (const { keeper } of members) keeper.end()
 })
 
-test('only the leader archives missing history files, once for each backup, and a failure of that stops nothing', async () => {
+test('only the leader archives missing history files, once for each new backup, and a failure to archive them causes no problem report', async () => {
   const site = new Site()
   const [leader, replica] = [site.member(), site.member({ leads: false, tests: true })]
   for (const laterMs of [0, 600_000, 3_600_000]) {

@@ -7,7 +7,7 @@ import { completeSwap, replacedBy, restoredBeside, swapBack, swapIn, swapObstacl
 
 const ACCEPTED = 'postgresql.parameters.accepted'
 
-test('restored data replaces the old data but keeps the present settings, and its timeline is archived', async (t) => {
+test('restored data replace the old data but keep the present configuration files, and the history file of their new timeline is marked for archiving', async (t) => {
   const dataDir = place(t)
   await swapIn(dataDir, 0)
   assert.equal(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'), 'restored')

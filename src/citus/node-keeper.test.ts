@@ -20,14 +20,14 @@ class Formation {
     [0, groupOf('c', { c: {} })],
     [1, groupOf('a', { a: {}, b: {} })],
   ])
-  /** Records the changes to `pg_dist_node`, in order. */
+  /** The changes that were made to `pg_dist_node`, in order. */
   readonly done: string[] = []
   readonly troubles: (string | null)[] = []
   readonly log: string[] = []
   failure: string | null = null
-  /** No server can be added at this host. */
+  /** Adding a server at this host fails. */
   unreachable: string | null = null
-  /** The next answer of the DCS waits for this. */
+  /** The next answer of the DCS is delayed until this promise resolves. */
   delay: Promise<void> | null = null
   readonly cooldownsMs: number[] = []
   #rows: readonly NodeRow[] = [
@@ -118,7 +118,7 @@ function inWords(step: NodeStep): string {
   return step.kind === 'move' ? `${step.id} is at ${step.host}` : step.kind
 }
 
-test("postgres 10.5 in a worker's switchover, queries to it wait from before the old primary stops until there is a new one", async () => {
+test("postgres 10.5 during a worker group's switchover, the coordinator holds queries to it from before the old primary stops until the new primary takes writes", async () => {
   const f = new Formation()
   assert.deepEqual(await f.look(), [])
   assert.deepEqual(await f.tell('before_demote', 'a'), ['begin', '2 is at a-demoted'])
@@ -143,7 +143,7 @@ test("a worker's failover that no notification has announced is found in the DCS
   assert.deepEqual(await f.look(), ['begin', '2 is at a-demoted', '3 is at a', '2 is at b', 'commit'])
 })
 
-test('queries to a group without a leader stop waiting after a time, but those to a group whose primary is slow to stop keep waiting', async () => {
+test('queries to a group without a leader are released after a timeout, but queries to a group whose primary is slow to stop keep waiting', async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a')
   f.groups.set(1, groupOf('a', { a: { state: 'stopping' } }))
@@ -163,7 +163,7 @@ test('a failed change of pg_dist_node is reported and tried again', async () => 
   assert.equal(f.troubles.at(-1), null)
 })
 
-test('a coordinator that no longer leads closes its transaction, and ignores further notifications', async () => {
+test('a coordinator member that loses the leader lock closes its open transaction on pg_dist_node, and ignores further notifications', async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a')
   f.leads = false
@@ -171,7 +171,7 @@ test('a coordinator that no longer leads closes its transaction, and ignores fur
   assert.deepEqual(await f.tell('after_promote', 'a'), [])
 })
 
-test("a worker's notification lets queries wait no longer than the ttl of its group, whatever time it asks for", async () => {
+test("a worker's notification makes queries wait at most for the ttl of its group, even if it asks for longer", async () => {
   const f = new Formation()
   await f.tell('before_demote', 'a', { timeoutMs: 86_400_000, cooldownMs: 86_400_000 })
   assert.deepEqual(f.cooldownsMs, [10_000])
@@ -213,7 +213,7 @@ test('a replica with an unusable address does not hinder a failover, and is logg
   }
 })
 
-test("one group's failure stays reported while others succeed, until that group is gone", async () => {
+test('a failure to update one group in pg_dist_node stays reported while other groups are updated, until the failing group leaves the DCS', async () => {
   const f = new Formation()
   f.unreachable = 'x'
   f.groups.set(2, groupOf('x', { x: {} }))

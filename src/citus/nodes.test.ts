@@ -8,7 +8,7 @@ import { groupOf } from './testing/group.ts'
 const at = (host: string, role: Node['role']): Node => ({ host, port: 5432, role })
 const row = (id: number, host: string, role: Node['role']): NodeRow => ({ ...at(host, role), id, group: 1 })
 
-test('postgres 10.4 a group has its leader as primary, and the replicas that readers may use', () => {
+test('postgres 10.4 the wanted rows of pg_dist_node for a group are its leader as primary, and its running replicas without noloadbalance as secondaries', () => {
   const members = {
     A: {},
     b: { conn_url: 'postgres://[::1]:5433/postgres' },
@@ -28,9 +28,9 @@ const CASES: readonly (readonly [string, readonly NodeRow[], readonly Node[], re
   ['a new group is added', [], [at('a', 'primary')], [{ kind: 'add', group: 1, node: at('a', 'primary') }]],
   ['a new replica is added', [A], [A, at('b', 'secondary')], [{ kind: 'add', group: 1, node: at('b', 'secondary') }]],
   ['a lost replica is removed', [A, B], [A], [{ kind: 'remove', host: 'b', port: 5432 }]],
-  ['another replica gets the row of one that is gone', [A, B], [A, at('c', 'secondary')], [move(2, 'c')]],
+  ['a new replica reuses the row of a replica that is gone', [A, B], [A, at('c', 'secondary')], [move(2, 'c')]],
   [
-    'the row of a primary that stops gets the suffix -demoted on its host',
+    'when a primary stops, -demoted is appended to the host name in its row',
     [A, B],
     [at('a-demoted', 'primary'), B],
     [move(1, 'a-demoted')],
@@ -48,13 +48,18 @@ const CASES: readonly (readonly [string, readonly NodeRow[], readonly Node[], re
     [move(1, 'a-demoted'), move(2, 'a'), move(1, 'b')],
   ],
   [
-    'the address of a lost primary goes into the former row of the new primary, to be removed when no query waits',
+    "after a failover, the lost primary's address is first moved into the new primary's former row, and no row is removed in that step",
     [A, B],
     [at('b', 'primary')],
     [move(1, 'a-demoted'), move(2, 'a'), move(1, 'b')],
   ],
-  ['a primary that comes back has its old row', [row(1, 'a-demoted', 'primary'), B], [A, B], [move(1, 'a')]],
-  ['nothing has changed', [A, B], [A, B], []],
+  [
+    'a demoted primary that becomes the primary again gets its address back in its old row',
+    [row(1, 'a-demoted', 'primary'), B],
+    [A, B],
+    [move(1, 'a')],
+  ],
+  ['rows that are already as wanted are not changed', [A, B], [A, B], []],
 ]
 
 for (const [title, rows, wanted, changes] of CASES)
@@ -63,7 +68,7 @@ for (const [title, rows, wanted, changes] of CASES)
     assert.deepEqual(nodeChanges(1, rows, nodes, { movesOnly: false }), changes)
   })
 
-test('no two rows ever have the same address, the primary keeps its row, and the table ends as wanted', () => {
+test("at no step of a change do two rows of pg_dist_node have the same address, the primary's row keeps its ID, and the table ends as wanted", () => {
   const hosts = fc.uniqueArray(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1 })
   fc.assert(
     fc.property(hosts, hosts, fc.boolean(), (before, after, isDemoted) => {

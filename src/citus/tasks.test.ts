@@ -19,7 +19,7 @@ const held = (group: number, until: number, isLeaderless = false): Held => ({
   isLeaderless,
 })
 
-test("postgres 10.4 a group's latest task wins, but a task from the DCS yields to a notification from the group's leader", () => {
+test("postgres 10.4 a group's newer update of pg_dist_node replaces its queued one, but an update derived from the DCS does not replace one that the group's leader has sent", () => {
   const told = task(1, { isTold: true })
   const seen = task(1)
   assert.deepEqual(enqueue([seen], told, null, now), [told])
@@ -29,7 +29,7 @@ test("postgres 10.4 a group's latest task wins, but a task from the DCS yields t
   assert.deepEqual(enqueue([], seen, held(2, 2000), now), [seen])
 })
 
-test("postgres 10.4 the coordinator's task comes first, and while queries to a group wait only that group's task runs", () => {
+test("postgres 10.4 the coordinator's own update of pg_dist_node runs first, and while queries to a group are held, only that group's update runs", () => {
   const [zero, one, two] = [task(0), task(1), task(2)]
   assert.deepEqual(nextStep([one, zero], null, now), { kind: 'apply', task: zero })
   assert.deepEqual(nextStep([two, one], null, now), { kind: 'apply', task: two })
@@ -37,7 +37,7 @@ test("postgres 10.4 the coordinator's task comes first, and while queries to a g
   assert.deepEqual(nextStep([zero], held(2, 2000), now), { kind: 'wait', until: 2000 })
 })
 
-test('postgres 10.5 queries that have waited long enough go on if other groups need to change pg_dist_node, or their group has no leader', () => {
+test('postgres 10.5 queries that have been held past their timeout are released only if another group needs to update pg_dist_node, or their own group has no leader', () => {
   assert.deepEqual(nextStep([task(0)], held(2, 500), now), { kind: 'give up' })
   assert.deepEqual(nextStep([], held(2, 500, true), now), { kind: 'give up' })
   assert.deepEqual(nextStep([], held(2, 2000, true), now), { kind: 'wait', until: 2000 })

@@ -50,7 +50,7 @@ test("postgres 10.1 the coordinator's leader is notified before a promotion, bef
   assert.deepEqual(await settled(), [line('after_promote')], 'the server was only restarted')
 })
 
-test('a coordinator without a leader does not keep a worker from stopping', async () => {
+test("a worker's primary can stop even if the coordinator has no leader to notify", async () => {
   const { world, news, settled } = worker()
   world.coordinator = groupOf(null, { c1: {} })
   await news.hold(1000, NEVER)
@@ -58,7 +58,7 @@ test('a coordinator without a leader does not keep a worker from stopping', asyn
   assert.deepEqual(world.log, ['The coordinator is not notified of before_demote: it has no leader'])
 })
 
-test('after_promote is repeated until it arrives, since queries wait for it, and the failure is logged once', async () => {
+test('the notification after_promote is repeated until the coordinator gets it, because queries wait for it, and the failure is logged once', async () => {
   const { world, news, settled } = worker()
   for (const status of [503, 503, 200]) {
     world.status = status

@@ -6,7 +6,7 @@ import type { Instant } from './time.ts'
 const at = (ms: number): Instant => ms as Instant
 const lengths = (silences: Silences, now: number): number[] => silences.summary(at(now)).longest.map(({ ms }) => ms)
 
-test('the five longest silences are kept, with their ends', () => {
+test('the five longest silences between heartbeats are kept, each with the time at which it ended', () => {
   const silences = new Silences()
   let now = 0
   for (const ms of [100, 700, 100, 300, 200, 900, 100, 400]) {
@@ -18,7 +18,7 @@ test('the five longest silences are kept, with their ends', () => {
   assert.equal(silences.summary(at(now)).observedMs, 2800)
 })
 
-test('overlapping silences count once as observed time, and the gaps between silences do not count', () => {
+test('the observed time is the time that the recorded silences cover, with overlaps counted once and the gaps between them left out', () => {
   const silences = new Silences()
   assert.deepEqual(silences.summary(at(0)), { observedMs: 0, longest: [] })
   silences.note(at(0), at(110))

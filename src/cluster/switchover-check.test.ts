@@ -71,26 +71,26 @@ const BAD: readonly (readonly [
   ],
 ]
 for (const [action, body, paused, answer] of BAD)
-  test(`13.1 ${action} ${JSON.stringify(body)}${paused ? ' in pause' : ''}: ${answer}`, () => {
+  test(`13.1 a ${action} request ${JSON.stringify(body)}${paused ? ' in pause' : ''}: ${answer}`, () => {
     const checked = checkRequest(action, rawRequest(body), { paused, wallMs: NOW })
     assert.equal(checked.kind === 'refused' && `${checked.status} ${checked.text}`, answer)
   })
 
-test('13.1 a failover that names the leader is a switchover', () => {
+test('13.1 a failover request that names the current leader is handled as a switchover', () => {
   const body = { leader: 'a', candidate: 'b' }
   const checked = checkRequest('failover', rawRequest(body), { paused: false, wallMs: NOW })
   assert.ok(checked.kind === 'valid')
   assert.deepEqual(checked.request, { action: 'switchover', leader: 'a', candidate: 'b', scheduledAt: null })
 })
 
-test('13.1 the field member replaces an absent candidate, and an empty schedule means now', () => {
+test('13.1 the old field "member" is used if candidate is empty, and an empty scheduled_at means now', () => {
   const body = { leader: 'a', candidate: '', member: 'b', scheduled_at: '' }
   const checked = checkRequest('switchover', rawRequest(body), { paused: true, wallMs: NOW })
   assert.ok(checked.kind === 'valid')
   assert.deepEqual(checked.request, { action: 'switchover', leader: 'a', candidate: 'b', scheduledAt: null })
 })
 
-test('13.1 a schedule is kept with its offset', () => {
+test('13.1 scheduled_at keeps its time zone offset', () => {
   const checked = checkRequest('switchover', rawRequest({ leader: 'a', scheduled_at: FUTURE }), {
     paused: false,
     wallMs: NOW,
@@ -125,7 +125,7 @@ const POSSIBLE: readonly (readonly [
   ['without a candidate, all other members are asked', {}, {}, { leader: 'a' }, 'b c'],
   ['only the named candidate is asked', {}, {}, { leader: 'a', candidate: 'c' }, 'c'],
   ['an unknown candidate', {}, {}, { leader: 'a', candidate: 'x' }, 'candidate does not exists'],
-  ['a failover to the leader itself passes', {}, {}, { candidate: 'a' }, 'a'],
+  ['a failover that names the leader as candidate is not refused', {}, {}, { candidate: 'a' }, 'a'],
   [
     'synchronous: a candidate that is not synchronous',
     ON_C,
@@ -173,7 +173,7 @@ const POSSIBLE: readonly (readonly [
   ],
 ]
 for (const [title, keys, config, wish, answer] of POSSIBLE)
-  test(`13.2 ${title}: ${answer}`, () => {
+  test(`13.2 ${title} (expected refusal, or members to ask whether they can take over: ${answer})`, () => {
     const text = (key: string) => (typeof wish[key] === 'string' ? wish[key] : null)
     const leader = text('leader')
     const request = { action: leader ? 'switchover' : 'failover', leader, candidate: text('candidate') } as const
@@ -201,7 +201,7 @@ const PROGRESS: readonly (readonly [
   ['switchover', { failover: PENDING }, 'b', 'pending'],
 ]
 for (const [action, keys, candidate, text] of PROGRESS)
-  test(`13.3 ${action} to ${candidate} with ${JSON.stringify(keys)}: ${text}`, () => {
+  test(`13.3 the progress of a ${action} to ${candidate ?? 'any member'} is "${text}" if the DCS keys are ${JSON.stringify(keys)}`, () => {
     const progress = requestProgress(view(keys), { action, candidate }, 'a')
     assert.equal(progress.kind === 'pending' ? progress.kind : progress.text, text)
   })

@@ -14,7 +14,7 @@ async function withDirectory(body: (directory: string) => Promise<void>): Promis
   }
 }
 
-test('postgres 2.15 what was saved is loaded, with no temporary file left and the right permissions', () =>
+test('postgres 2.15 the cached dynamic configuration is loaded as it was saved, leaves no temporary file, and is readable by the group only if its directory is', () =>
   withDirectory(async (directory) => {
     const document = { ttl: 30, postgresql: { parameters: { a: 'é' } } }
     assert.deepEqual(await loadCache(directory), { kind: 'none' })

@@ -47,7 +47,7 @@ function content(outcome: LocalOutcome): unknown {
   return outcome.local.document
 }
 
-test('2.1 a file is merged with the environment over it', async () => {
+test('2.1 environment variables override the values of the file', async () => {
   const outcome = await load(
     '/p.yml',
     { '/p.yml': 'scope: a\nname: n\nlog: {level: INFO, dir: /l}' },
@@ -71,7 +71,7 @@ test('2.1 the files of a directory are merged in code-point order, null removes 
   assert.deepEqual(content(await load('/d', tree)), { a: { x: 1, z: 3 }, l: [2] })
 })
 
-test('2.1 without an existing path PATRONI_CONFIGURATION is the whole configuration, else the environment is', async () => {
+test('2.1 without an existing file, PATRONI_CONFIGURATION is the whole configuration, and if that is empty, the other PATRONI_ variables are', async () => {
   const env = { PATRONI_SCOPE: 's', PATRONI_CONFIGURATION: 'scope: c' }
   assert.deepEqual(content(await load(null, {}, env)), { scope: 'c' })
   assert.deepEqual(content(await load('/missing', {}, env)), { scope: 'c' })
@@ -156,7 +156,7 @@ test('the origin of a key is the last file or variable that sets it', async () =
   assert.deepEqual(locate(outcome.local, ['nothing']), { file: null, line: null })
 })
 
-test('16 W6 etcd credentials from the environment join a section of the file', async () => {
+test('16 W6 etcd credentials from the environment are added to the etcd3 section of the file', async () => {
   const outcome = await load('/p', { '/p': 'etcd3: {host: h}' }, { PATRONI_ETCD3_USERNAME: 'u' })
   assert.deepEqual(content(outcome), { etcd3: { host: 'h', username: 'u' } })
 })

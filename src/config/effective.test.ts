@@ -67,7 +67,7 @@ function at(document: Json | undefined, path: string): Json | undefined {
   return path.split('.').reduce<Json | undefined>((value, key) => (isObject(value) ? value[key] : undefined), document)
 }
 
-test('2.3 the example of the specification comes out as described', () => {
+test('2.3 ttl, use_slots and max_connections in the local file are ignored while work_mem is used, as in the example of the specification', () => {
   const text = 'ttl: 99\npostgresql: {use_slots: false, parameters: {max_connections: 500, work_mem: 5MB}}'
   const { document, postgresql } = config(text)
   assert.equal(document['ttl'], 30)
@@ -76,7 +76,7 @@ test('2.3 the example of the specification comes out as described', () => {
   assert.equal(postgresql.parameters['work_mem'], '5MB')
 })
 
-test('2.3 precedence: default, then dynamic, then local; some keys count in one place only', () => {
+test('2.3 the dynamic configuration overrides the defaults and the local file overrides both, except for keys that are read from only one of these places', () => {
   const dynamic: JsonObject = {
     ttl: '40',
     postgresql: {
@@ -205,7 +205,7 @@ test('5.4 an unusable value is reported and replaced by the last good one, and a
   }
 })
 
-test('5.3 adjusted timings are stored in the document that is cached', () => {
+test('5.3 the dynamic configuration that is cached has the adjusted values of ttl, loop_wait and retry_timeout', () => {
   const table: readonly (readonly [JsonObject, JsonObject])[] = [
     [{ ttl: 10 }, { ttl: 20, loop_wait: 1, retry_timeout: 9 }],
     [
@@ -229,7 +229,7 @@ test('5.3 adjusted timings are stored in the document that is cached', () => {
   ])
 })
 
-test('the warning about a derived parameter names the setting that it follows from, wherever it is written', () => {
+test('a parameter that the agent derives, such as port, is ignored in the file and in the DCS, with a warning that names the setting it is derived from', () => {
   for (const [name, source] of [
     ['port', 'postgresql.listen'],
     ['Cluster_Name', 'scope'],
@@ -285,7 +285,7 @@ test('3.6 and 14.1 the section postgresql is parsed into typed values', () => {
   assert.equal(postgresql.pgCtlTimeoutMs, 60_000)
 })
 
-test('the first DCS section in alphabetical order is used, with the settings of the cluster copied in', () => {
+test("of several DCS sections the first in alphabetical order is used, and gets the cluster's name, scope, namespace and timings", () => {
   const result = config('zookeeper: {hosts: [a]}\netcd: {host: x, ttl: 5}\nnamespace: //ns/')
   assert.equal(result.store.kind, 'etcd')
   assert.deepEqual(result.store.section, {
@@ -302,13 +302,13 @@ test('the first DCS section in alphabetical order is used, with the settings of 
   assert.equal(config('citus: {group: "0", database: d}').citus, null)
 })
 
-test('16 W9 a top-level namespace does not replace the one of Kubernetes', () => {
+test('16 W9 the top-level key namespace does not override kubernetes.namespace', () => {
   const text = MINIMAL.replace("etcd3: {host: 'h:2379'}", 'kubernetes: {namespace: own}\nnamespace: other')
   const outcome = effectiveConfig({ local: local('', text), dynamic: {}, previous: null, place: PLACE })
   assert.equal(outcome.kind === 'ok' && outcome.config.store.section['namespace'], 'own')
 })
 
-test('3.5 without a bootstrap section there is no bootstrap, Citus defaults to quorum, and a custom method needs a command', () => {
+test('3.5 without a bootstrap section there is no bootstrap, with Citus synchronous_mode defaults to quorum, and a custom method without a command falls back to initdb', () => {
   assert.equal(config('').bootstrap, null)
   assert.deepEqual(config('bootstrap: {dcs: {ttl: 20}}\ncitus: {group: 1, database: d}').bootstrap?.dcs, {
     ttl: 20,
@@ -324,7 +324,7 @@ test('3.5 without a bootstrap section there is no bootstrap, Citus defaults to q
   )
 })
 
-test('3.3 and 3.4 REST credentials also serve the client, `auth` is the older form', () => {
+test('3.3 and 3.4 the credentials and the CA of restapi are the defaults for ctl, and the older form `auth: user:password` is understood', () => {
   const result = config('restapi: {authentication: {username: u, password: p}, cafile: /ca}')
   assert.deepEqual(result.ctl.authentication, { username: 'u', password: 'p' })
   assert.equal(result.ctl.cacert, '/ca')
@@ -334,7 +334,7 @@ test('3.3 and 3.4 REST credentials also serve the client, `auth` is the older fo
   assert.deepEqual(config('restapi: {allowlist: [a, 1]}').restapi.allowlist, ['a', '1'])
 })
 
-test('log.mode may be written as text, as operators do', () => {
+test('log.mode is accepted as a quoted octal or decimal number, and other text gets a warning', () => {
   for (const mode of ['0660', '"0660"', '"432"']) assert.equal(config(`log: {mode: ${mode}}`).log.mode, 0o660, mode)
   assert.doesNotMatch(warnings('log: {mode: "0660"}').join(), /log\.mode/)
   assert.match(warnings('log: {mode: rw}').join(), /is not an integer from 0 to 511/)
@@ -376,13 +376,13 @@ test('keys without effect are reported with file and line, and unchanged finding
   assert.deepEqual(again.kind === 'ok' && again.warnings, [])
 })
 
-test('2.3 an ignored citus section is reported', () => {
+test('2.3 a citus section whose group is no integer is ignored, with a warning', () => {
   assert.deepEqual(warnings('citus: {group: "0", database: d}'), [
     'more.yml:1: citus: is ignored: it needs an integer group and a string database',
   ])
 })
 
-test('12 contradicting tags are reported in the words that outside tools match', () => {
+test('12 contradicting tags are reported with the exact text that external tools search for', () => {
   const told = warnings('tags: {nofailover: true, failover_priority: 1, nosync: false, sync_priority: "0"}')
   assert.ok(
     told.includes(
@@ -394,7 +394,7 @@ test('12 contradicting tags are reported in the words that outside tools match',
   )
 })
 
-test('16 W8 a quoted "off" that counts as true is reported', () => {
+test('16 W8 use_pg_rewind: "off" in quotes is treated as true, with a warning', () => {
   assert.equal(config('postgresql: {use_pg_rewind: "off"}').postgresql.useRewind, true)
   assert.match(
     warnings('postgresql: {use_pg_rewind: "off"}').join(),
@@ -402,7 +402,7 @@ test('16 W8 a quoted "off" that counts as true is reported', () => {
   )
 })
 
-test('any content of the file or the DCS gives a configuration or a list of problems', () => {
+test('no content of the file or the DCS causes an exception: the result is a configuration or a list of problems', () => {
   const sections =
     'log restapi ctl bootstrap postgresql watchdog tags citus etcd3 standby_cluster ttl scope name'.split(' ')
   const keys =
@@ -462,7 +462,7 @@ tags: {nofailover: "false", nosync: "off", nostream: "false", region: "no"}
   )
 })
 
-test('a parameter with a name that PostgreSQL cannot read is left out, wherever it stands', () => {
+test('a parameter with a name that PostgreSQL cannot parse is left out with a warning, both in the file and in the dynamic configuration', () => {
   const odd = {
     'foo.bar; x': 'y',
     'a.b.c': 1,

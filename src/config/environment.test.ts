@@ -57,7 +57,7 @@ test('4.2 every individually defined PATRONI_ variable sets its key, with the ri
     assert.deepEqual(document({ [`PATRONI_${name}`]: value }), expected, name)
 })
 
-test('4.3 a variable with a generic suffix is understood for any section name', () => {
+test('4.3 a variable PATRONI_<SECTION>_<KEY> with a known key, such as HOSTS or CACERT, sets that key in whichever section it names', () => {
   const table: readonly (readonly [string, string, JsonObject])[] = [
     ['ETCD3_HOSTS', 'h1:2379,h2:2379', { etcd3: { hosts: ['h1:2379', 'h2:2379'] } }],
     ['ETCD3_HOSTS', '- a\n- b', { etcd3: { hosts: ['a', 'b'] } }],
@@ -97,14 +97,14 @@ test('4.1 a list that is no YAML is dropped with a warning that does not show it
   assert.doesNotMatch(read.warnings[0] ?? '', /2379/)
 })
 
-test('3.14 the old log variables count where the new ones are missing', () => {
+test('3.14 an old log variable such as PATRONI_LOGLEVEL is used only if the new one, PATRONI_LOG_LEVEL, is not set', () => {
   assert.deepEqual(document({ PATRONI_LOGLEVEL: 'DEBUG', PATRONI_LOG_DATEFMT: '%H' }), {
     log: { level: 'DEBUG', dateformat: '%H' },
   })
   assert.deepEqual(document({ PATRONI_LOGLEVEL: 'DEBUG', PATRONI_LOG_LEVEL: 'ERROR' }), { log: { level: 'ERROR' } })
 })
 
-test('16 W6 credentials of etcd never create the section but are used wherever it exists', () => {
+test('16 W6 etcd credentials in the environment are added to an existing etcd3 section, but do not create that section', () => {
   const read = readEnvironment({
     PATRONI_ETCD3_USERNAME: 'u',
     PATRONI_ETCD3_PASSWORD: 'p',

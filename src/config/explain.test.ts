@@ -35,7 +35,7 @@ function explained(dynamic: JsonObject) {
   return { document, by: new Map(settings.map((one) => [one.key, one])), text: JSON.stringify(settings) }
 }
 
-test('each setting has its value, its origin, and what a change restarts', () => {
+test('each setting is listed with its value, its origin, and whether changing it needs a restart of the agent or of PostgreSQL', () => {
   const { by } = explained({ ttl: 30, postgresql: { parameters: { max_connections: 200 } } })
   assert.deepEqual(by.get('ttl'), { key: 'ttl', value: '30', origin: 'the store', restart: null })
   assert.equal(by.get('loop_wait')?.origin, 'default')
@@ -48,11 +48,11 @@ test('each setting has its value, its origin, and what a change restarts', () =>
   assert.equal(by.get('journal.dir')?.value, '"/data.journal"')
 })
 
-test('no secret is shown', () => {
+test('the list of settings shows no secret', () => {
   assert.doesNotMatch(explained({}).text, /hidden/)
 })
 
-test('bootstrap.dcs is compared with the DCS', () => {
+test('a value in bootstrap.dcs that differs from the one in the DCS is reported as having no effect', () => {
   const { document } = explained({})
   assert.deepEqual(bootstrapDifferences(document, { ttl: 30, postgresql: { use_pg_rewind: true } }), [
     'bootstrap.dcs.ttl is 40, the DCS has 30: only the DCS counts (edit-config)',

@@ -46,9 +46,9 @@ const section = (text: string): Case['change'] => ['', text]
 const below = (key: string, text: string): Case['change'] => [key, `${key}${text}`]
 const dcs = (text: string): Case['change'] => ['retry_timeout: 10}', `retry_timeout: 10, ${text}}`]
 
-/** Files as people write them. What works passes the check, and what has no effect or an unintended one is reported with its line. */
+/** Configuration files as people write them. One that works passes, and a setting with no effect or an unintended one is reported with its line. */
 const CASES: readonly Case[] = [
-  { title: 'a plain file', change: section(''), exitCode: 0, told: [] },
+  { title: 'only the usual settings', change: section(''), exitCode: 0, told: [] },
   {
     title: 'pg_hba rules as one text',
     change: section('  pg_hba: |\n    # ours\n    local all all trust\n'),
@@ -62,7 +62,7 @@ const CASES: readonly Case[] = [
     told: [],
   },
   {
-    title: 'a password that YAML reads as another number',
+    title: 'a password such as 0123, which YAML reads as an octal number',
     change: ['replicator, password: secret', 'replicator, password: 0123'],
     exitCode: 0,
     told: [/^warning: \/p\.yml:14: postgresql\.authentication\.replication\.password: .*put it in quotes/],
@@ -116,7 +116,7 @@ const CASES: readonly Case[] = [
     ],
   },
   {
-    title: 'parameters that count only in the DCS, or that the agent derives from other settings',
+    title: 'parameters that are read only from the DCS, or that the agent derives from other settings',
     change: section('  parameters: {max_connections: 500, port: 5433, cluster_name: x}\n'),
     exitCode: 0,
     told: [
@@ -140,7 +140,7 @@ const CASES: readonly Case[] = [
     told: [/^warning: \/p\.yml:6: bootstrap\.users: User creation is not be supported/],
   },
   {
-    title: 'parameters of the cluster that are derived, or out of range',
+    title: 'cluster-wide parameters that the agent derives, or whose values are not allowed',
     change: dcs('postgresql: {parameters: {listen_addresses: "*", hot_standby: "off", wal_level: minimal}}'),
     exitCode: 0,
     told: [
@@ -156,13 +156,13 @@ const CASES: readonly Case[] = [
     told: [/^tags\.nofailover false is not a boolean \(\/p\.yml:15\)$/],
   },
   {
-    title: 'a comma at the end of the hosts, and a scheme',
+    title: 'etcd hosts that have a URL scheme and a trailing comma',
     change: ["{host: '10.0.0.9:2379'}", "{hosts: 'http://10.0.0.9:2379,'}"],
     exitCode: 0,
     told: [],
   },
   {
-    title: 'the section of an older etcd',
+    title: 'a section etcd instead of etcd3',
     change: ['etcd3:', 'etcd:'],
     exitCode: 0,
     told: [],
@@ -186,7 +186,7 @@ const CASES: readonly Case[] = [
     told: [/^warning: \/p\.yml:15: tags appears twice/],
   },
   {
-    title: 'a placeholder',
+    title: 'a placeholder as password',
     change: section('ctl: {authentication: {username: admin, password: change-me-1}}\n'),
     exitCode: 0,
     told: [/^warning: \/p\.yml:15: ctl\.authentication\.password: is still the placeholder/],
@@ -198,7 +198,7 @@ const CASES: readonly Case[] = [
     told: [/^warning: \/p\.yml:2: scope: has a slash/],
   },
   {
-    title: 'an error and warnings reports both',
+    title: 'both an error and warnings',
     change: section('tll: 5\nscope: [x]\n'),
     exitCode: 1,
     told: [
@@ -210,7 +210,7 @@ const CASES: readonly Case[] = [
 ]
 
 for (const { title, change, exitCode, told } of CASES)
-  test(`the check of a file with ${title}`, async () => {
+  test(`a file with ${title} ${exitCode === 1 ? 'fails validation' : told.length > 0 ? 'passes validation with a warning' : 'passes validation'}`, async () => {
     const [from, to] = change
     assert.ok(BASE.includes(from))
     const text = from === '' ? BASE + to : BASE.replace(from, to)

@@ -8,7 +8,7 @@ import { parseYaml } from './yaml/yaml.ts'
 const HOST = { name: 'h1', address: '10.0.0.1' }
 
 describe('10 generated configurations', () => {
-  test('10.2 the sample fits the version of the server', () => {
+  test('10.2 the sample configuration has the parameters and values that suit the PostgreSQL version', () => {
     const sample = (version: number): string => printGenerated(sampleConfiguration(template(HOST, {}), version))
     assert.match(sample(150018), /wal_keep_size: 128MB/)
     assert.match(sample(180006), /max_locks_per_transaction: 64$/m)
@@ -19,7 +19,7 @@ describe('10 generated configurations', () => {
     assert.doesNotMatch(sample(120022), /wal_keep_size/)
   })
 
-  test('10.1 the environment overrides the template, except for bootstrap.dcs', () => {
+  test('10.1 settings from the environment override the template of a generated file, except those in bootstrap.dcs', () => {
     const text = printGenerated(template(HOST, { scope: 'mine', bootstrap: { dcs: { ttl: 1, x: 2 } } }))
     assert.match(text, /^scope: mine$/m)
     assert.match(text, /^ {4}ttl: 30$/m)
@@ -75,7 +75,7 @@ for (const [listens, connect] of [
     assert.ok(!('pg_hba' in (document['postgresql'] as JsonObject)), 'an empty list would let nobody in')
   })
 
-test('the JSON Schema agrees with the validation', () => {
+test('the JSON Schema has the required keys, the allowed values and the defaults that the validation uses', () => {
   const schema = JSON.parse(JSON.stringify(configurationSchema())) as {
     required: string[]
     properties: Record<string, { required?: string[]; properties: Record<string, unknown> }>

@@ -11,7 +11,7 @@ import { parseYaml } from './yaml/yaml.ts'
 const WHOLE = `{scope: s, name: n, restapi: {listen: 'h:1'}, etcd3: {host: h}, bootstrap: {dcs: {}},
   postgresql: {listen: 'h:2', data_dir: /d, authentication: {replication: {username: r}}}}`
 
-/** No message about a password may show it. */
+/** This text is part of the hostile values. No message about a password may contain it. */
 const SECRET = 'hunter2'
 
 const HOSTILE: readonly (readonly [title: string, value: Json])[] = [
@@ -65,7 +65,7 @@ function unusable(value: unknown, path: string): string[] {
   return Object.entries(value).flatMap(([key, one]) => unusable(one, `${path}.${key}`))
 }
 
-/** These parts are passed on as they were written, and their users parse them. */
+/** These parts of the configuration are passed on as they were written, and are parsed by the code that uses them. */
 const AS_WRITTEN = [
   'document',
   'local',

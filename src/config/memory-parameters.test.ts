@@ -25,7 +25,7 @@ test('on a host of any size, shared_buffers and four maintenance jobs take at mo
   }
 })
 
-test("size_memory follows each member's own host, and yields to a parameter that is set", () => {
+test("size_memory derives shared_buffers from the memory of each member's own host, unless shared_buffers is set explicitly", () => {
   const buffers = (gb: number, dynamic: JsonObject, local: JsonObject = {}) =>
     at(mergedDocument({ postgresql: local }, readDynamic({ postgresql: dynamic }), gb * 1024 * MB), [
       'postgresql',

@@ -107,7 +107,7 @@ for (const [command, args] of Object.entries(RIGHT)) {
     })
 
   if (!WITHOUT_STORE.includes(command))
-    test(`1.2 ${command}: a DCS that does not answer is named in one line`, async () => {
+    test(`1.2 ${command}: if the DCS does not answer, a one-line error names its address`, async () => {
       const { code, err } = await run([command, ...args], (world) => {
         world.storeAnswers = 'unknown'
       })
@@ -215,7 +215,7 @@ test('7 a member name that does not exist is reported in the error', async () =>
   }
 })
 
-test('an error names the configuration file that the tool found only if that file may be the cause', async () => {
+test('an error names the configuration file that matriarchctl found by itself only if that file may be the cause, as with a silent DCS or an unknown cluster', async () => {
   const namesFile = async (storeAnswers: 'done' | 'unknown', ...argv: string[]): Promise<boolean> => {
     const world = testWorld({ orders: ORDERS })
     world.env = {}

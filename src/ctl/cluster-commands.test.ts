@@ -28,7 +28,7 @@ test('8.9 pause asks the leader first, and then the other members', async () => 
   )
 })
 
-test('8.9 pause and resume report a wrong state, a refusal and unreachable members', async () => {
+test("8.9 pause and resume report a cluster that is already in the wanted state, a member's refusal, and that no member can be reached", async () => {
   const world = testWorld({ orders: ORDERS })
   assert.deepEqual((await world.run('resume')).err, 'Error: Cluster is not paused\n')
   assert.match((await world.run('pause')).err, /\nError: Can not find accessible cluster member\n$/)
@@ -43,7 +43,7 @@ test('8.9 pause and resume report a wrong state, a refusal and unreachable membe
   assert.deepEqual(world.sent.at(-1)?.body, { pause: null })
 })
 
-test('a pause that the DCS has lost but the members remember is shown, and can be ended', async () => {
+test('if the DCS has lost the config key but the members still report a pause, list shows the pause and resume ends it', async () => {
   const { config: _lost, ...rest } = paused({ ...ORDERS, config: {} }, 'db1')
   const world = testWorld({ orders: rest })
   world.answer = () => answered(200, '{}')
@@ -77,7 +77,7 @@ test('resume warns of a restore by hand that has not finished', async () => {
   assert.match((await world.run('resume')).err, /db2 is still in a recovery.*becomes its standby.*second primary/)
 })
 
-test('8.9 resume asks for confirmation if the leader is silent and Patroni runs other members', async () => {
+test("8.9 resume asks for confirmation if the leader's agent does not answer and Patroni runs other members", async () => {
   const world = testWorld({ orders: pausedWith('4.1.4', { leader: 'db1' }) })
   world.answer = () => answered(200, '{}')
   assert.equal((await world.run('resume')).err, '')
@@ -127,7 +127,7 @@ Success: cluster management is paused
   )
 })
 
-test('8.9 pause --wait names members that rewrote their key without the pause, and lists on standard error those that did not rewrite it', async () => {
+test('8.9 pause --wait names the members whose updated key does not show the pause, and lists on standard error those that have not updated their key', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(200, '{}')
   const silent = await world.run('pause', '--wait')
@@ -213,7 +213,7 @@ This cluster currently is healthy. Please specify the leader name to continue: d
   assert.equal(world.written.length, 1)
 })
 
-test('10 demote-cluster follows the demotion to its end', async () => {
+test("10 demote-cluster prints the leader's state every second until a standby leader runs", async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(200, '{}')
   world.input = ['y']
@@ -264,7 +264,7 @@ test('promote-cluster sets partner_site.expect_backups and suggests backups --se
     assert.deepEqual(await promoted(config), [0, { standby_cluster: null }, false])
 })
 
-test('8.15 demote-cluster and promote-cluster refuse a missing source, a missing leader and an unchanged role', async () => {
+test('8.15 demote-cluster refuses to run without a source of WAL, and promote-cluster refuses a cluster that has no leader or is no standby cluster', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   const err = async (...argv: string[]) => (await world.run(...argv)).err
   const nothing = 'Error: At least --host, --port or --restore-command should be specified\n'

@@ -34,7 +34,7 @@ const USAGE_ERRORS: readonly (readonly [readonly string[], string])[] = [
 ]
 
 for (const [argv, message] of USAGE_ERRORS) {
-  test(`1.2 usage error of ${argv.join(' ')}`, async () => {
+  test(`1.2 "${argv.join(' ')}" is a usage error, with exit code 2`, async () => {
     const { code, out, err } = await testWorld({ orders: ORDERS }).run(...argv)
     assert.match(
       err,
@@ -56,7 +56,7 @@ test('1.2 an unknown command is rejected before the configuration is looked at',
   assert.equal(code, 2)
 })
 
-test('1.1 the configuration is read before the arguments of the command', async () => {
+test('1.1 a missing configuration file is reported before the arguments of the command are parsed, even --help', async () => {
   const message =
     'Error: Provided config file /missing not existing or no read rights. Check the -c/--config-file parameter\n'
   for (const argv of [['list', '--help'], ['version'], ['list', '--foo']])
@@ -82,7 +82,7 @@ test('1.1 help needs no configuration, and is printed if no command is given', a
   assert.match(help, /\n {2}--leader, --primary TEXT +Switch over only if this member is the leader\n/)
 })
 
-test('1.1 options and names may come in any order, be joined or repeated, or follow --', async () => {
+test('1.1 options may come before or after names, be joined as in -etfjson or be repeated, and a name that begins with a dash may follow --', async () => {
   const world = testWorld({ orders: ORDERS, '-x': ORDERS })
   const json = async (...argv: string[]) => (await world.run('list', ...argv)).out
   const expected = await json('--format', 'json', 'orders')

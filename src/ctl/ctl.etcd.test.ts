@@ -148,13 +148,13 @@ test('an interactive switchover takes its answers from a pipe and calls the lead
 })
 
 test('a POST without a body has Content-Length 0', async () => {
-  // The members share one address, so the command sends the request only to an agent that tells the right name.
+  // The members share one address, so the command first asks the agent for its name, and sends the request only if that is db1.
   answer = { status: 202, body: JSON.stringify({ patroni: { name: 'db1' } }) }
   await ctl(['reload', 'orders', 'db1', '--force'])
   assert.equal(calls.find(({ method }) => method === 'POST')?.headers['content-length'], '0')
 })
 
-test('the end of input aborts a prompt, and Ctrl-C does so on a line of its own', async () => {
+test('the end of input or Ctrl-C at a prompt aborts the command with exit code 1, and after Ctrl-C the message begins on a new line', async () => {
   const ended = await ctl(['switchover'], '\n')
   assert.deepEqual([ended.code, ended.err], [1, 'Aborted!\n'])
   const child = start(['switchover'])
@@ -192,7 +192,7 @@ test('edit-config writes what the editor leaves, unless the configuration has ch
   assert.equal((await etcd.list('/service/orders/'))['config'], '{"ttl":50}')
 })
 
-test('Ctrl-C is left to the editor while it is open', async () => {
+test('Ctrl-C does not end edit-config while the editor is open', async () => {
   const flag = join(folder, 'open')
   const child = start(['edit-config'], {
     EDITOR: `sh -c 'touch ${flag}; while [ -e ${flag} ]; do sleep 0.05; done' sh`,

@@ -74,7 +74,7 @@ test('the exit code is that of the worst finding that is not ignored', async () 
   assert.deepEqual(await doctor(both, [], '--ignore', 'archive_access,less_memory'), [0])
 })
 
-test('a member that may not use the output plugin of a slot has a warning', async () => {
+test('a member whose output_plugin_libraries does not allow the output plugin of a slot gets a warning', async () => {
   const restricted = checkup({ server: { ...SERVER, unlisted_plugins: ['wal2json'] } })
   assert.deepEqual(await doctor(restricted), [1, 'warning plugin_not_allowed'])
 })
@@ -85,7 +85,7 @@ test('a backend crash that PostgreSQL has recovered from is a note, and leaves t
   assert.deepEqual(await doctor(checkup({ problems: [crash] }), ofStatus), [0, 'note backend_crashed'])
 })
 
-test('a member that cannot be checked is unknown, never fine', async () => {
+test('a member that cannot be checked gives the finding not_checked and exit code 3, and is never reported as healthy', async () => {
   const answers = [
     DOWN,
     answered(503, '{"state": "running", "patroni": {"version": "4.1.0"}}'),
@@ -102,7 +102,7 @@ test('a member that cannot be checked is unknown, never fine', async () => {
   assert.equal(code, 3)
 })
 
-test('the problems of status are findings too, each once', async () => {
+test("doctor includes the problems that status reports, and lists a problem only once if the member's checkup has it too", async () => {
   const expires = { code: 'certificate_expires', text: 'expires in 5 days' }
   const ofStatus = [
     { severity: 'error', member: 'db2', text: expires.text, todo: '' },
@@ -115,7 +115,7 @@ test('the problems of status are findings too, each once', async () => {
   ])
 })
 
-test('a member that has left the DCS is found by its slot or by --members, and reported once', async () => {
+test('a member whose key has left the DCS is reported as absent, once, if its slot is still retained or --members names it', async () => {
   const left = { ...ORDERS, status: { optime: 1, retain_slots: ['db1', 'db2', 'db_4'] } }
   const absent = [1, 'warning member_absent']
   assert.deepEqual(await doctorWith(left, checkup(), [], []), absent)
@@ -165,7 +165,7 @@ test('a switchover to an unfit member needs --allow-unfit, unless the leader has
   assert.equal(await switchover([1, 2, 3]), null)
 })
 
-test("a member is not unfit if the leader's release makes no checks, or if the leader lacks the same libraries or collation versions", async () => {
+test("a member's missing libraries or changed collations do not block a switchover if the leader has the same ones, or runs a release that does not check for them", async () => {
   const reports = (code: string, ...items: string[]): JsonObject => ({
     problems: [{ code, text: `found (${items.length}): ${items.join(', ')}` }],
   })
@@ -186,7 +186,7 @@ test("a member is not unfit if the leader's release makes no checks, or if the l
     assert.match(String(await switchoverOf(worse)), /db2 is unfit/)
 })
 
-test('a switchover is not refused for a defect that the leader has not checked itself for yet', async () => {
+test('a switchover to a member that lacks a library is not refused while the leader has not finished its own checkup', async () => {
   const lacks = { problems: [{ code: 'library_missing', text: 'lacks citext' }] }
   const pending = { checkup_pending: true }
   assert.equal(await switchoverOf([{}, lacks, {}], ['--candidate', 'db2'], pending), 'db2')
@@ -211,7 +211,7 @@ test('a missing primary is the first finding, and the problem about the last lea
   assert.equal((await examined({ verdict: { code: 'follows', sentence: 'x' } })).code, 0)
 })
 
-test('a repository that is out of reach is not said to have no backup', async () => {
+test('a backup repository that cannot be read gives the finding archive_access, and not no_backup', async () => {
   const codes = async (repository: JsonObject, problems: readonly JsonObject[] = []): Promise<readonly string[]> => {
     const both = checkup({ repository: { backups: 0, ...repository }, problems })
     return [...new Set((await examined({ ofDb1: both, ofDb2: both })).findings.map(({ code }) => code))]
@@ -230,7 +230,7 @@ test('a promoted site without backups gets one finding about that, although both
   assert.deepEqual(await codes(DOWN), ['not_checked', 'not_checked', 'status'])
 })
 
-test('a fault that would show only later is a finding on its member, or on the cluster if all members have it', async () => {
+test('a latent fault from a checkup is reported for its member, or once for the cluster if all members have it', async () => {
   const fault = (code: string): JsonObject => ({ code, severity: 'warning', text: code, todo: 'Repair it soon.' })
   const { code, findings } = await examined({
     ofDb1: checkup({ latent_faults: [fault('rewind_login')] }),

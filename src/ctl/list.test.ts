@@ -29,7 +29,7 @@ test('4.5 list prints the example of the specification', async () => {
   assert.deepEqual([code, err], [0, ''])
 })
 
-test('the pretty table names a member that does not answer, because the DCS keeps the last state of a killed leader', async () => {
+test('below the pretty table a note names a member that does not answer, because the DCS still has the last state of a killed leader', async () => {
   const t = testWorld({ orders: ORDERS })
   t.answer = ({ url }) =>
     url.includes('10.20.0.11')
@@ -59,7 +59,7 @@ test('4.5 a cell of several lines puts a separator line after every row, and tag
   )
 })
 
-test('4.5 a standby cluster on one host shows ports and its own roles', async () => {
+test('4.5 for a standby cluster whose members share one host, the table shows their ports and the role of the standby leader', async () => {
   const at = (port: number, changes: Parameters<typeof memberKey>[1]) =>
     memberKey('127.0.0.1', { conn_url: `postgres://127.0.0.1:${port}/postgres`, timeline: 7, ...changes })
   const keys: Keys = {
@@ -147,7 +147,7 @@ Citus group: 2
   )
 })
 
-test('4.4 one group of a formation is named in the title and has no column', async () => {
+test('4.4 with --group, the Citus group is named in the title of the table, which has no Group column', async () => {
   const { out } = await testWorld(FORMATION).run('list', 'shop', '--group', '2')
   const [title, header] = out.split('\n')
   assert.match(title ?? '', /^\+ Citus cluster: shop \(group: 2, 7412345678901234567\) -/)
@@ -274,7 +274,7 @@ test('4.2 the single WAL position that an older agent publishes is shown as rece
   assert.match(out, /db3\t10.20.0.13\tReplica\trunning\t4\tunknown\t\t0\/6000000\t0\n/)
 })
 
-test('8.1 several clusters make several documents, below one timestamp', async () => {
+test('8.1 list with several cluster names prints one JSON document for each, below a single timestamp', async () => {
   const world = testWorld({ orders: ORDERS, x: {} })
   const { out } = await world.run('list', 'x', 'orders', '-t', '-f', 'json')
   const [time, first, second] = out.split('\n')
@@ -283,7 +283,7 @@ test('8.1 several clusters make several documents, below one timestamp', async (
   assert.match(second ?? '', /^\[\{"Cluster": "orders"/)
 })
 
-test('without a name, a scope and a configuration every command says what is missing, and fails', async () => {
+test('without a cluster name, a scope or a configuration file, commands such as list fail and say how to name a cluster', async () => {
   for (const command of ['list', 'topology', 'why', 'history', 'switchover']) {
     const world = testWorld({})
     world.env = {}
@@ -293,7 +293,7 @@ test('without a name, a scope and a configuration every command says what is mis
   }
 })
 
-test('4.9 watching reads the DCS anew every time, and survives its failure', async () => {
+test('4.9 list -w reads the DCS anew at each interval, and goes on after a failed read', async () => {
   const world = testWorld({ orders: ORDERS })
   world.interactive = true
   const waits: number[] = []

@@ -11,7 +11,7 @@ import { systemClock } from '../system/clock.ts'
 
 const MAIN = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url))
 
-test('SIGHUP ends the backup tool, which would otherwise go on writing where the next run restores', async (t) => {
+test('SIGHUP to matriarchctl also ends the backup tool, which would otherwise go on writing into the directory that the next restore uses', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-hangup-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const appears = (name: string): Promise<boolean | null> =>

@@ -45,7 +45,7 @@ test('8.4 values from a real server are printed in the notation of Python', asyn
   )
 })
 
-test('8.4 the last of several statements gives the result, and columns of one name stay apart', async () => {
+test('8.4 of several statements the last one gives the result, and two columns with the same name are both kept', async () => {
   assert.deepEqual(await session.run('create table t (a int); insert into t values (1)'), { kind: 'nothing to fetch' })
   assert.deepEqual(await texts('insert into t values (2); select a, a from t order by 1'), [
     ['1', '1'],
@@ -93,7 +93,7 @@ test('8.4 the database defaults to the name of the user', async () => {
   assert.deepEqual(answer.kind === 'rows' && answer.rows, [['postgres', 'postgres']])
 })
 
-test('statements that are given at once run in order, and the driver prints no warning', async (t) => {
+test('statements that are submitted concurrently on one session run in order, and the driver prints no warning', async (t) => {
   const warn = t.mock.method(process, 'emitWarning')
   const answers = await Promise.all(['select 1', 'select 1/0', 'select 3'].map((sql) => session.run(sql)))
   assert.deepEqual(

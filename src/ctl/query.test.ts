@@ -102,7 +102,7 @@ test('8.4 contradicting or missing options are refused', async () => {
   assert.equal(await err(), 'Error: You need to specify either --command or --file\n')
 })
 
-test('8.4 watching a query sees a failover', async () => {
+test('8.4 a query that is repeated with -W goes to the new leader after a failover', async () => {
   const world = testWorld({ orders: ORDERS })
   const asked = servers(world, { '10.20.0.11': ROW, '10.20.0.12': ROW })
   world.onWait = (waitedMs) => {

@@ -56,7 +56,7 @@ function facts(changes: Partial<Facts> = {}): Facts {
   return { server, data: 'there', file, cluster: null, joins: false, agentRuns: false, hasService: true, ...changes }
 }
 
-/** The facts of db2, which joins with a copy of the first member's file. */
+/** What `adopt` finds on db2, a host that joins the cluster with a copy of the first member's configuration file. */
 function joining(server: FoundServer | null, changes: Partial<Facts> = {}): Facts {
   const dataDir = PRIMARY.dataDir
   const host = { name: 'db2', address: '192.0.2.12', server, dataDir, binDir: '/bin', voters: CLUSTER.voters }
@@ -69,11 +69,11 @@ const steps = (given: Facts): readonly Step['kind'][] => {
   return verdict.kind === 'plan' ? verdict.steps.map(({ kind }) => kind) : assert.fail(verdict.reasons.join('\n'))
 }
 
-test('a primary gets its configuration file, roles and access rules first, then the agent, and only then is taken from its systemd unit', () => {
+test('the plan for a primary writes the configuration, roles and access rules, then starts the agent, and only then releases the server from its systemd unit', () => {
   assert.deepEqual(steps(facts()), ['write configuration', 'create roles', 'let roles in', 'start agent', 'release'])
 })
 
-test('a repeated adopt skips the steps that an interrupted run has done, and takes the rest', () => {
+test('a repeated adopt skips the steps that an interrupted run has done, and plans the remaining ones', () => {
   const { file, ...rest } = facts()
   const again = { ...rest, file: { ...file, isThere: true } }
   assert.deepEqual(steps(again), ['create roles', 'let roles in', 'start agent', 'release'])
@@ -81,7 +81,7 @@ test('a repeated adopt skips the steps that an interrupted run has done, and tak
   assert.deepEqual(steps({ ...again, agentRuns: true, server: { ...PRIMARY, unit: null } }), [])
 })
 
-test('a standby keeps its data, and its old slot is dropped once it has a new one', () => {
+test("an adopted standby keeps its data, and the last step drops its old replication slot, unless that slot already has the member's name", () => {
   assert.deepEqual(steps(joining(STANDBY)), [
     'write configuration',
     'let roles in',
@@ -97,7 +97,7 @@ test('a standby keeps its data, and its old slot is dropped once it has a new on
 
 test('a host without data copies the leader, and a new, empty server is moved aside for the copy', () => {
   assert.deepEqual(steps(joining(null)), ['write configuration', 'start agent'])
-  // The empty server is tried with the cluster's system identifier and with another, because machines copied from one image share it.
+  // The empty server is tried with the cluster's system identifier (71) and with another (72). Machines cloned from one image share the identifier.
   for (const systemIdentifier of ['71', '72']) {
     const fresh = { ...PRIMARY, systemIdentifier, holdsUserData: false }
     assert.deepEqual(steps(joining(fresh)), ['write configuration', 'stop and move aside', 'start agent'])
@@ -112,7 +112,11 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
   ],
   ['a first host on which no server runs', facts({ server: null, data: 'empty' }), /No PostgreSQL runs here/],
   ['data whose server is stopped', joining(null, { data: 'there' }), /no PostgreSQL runs on them/],
-  ['a server with another database', joining({ ...PRIMARY, systemIdentifier: '72' }), /another database/],
+  [
+    "a server with user data and another system identifier than the cluster's",
+    joining({ ...PRIMARY, systemIdentifier: '72' }),
+    /another database/,
+  ],
   [
     'a standby of another cluster',
     joining({ ...STANDBY, systemIdentifier: '72', holdsUserData: false }),
@@ -120,7 +124,7 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
   ],
   ['a second primary with the data of the cluster', joining(PRIMARY), /a primary of its own/],
   [
-    'a leader that can be reached only from its own host',
+    "a joining host that cannot connect to the leader's PostgreSQL",
     joining(null, { cluster: { ...CLUSTER, leaderSilence: 'ECONNREFUSED' } }),
     /cannot be reached at 192\.0\.2\.11:5432/,
   ],
@@ -136,12 +140,12 @@ const REFUSED: readonly (readonly [string, Facts, RegExp])[] = [
     /another cluster that is called orders/,
   ],
   [
-    'a server without an address',
+    'a server whose listen_addresses is empty',
     facts({ server: { ...PRIMARY, running: { ...PRIMARY.running, settings: settings({ listen_addresses: '' }) } } }),
     /listens at no address/,
   ],
   [
-    'a configuration file that belongs to other data',
+    'an existing configuration file that names another data directory',
     facts({ server: { ...PRIMARY, dataDir: '/other' }, file: facts().file }),
     /is for the data in/,
   ],
@@ -152,7 +156,7 @@ for (const [what, given, expected] of REFUSED)
     assert.match(verdict.kind === 'refused' ? verdict.reasons.join('\n') : 'a plan', expected)
   })
 
-test('the file of a running agent gets the addresses of the members that have joined since', () => {
+test('adopt on a host whose agent already runs only adds the Raft addresses of the members that have joined since to its configuration file', () => {
   const voters = ['192.0.2.13:2380', '192.0.2.11:2380', '192.0.2.12:2380']
   const verdict = planAdoption(
     facts({ agentRuns: true, cluster: { ...CLUSTER, voters }, server: { ...PRIMARY, unit: null } }),
@@ -192,14 +196,14 @@ test("the generated file has the server's directory, access rules, slots and syn
   assert.equal(at(dcs, 'postgresql', 'parameters')['synchronous_standby_names'], undefined)
 })
 
-test('access rules that refer to other files stay out of the dynamic configuration', () => {
+test('pg_hba rules that include other files or continue on the next line are not copied into the dynamic configuration', () => {
   for (const rule of ['host all @admins samenet md5', 'include_if_exists more.conf', 'host all all \\']) {
     const running = { ...PRIMARY.running, pgHba: [rule] }
     assert.equal(at(first({ ...PRIMARY, running }), 'bootstrap', 'dcs', 'postgresql')['pg_hba'], undefined, rule)
   }
 })
 
-test('an etcd in the environment replaces the built-in Raft', () => {
+test('if environment variables configure etcd, the generated file uses etcd instead of the built-in Raft', () => {
   const document = first(PRIMARY, { etcd3: { hosts: ['192.0.2.21:2379'] } })
   assert.deepEqual([document['raft'], document['etcd3']], [undefined, { hosts: ['192.0.2.21:2379'] }])
 })
@@ -222,7 +226,7 @@ test('the printed configuration contains no password', () => {
   assert.doesNotMatch(JSON.stringify(withoutSecrets(first(PRIMARY))), /generated/)
 })
 
-test("a note warns if a standby's old slot is not dropped, as after an interruption or without systemd", () => {
+test("the plan warns that a standby's old slot may be left on the leader if the agent already runs, as after an interrupted adopt, or has no systemd service", () => {
   const facts = joining(STANDBY)
   const document = { ...facts.file.document, bootstrap: { dcs: { ignore_slots: [{ name: 'old', type: 'physical' }] } } }
   const isSaid = (more: Partial<Facts>): boolean => {

@@ -22,7 +22,7 @@ const init = (...more: string[]) =>
   })
 const read = (path: string) => readFileSync(join(directory, path), 'utf8')
 
-test('init writes private files with shared passwords, for the PostgreSQL that it finds', () => {
+test('init writes files that only their owner can read, with the same passwords for all hosts and the paths of the PostgreSQL that it finds', () => {
   const { status, stdout, stderr } = init()
   assert.equal(status, 0, stderr)
   const [first, third] = ['db-1', 'db3'].map((host) => parse(read(`orders/${host}/patroni.yml`)))
@@ -38,7 +38,7 @@ test('init writes private files with shared passwords, for the PostgreSQL that i
     assert.equal(statSync(join(directory, 'orders', name)).mode & 0o077, 0, name)
 })
 
-test('init writes strict mode, and as many synchronous standbys as the number of hosts that Raft can lose', () => {
+test('init turns strict mode on, and sets synchronous_node_count to the number of hosts that the Raft group can lose', () => {
   const written = (out: string, ...more: string[]) => {
     const { stdout } = init('--out', out, ...more)
     const { dcs } = parse(read(`${out}/db2/patroni.yml`)).bootstrap
@@ -66,7 +66,7 @@ test('a witness gets a Raft vote and no database password, and two servers with 
   assert.deepEqual(Object.keys(witness), ['scope', 'name', 'ctl', 'raft'])
 })
 
-test('OpenSSL accepts each certificate for a server and a client, at its own address only', () => {
+test("OpenSSL accepts each host's certificate as a server and as a client certificate, and only for that host's address", () => {
   assert.equal(init('--out', 'tls').status, 0)
   for (const [host, address] of Object.entries({ db2: '192.0.2.12', db3: '2001:db8::d' })) {
     const file = `tls/${host}/server.crt`
@@ -111,7 +111,7 @@ test('init names the argument that is bad or repeated', () => {
     assert.match(readInitOptions(argv) as string, message)
 })
 
-test('init says how memory is sized, and writes no size that a smaller host would inherit', () => {
+test('init turns size_memory on and prints the resulting sizes, but writes no fixed shared_buffers, which a smaller host would inherit', () => {
   const { stdout } = init('--out', 'memory')
   assert.match(stdout, /Memory: .* its own host.*\n +shared_buffers \d+[MG]B, effective_cache_size \d+[MG]B/)
   assert.equal(parse(read('memory/db2/patroni.yml')).bootstrap.dcs.postgresql.size_memory, true)

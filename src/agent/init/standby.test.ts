@@ -90,7 +90,7 @@ test("a standby cluster has the first cluster's passwords, CA and settings, and 
   assert.match(standby('west').stderr, /west exists/)
 })
 
-test('the files of a member on this host supply the current passwords, hosts and settings, but not its backup settings or its state', () => {
+test("init for a standby cluster copies the current passwords, hosts and settings from a local member's files, but not backup settings, slots, tags or a pause", () => {
   const rules = rulesIn(yaml('orders/db1/patroni.yml').bootstrap.dcs).map((rule) => rule.replace('.2.13/', '.2.14/'))
   const file = {
     tags: { nofailover: true },
@@ -132,7 +132,7 @@ test('the files of a member on this host supply the current passwords, hosts and
   assert.match(stdout, /Not copied from that file: postgresql.parameters.archive_command, tags\n/)
 })
 
-test('files from the first release that had init are enough for a standby cluster, and two servers with a witness get no strict mode', () => {
+test('a standby cluster can be set up from files that the first release of init wrote, and with two servers and a witness it gets no strict mode', () => {
   cpSync(path('orders'), path('old'), { recursive: true })
   const later = {
     synchronous_mode_strict: null,
@@ -162,7 +162,7 @@ test('files from the first release that had init are enough for a standby cluste
   assert.deepEqual(Object.keys(yaml('two/vote/patroni.yml')), ['scope', 'name', 'ctl', 'raft'])
 })
 
-test('init refuses a standby cluster with the reason, and writes nothing', () => {
+test('init refuses invalid options or an unsuitable source cluster for a standby cluster, gives the reason, and writes nothing', () => {
   const noPassword = { postgresql: { authentication: { rewind: { password: null } } } }
   for (const [more, reason] of [
     [['--standby-of', 'nowhere'], /--standby-of nowhere: expected the directory that matriarch init wrote/],

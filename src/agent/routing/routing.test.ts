@@ -42,7 +42,7 @@ function member() {
   return { clock, server, routing, ask }
 }
 
-test("a router's first request is answered at once, and later ones on a change or at their timeout", async () => {
+test("a router's first request is answered at once, and each later one when the server's state changes or the request times out", async () => {
   const { clock, server, routing, ask } = member()
   const first = await ask()
   assert.deepEqual([first.server, first.timeline, first.handover], ['writable', 1, null])
@@ -56,7 +56,7 @@ test("a router's first request is answered at once, and later ones on a change o
   assert.equal((await third).seq, (await second).seq)
 })
 
-test('a router that only polls gets the present state of the server, and no stop waits for it', async () => {
+test('a client that only reads the routing status gets the present state of the server, and a stopping primary does not wait for that client', async () => {
   const { clock, server, routing } = member()
   assert.equal((await routing.currentPicture(NEVER)).server, 'writable')
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
@@ -67,7 +67,7 @@ test('a router that only polls gets the present state of the server, and no stop
   assert.equal((await routing.currentPicture(NEVER)).server, 'standby')
 })
 
-test('a new primary is writable when its server says so, not when it has the lock', async () => {
+test('routers are told that a new primary is writable only when PostgreSQL has left recovery, not when its promotion begins', async () => {
   const { clock, server, routing, ask } = member()
   server.seen = replicaSeen()
   server.role = 'replica'
@@ -82,7 +82,7 @@ test('a new primary is writable when its server says so, not when it has the loc
   assert.equal((await next).server, 'writable')
 })
 
-test('a primary that stops waits for every connected router, and for no other', async () => {
+test('before a planned stop, a primary asks the connected routers to hold their clients, and waits only for routers that are still connected', async () => {
   const { clock, routing, ask } = member()
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
   const { seq } = await ask()
@@ -115,7 +115,7 @@ test('a router that does not answer delays the stop of a primary only until the 
   assert.equal(tookMs, 5000)
 })
 
-test('a client that only poses as a router delays one stop for the full limit, and real routers are still waited for', async () => {
+test('a client that polls like a router but never confirms a hold delays the first stop for the full timeout and later stops for a second, while real routers get the full time', async () => {
   const { clock, routing, ask } = member()
   const { seq } = await ask()
   /** Polls in a loop, as a router does. */
@@ -143,7 +143,7 @@ test('a client that only poses as a router delays one stop for the full limit, a
   assert.equal(await stop(3000), 3000)
 })
 
-test('after a stop, clients are not sent back to the stopped server, whatever state was seen before', async () => {
+test('when the hold for a planned stop ends, routers are told that the stopped server is away, even if it was last observed as writable', async () => {
   const { server, routing, ask } = member()
   const { seq } = await ask()
   void ask(seq)
@@ -168,7 +168,7 @@ test('a router of another cluster is answered at once, and no primary waits for 
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
 })
 
-test('a router counts as having moved its clients here only when it says so for the present upgrade epoch', async () => {
+test('in an upgrade, a router has moved its clients to this cluster only once it reports that with the current epoch number of the upgrade', async () => {
   const { clock, routing, ask } = member()
   await ask()
   const missing = routing.awaitArrivals(['app1', 'elsewhen', 'silent'], 5000, NEVER)
@@ -179,7 +179,7 @@ test('a router counts as having moved its clients here only when it says so for 
   assert.deepEqual(await missing, ['elsewhen', 'silent'])
 })
 
-test('the last router is not reported as missing after it has signed off, even between two cycles', async () => {
+test('the last router is not reported as missing if it has announced its shutdown, even if it announced that between two cycles', async () => {
   const afterLeaving = async (...requests: readonly boolean[]): Promise<string | null> => {
     const { clock, routing, ask } = member()
     const gone = new AbortController()

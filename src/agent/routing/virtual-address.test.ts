@@ -55,7 +55,7 @@ test('during a peer lease the address has a lifetime that covers the lease, and 
   assert.deepEqual(done, ['limit 2', 'remove'])
 })
 
-test("the last request wins, however fast the server's state changes", async () => {
+test("if the server's state changes several times in quick succession, the virtual address ends up matching the last state", async () => {
   const { virtual, done } = address()
   void virtual.follow(true)
   void virtual.follow(false)
@@ -67,7 +67,7 @@ test("the last request wins, however fast the server's state changes", async () 
   )
 })
 
-test('a missing privilege is logged once for each change', async () => {
+test('if the agent lacks the privilege to add the virtual address, the error is logged once and not in every cycle', async () => {
   const { virtual, log } = address(true)
   await virtual.follow(true)
   await virtual.follow(true)

@@ -73,7 +73,7 @@ describe('GET /dashboard/state', () => {
     assert.ok(state?.problems.some(({ text }) => text === 'Fast failover is not armed: the agent of n3 is stopping.'))
   })
 
-  test('asks the members once a second, however many clients ask', async () => {
+  test('asks each member for its status at most once a second, however many clients request the state', async () => {
     let asked = 0
     const agent = agentWith({
       ask: async () => {
@@ -112,7 +112,7 @@ describe('GET /dashboard/state', () => {
     assert.equal(body.includes('<img'), false)
   })
 
-  test('does not take a jump of the wall clock for a silent DCS', async () => {
+  test('does not report the DCS as silent only because the wall clock has jumped forward', async () => {
     const agent = fakeAgent(statusOf({ dcsLastSeen: NOW_S - 600 }), primarySeen())
     const { body } = await ask('GET /dashboard/state', undefined, { agent })
     assert.doesNotMatch(body, /nothing from the DCS/)
@@ -128,7 +128,7 @@ describe('GET /dashboard/state', () => {
 })
 
 describe('GET /metrics', () => {
-  test('two members in strict mode report no successor, and report that as accepted only with expect_redundancy: false and a healthy replica', async () => {
+  test('with two members in strict mode, matriarch_successors is 0, and matriarch_no_failover_accepted is 1 only with expect_redundancy: false and a healthy replica', async () => {
     const gauges = async (config: JsonObject, verdict: 'fit' | 'not-allowed') => {
       const { 'members/n3': _, ...keys } = HEALTHY_KEYS
       const settings = clusterSettings(
@@ -149,7 +149,7 @@ describe('GET /metrics', () => {
     assert.deepEqual(await gauges({ expect_redundancy: false }, 'not-allowed'), ['0', '0'])
   })
 
-  test('reports how many members could take over, from the answers that the previous scrape has requested', async () => {
+  test("reports how many members could take over, using the members' answers that were fetched at the previous scrape, unless those are too old", async () => {
     const fit = ['n2', 'n3'].map((member) => ({ member, verdict: 'fit' as const }))
     const agent = agentWith({ ask: async () => answered(REPLICA), successors: () => fit })
     const [clock, dashboard] = [new ManualClock(), new Dashboard()]
@@ -195,7 +195,7 @@ describe('GET /dashboard/state?live=1', () => {
     assert.deepEqual([asked, (await open()).status], [4, 200])
   })
 
-  test('streams each state as it is made', () =>
+  test('sends each state over HTTP as one line of JSON, as soon as it is made', () =>
     withServer(
       {},
       async ({ port }) => {
@@ -222,7 +222,7 @@ describe('GET /dashboard/member', () => {
   const waiting = (at: number, flushed: number, commitsWaitFor: 'disk' | 'standby' = 'disk') =>
     primarySeen({ at: at as Instant, primaryLsn: lsn(flushed), commitsWaitFor })
 
-  test('observes twice if a client waits for its commit, and reports it as stuck only if the WAL does not move', async () => {
+  test('while a commit waits, queries PostgreSQL twice, and reports a stuck disk only if the WAL position has not advanced in between', async () => {
     const stuck = await own([waiting(0, 5), waiting(600, 5)])
     assert.deepEqual([stuck['stuck_on'], stuck['stuck_ms']], ['disk', 600])
     assert.equal('stuck_on' in (await own([waiting(0, 5), waiting(600, 6)])), false)
@@ -240,7 +240,7 @@ describe('forwarded requests', () => {
     },
   })
 
-  test('a journal is fetched only from a member', async () => {
+  test('a request for a journal is forwarded to the named member, and gives 404 if no member has that name', async () => {
     await ask('GET /dashboard/journal?member=n2&since=5&limit=7&x=1', undefined, { agent })
     assert.deepEqual(sent.splice(0), ['GET 10.0.0.1:8008 /journal?since=5&limit=7 '])
     const other = await ask('GET /dashboard/journal?member=http://evil.example', undefined, { agent })
@@ -260,7 +260,7 @@ describe('forwarded requests', () => {
     assert.match(body, /address of n2 leads to n1.*restapi\.connect_address/)
   })
 
-  test('only a few actions are forwarded, and only to a member', async () => {
+  test('a permitted action is forwarded to the named member, while any other action gives 400 and an unknown member 404', async () => {
     const answer = await ask('POST /dashboard?member=n2&action=restart', { restart_pending: true }, { agent })
     assert.deepEqual([answer.status, answer.body], [202, 'done'])
     assert.deepEqual(sent.splice(0), [
@@ -274,7 +274,7 @@ describe('forwarded requests', () => {
 })
 
 describe('GET /dashboard', () => {
-  test('is a page that may connect only to members, and cannot be framed', async () => {
+  test('serves the page with a Content-Security-Policy that allows connections only to the members, and forbids framing', async () => {
     const { status, headers = [] } = await ask('GET /dashboard', undefined, { agent: agentWith({}), page: 'x' })
     const policy = new Map(headers).get('Content-Security-Policy')
     assert.equal(status, 200)

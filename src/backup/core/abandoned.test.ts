@@ -5,7 +5,7 @@ import { abandonedIn } from './abandoned.ts'
 
 type ByTimeline<T> = Readonly<Record<number, T>>
 
-/** The partner was promoted within segment 5, and the sites were swapped back within segment 9. */
+/** The history of the live cluster: the partner site was promoted within WAL segment 5, and the sites were swapped back within segment 9. */
 const LIVING = '1\t0/5000100\tno recovery target specified\n\n2\t0/9000100\tno recovery target specified\n'
 
 /** @param lastSegments the last archived segment of each timeline */
@@ -16,7 +16,7 @@ function verdict(lastSegments: ByTimeline<number>, histories: ByTimeline<string>
   return abandonedIn(archive, { timeline: timeline(3), history })
 }
 
-test("a lost site's repository is refused, whatever number its abandoned timeline has", () => {
+test("a repository that has WAL outside the cluster's history, as a lost site leaves it, is refused whatever the number of that timeline is", () => {
   assert.match(verdict({ 1: 6 }) ?? '', /timeline 1 goes on after the cluster left it for timeline 2/)
   assert.match(verdict({ 1: 5, 2: 7 }, { 2: '1\t0/5000200\tx' }) ?? '', /timeline 2 is not the cluster's/)
   assert.match(verdict({ 3: 7 }, { 3: '1\t0/5000100\tx' }) ?? '', /timeline 3 is not the cluster's/)
@@ -24,7 +24,7 @@ test("a lost site's repository is refused, whatever number its abandoned timelin
   assert.match(verdict({}, { 4: LIVING }) ?? '', /has timeline 4/)
 })
 
-test('an empty repository, and one from before a clean swap, are accepted', () => {
+test('an empty repository is accepted, and so is one whose WAL ends where the cluster left that timeline, as after a planned swap', () => {
   assert.equal(verdict({}), null)
   assert.equal(verdict({ 1: 5 }), null)
 })
@@ -35,7 +35,7 @@ test('a repository that has followed the failovers and PITRs of the cluster is a
   assert.equal(verdict({ 1: 5, 2: 12, 3: 4 }, { 2: '1\t0/5000100\tx', 3: undone }, undone), null)
 })
 
-test('the repository from which the cluster was recovered is accepted before the new timeline is archived', () => {
+test('after a PITR, the repository that the cluster was restored from is accepted even before it has the new timeline', () => {
   const recovered = '1\t0/3000100\tbefore 2030-05-01 09:00:00+00\n'
   assert.equal(verdict({ 1: 5, 2: 12 }, { 2: '1\t0/5000100\tx' }, recovered), null)
 })

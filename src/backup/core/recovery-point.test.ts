@@ -9,7 +9,7 @@ const at = (text: string): RecoveryPoint => positionPoint(text) ?? assert.fail(t
 const backup = (label: string, stop: number, problem: string | null = null): Backup =>
   ({ label, stopLsn: lsn(stop), hasErrors: false, test: { atMs: 0, problem } }) as Backup
 
-test('a recovery to an LSN starts from the newest good backup that ends before it, and a recovery to a restore point from the oldest', () => {
+test('a recovery to an LSN starts from the newest good backup that ends before that LSN, and a recovery to a named restore point from the oldest good backup', () => {
   const backups = [backup('bad', 0x10, 'damaged'), backup('old', 0x20), backup('new', 0x30)]
   const chosen = (point: RecoveryPoint): string => {
     const found = backupForPoint(backups, point)
@@ -25,7 +25,7 @@ test('a recovery to an LSN starts from the newest good backup that ends before i
   assert.equal(positionPoint('4711'), null)
 })
 
-test('an LSN after the fork of a PITR is ambiguous, and one after the fork of a failover is not', () => {
+test('a target LSN after the point where a PITR forked the timeline is ambiguous, but an LSN after the fork of a failover is not', () => {
   const history = '1\t0/10\tno recovery target specified\n2\t0/30\tat restore point "x"\n'
   const facts = { histories: new Map([[timeline(3), history]]) }
   assert.equal(timelineLeftBefore(facts, timeline(3), at('0/20')), null)

@@ -27,7 +27,7 @@ function read(...backup: readonly object[]): Repository {
 const FULL = entry('20261213-020000F', 'full', '2026-12-13T02:00:01Z')
 const INCREMENTAL = entry('20261213-020000F_20261217-020000I', 'incr', '2026-12-17T02:00:00Z')
 
-test('the system identifier keeps all its digits, and the backups of an earlier database are left out', () => {
+test("parsing pgBackRest's info keeps all digits of the system identifier, and leaves out the backups of an earlier database in the stanza", () => {
   const old = entry('old', 'full', '2026-01-01T00:00:00Z', { database: { id: 1 } })
   const tested = { ...INCREMENTAL, annotation: { 'matriarch-test': '1797545667 ok' } }
   const { database, backups, problem } = read(old, FULL, tested)
@@ -45,7 +45,7 @@ test('the system identifier keeps all its digits, and the backups of an earlier 
   for (const text of ['', '{}', '[]', '[5]', 'ERROR']) assert.equal(parseRepository(text), null, text)
 })
 
-test('the backups from before a major upgrade are found by their version', () => {
+test('the backups from before a major upgrade are listed if their PostgreSQL version is asked for', () => {
   const old = entry('old', 'full', '2026-01-01T00:00:00Z', { database: { id: 1 } })
   const older = { id: 1, version: '13', 'system-id': 'OLD' }
   const text = JSON.stringify([
@@ -59,7 +59,7 @@ test('the backups from before a major upgrade are found by their version', () =>
   assert.equal(parseRepository(text)?.databaseId, '4')
 })
 
-test('the backups from before an upgrade and its rollback can be chosen, and do not count for the present database', () => {
+test('after a major upgrade and its rollback, earlier backups can still be chosen by time or label, but a new backup is due as if there were none', () => {
   const db = ['15', '17', '15'].map((version, i) => ({
     id: i + 1,
     'repo-key': 1,
@@ -88,7 +88,7 @@ test('the backups from before an upgrade and its rollback can be chosen, and do 
   )
 })
 
-test('a backup or test is due when the repository lacks it, whichever member is the leader', () => {
+test('whether a backup or a restore test is due depends only on the schedule and on what the repository holds', () => {
   const plan = parseBackupPlan({ full: 'sunday 02:00', incremental: 'daily 02:00', test_restore: 'daily 06:00' })
   assert.ok(plan)
   const due = (repository: Repository, now: string) => {

@@ -20,7 +20,7 @@ test('a large CA bundle is kept whole, in lines that pgBackRest can read', () =>
   }
 })
 
-test('storage settings that fit on one line stay on one line, because Matriarch 5.1 reads only one', () => {
+test("the comment that holds the storage settings in pgBackRest's file is not split if it fits on one line, because Matriarch 5.1 reads only one line", () => {
   const storage = withBundle('A'.repeat(65_000))
   assert.equal(configText(storage, HOST).split('\n')[1], `# ${JSON.stringify(storage)}`)
 })

@@ -31,7 +31,7 @@ test('backups of an earlier database under the same prefix are neither offered f
   assert.equal(oldestToKeep(read, { fullBackups: 1, days: 0 }, Date.parse('2030-01-01')), null)
 })
 
-test('backups are deleted only when enough good ones and enough days remain', () => {
+test('retention deletes old backups only if the configured number of good full backups and the configured number of days remain', () => {
   const name = (segment: number): string => `base_00000001${String(segment).padStart(16, '0')}`
   /** The repository has one full backup for each day, and the last one was made just now. */
   const kept = (segments: readonly number[], fullBackups: number, days: number, tests = {}): string | undefined => {

@@ -37,7 +37,7 @@ function archive(
 }
 
 const ARCHIVING: Present = { timeline: null, isArchiving: true }
-/** Prints each span as the labels of its backups, its last segment, and the reason why it ends. */
+/** Prints each interval of the recovery window as the labels of its backups, its last segment, and the reason why it ends. */
 const spans = (wal: WalArchive, backups: readonly Backup[], present = ARCHIVING): readonly string[] =>
   spansOf(wal, backups, present).map(
     (one) =>
@@ -45,7 +45,7 @@ const spans = (wal: WalArchive, backups: readonly Backup[], present = ARCHIVING)
   )
 const failed = (problem: string): Partial<Backup> => ({ test: { atMs: 0, problem } })
 
-test('the window continues across failovers and across a skipped timeline number', () => {
+test('the recovery window continues across failovers and across a skipped timeline number', () => {
   const files = { 2: left(1, 10.5), 3: '# passed over\n', 4: left(1, 10.5) + left(2, 20) }
   const wal = archive(
     [
@@ -80,12 +80,12 @@ test('a gap ends an interval of the window at the last commit before it, however
   assert.match(windowLines(recoveryWindow(found, new Map()))[0] ?? '', /to an unknown time$/)
 })
 
-test('a gap at a failover is seen before the new timeline has archived a segment', () => {
+test('WAL segments that are missing just before a failover are reported as a gap even before the new timeline has archived a segment', () => {
   assert.deepEqual(spans(archive([[1, 1, 7]], { 2: left(1, 10.5) }), [backup(1, 2)]), ['b2..7 gap'])
   assert.deepEqual(spans(archive([[1, 1, 9]], { 2: left(1, 10.5) }), [backup(1, 2)]), ['b2..9 open'])
 })
 
-test('WAL that a former primary wrote after the fork fills no gap, and a backup that it made after the fork does not count', () => {
+test('WAL that a former primary wrote after the fork fills no gap in the new timeline, and a backup that it made after the fork is not part of the window', () => {
   const wal = archive(
     [
       [1, 1, 14],
@@ -96,7 +96,7 @@ test('WAL that a former primary wrote after the fork fills no gap, and a backup 
   assert.deepEqual(spans(wal, [backup(1, 2), backup(1, 12)]), ['b2..9 gap'])
 })
 
-test('a missing history file is a gap', () => {
+test('a missing timeline history file is reported as a gap in the window', () => {
   const found = spansOf(
     archive([
       [1, 1, 9],
@@ -111,7 +111,7 @@ test('a missing history file is a gap', () => {
   )
 })
 
-test('a backup does not count if it lacks its WAL, has errors, has failed its test, or builds on one that has failed', () => {
+test('a backup is not part of the window if it lacks its WAL, has errors, has failed its restore test, or is an untested increment of one that has failed', () => {
   const wal = archive([[1, 3, 20]])
   const incremental = { type: 'incremental' } as const
   const backups = [
@@ -149,7 +149,7 @@ test('WAL that retention has deleted between two backups is no gap', () => {
   assert.deepEqual([intervals, gaps], [[{ fromMs: minute(12) + 1000, untilMs: null, isOpen: true }], []])
 })
 
-test('after a PITR the times before that PITR are restored from the abandoned timeline, whose gaps still count', () => {
+test('after a PITR, the window still includes the times on the abandoned timeline, and reports the gaps in that timeline', () => {
   const pitr = left(1, 5.5, 'before 2026-12-17 00:05:30+00')
   const ranges = [
     [1, 1, 8],
@@ -163,7 +163,7 @@ test('after a PITR the times before that PITR are restored from the abandoned ti
   assert.equal(reachesEnd(spansOf(archive(ranges, { 2: pitr }), backups, ARCHIVING)), false, 'only a backup dates it')
 })
 
-test('a listing counts whole segments only, in any order and of any size', () => {
+test('a listing of the archive collects only complete WAL segments, in any order and with any segment size, and ignores partial, empty and temporary files', () => {
   const bytes = 64 * 2 ** 20
   const start = { segment: name(1, 63, bytes), lsn: lsn(63 * bytes + 40) }
   assert.equal(segmentBytesOf([backup(1, 0, { start })]), bytes)
@@ -185,7 +185,7 @@ test('a listing counts whole segments only, in any order and of any size', () =>
   assert.deepEqual([...listing.runs], [[1, [{ first: 62, last: 64, archivedMs: 64 }]]])
 })
 
-test('WAL-G 3.0.8 ends the names of uncompressed files in a dot', () => {
+test('WAL and history files are recognized when their names end in a dot, as WAL-G 3.0.8 names uncompressed files', () => {
   const listing = new ArchiveListing(MB16)
   listing.add({ name: `${name(1, 7)}.`, bytes: MB16, archivedMs: 7 })
   listing.add({ name: `${name(1, 8)}.`, bytes: MB16 - 1, archivedMs: 8 })

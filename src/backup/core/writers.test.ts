@@ -41,7 +41,7 @@ test('a copied cluster may write to a repository that has no backups, writers or
   assert.equal(verdict({ writers: ['other', 'ours'] }, false), 'listed')
 })
 
-test('a repository is taken over only if its writer has been quiet since the given time, and the new timeline is not in it yet', () => {
+test("with backup.take_over, a copied cluster becomes the repository's writer only if the former writer has been quiet since that time and their timelines cannot collide", () => {
   const takeOverMs = 3 * HOUR
   assert.equal(verdict({ takeOverMs }, false), 'needs listing')
   assert.equal(verdict({ takeOverMs }), 'taken over')
@@ -55,34 +55,34 @@ test('a repository is taken over only if its writer has been quiet since the giv
   assert.match(verdict({ takeOverMs, use: { ...USE, highestTimeline: 4 } }), /its timeline 4 could collide/)
 })
 
-test('a repository is taken over only after the agent itself has seen it unchanged, and may have timelines that the copied cluster skipped', () => {
+test('a copied cluster takes a repository over only after its agent has seen it unchanged for a while, and timelines in it that the cluster skipped are no obstacle', () => {
   const takeOverMs = 3 * HOUR
   assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1000 }), /waits until .*04:00:01 UTC/)
   assert.match(verdict({ takeOverMs, unchangedMs: WATCH_MS - 1 }), /The takeover waits until/)
   assert.equal(verdict({ takeOverMs, timelines: [1, 5], use: { ...USE, highestTimeline: 4 } }), 'taken over')
 })
 
-test("WAL without a backup counts as the copied cluster's own only if no guard in archive_command has held its archiving back", () => {
+test("in a repository with WAL but no backup, that WAL is not taken for the copied cluster's own if its archive_command waits until it is listed as a writer", () => {
   const repository = { backups: [] }
   const use = { ...USE, lowestTimeline: 4, highestTimeline: 4 }
   assert.match(verdict({ repository, use, isGuarded: true }), /a repository of its own/)
   assert.equal(verdict({ repository, mark: { id: 'ours', forkedAbove: 0 } }), 'unused')
 })
 
-test('a copied cluster that was refused the repository is refused the empty prefix of the next version too, until backup.take_over is set anew', () => {
+test("a copied cluster that was refused the repository before a major upgrade is also refused the new version's empty prefix, until backup.take_over is set to a later time", () => {
   const mark = { id: 'ours', forkedAbove: 0, upgradedRefusedMs: 2 * HOUR }
   const upgraded = { mark, repository: { backups: [] }, use: null, isPlaceByVersion: true }
   assert.match(verdict({ ...upgraded, takeOverMs: HOUR }), /refused this cluster before the upgrade/)
   assert.equal(verdict({ ...upgraded, takeOverMs: 3 * HOUR }), 'unused')
 })
 
-test('a promoted standby cluster takes the repository over by itself, unless its source has archived since the promotion', () => {
+test('a promoted standby cluster takes the repository over without backup.take_over, unless its source has archived since the promotion', () => {
   const mark = { id: 'ours', forkedAbove: 0, isStandby: true } as const
   assert.match(verdict({ mark }), /has written at .*, after the promotion/)
   assert.equal(verdict({ mark, promotedMs: 2 * HOUR - 1000 }), 'taken over')
 })
 
-test('if the last writer was seen to end, a repository is taken over after a short watch, without waiting for archive_timeout', () => {
+test('if the Kubernetes operator has seen the former writer end, the repository is taken over after a short wait instead of a whole archive_timeout', () => {
   const repository = { backups: [{ label: 'F', stopMs: HOUR } as Backup] }
   const ended = { repository, takeOverMs: 2 * HOUR, nowMs: 2.1 * HOUR, endedWriter: { timeline: 3, backup: 'F' } }
   assert.equal(verdict(ended), 'taken over')

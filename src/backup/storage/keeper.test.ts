@@ -18,7 +18,7 @@ const STORAGE: Storage = { path: '/orders', s3: S3, passphrase: null, salt: 'sal
 const WITH_STANZA = '[{"status":{"code":2},"db":[{"id":1,"system-id":7,"version":"15"}],"backup":[]}]'
 const standIn = (info: string): string => `case "$*" in version) echo pgBackRest 2.45;; *) ${info};; esac`
 
-/** A member whose PATH has only this script as pgbackrest, and whose one peer answers with `shared`. */
+/** A member whose only `pgbackrest` on the PATH is `script`. Its one peer answers a request for the storage settings with `shared`. */
 function member(t: TestContext, script: string | null, shared: JsonObject = STORAGE) {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-storage-'))
   const { PATH } = process.env
@@ -70,11 +70,11 @@ function member(t: TestContext, script: string | null, shared: JsonObject = STOR
   }
 }
 
-test('a missing pgBackRest is refused', async (t) => {
+test('the storage check fails if pgBackRest is not installed, and says to install it', async (t) => {
   assert.match(JSON.stringify(await member(t, null).step('check')), /pgBackRest does not run: .*Install the package/)
 })
 
-test('an old pgBackRest is refused', async (t) => {
+test('the storage check fails if pgBackRest is older than 2.41', async (t) => {
   assert.equal(await member(t, 'echo pgBackRest 2.37').step('check'), 'pgBackRest is 2.37: expected 2.41 or later')
 })
 
@@ -97,13 +97,13 @@ for (const [version, major, refusal] of [
     assert.deepEqual(readdirSync(folder).sort(), ['data', 'pgbackrest'])
   })
 
-test("the tool's error is passed on without the secrets, and no file stays", async (t) => {
+test('if pgBackRest fails in the storage check, its error is returned with the secrets masked, and no temporary file remains', async (t) => {
   const { step, folder } = member(t, standIn('echo ERROR: 403 for KEY and SECRET >&2; exit 1'))
   assert.match(JSON.stringify(await step('check')), /S3 refuses the keys.*403 for \*\*\* and \*\*\*/)
   assert.deepEqual(readdirSync(folder), ['pgbackrest'])
 })
 
-test('storage settings from backups --setup are written only once the DCS has their ID, and with the retention from the DCS', async (t) => {
+test("storage settings from backups --setup go into pgBackRest's file only once the DCS has their ID, together with the retention from the DCS", async (t) => {
   const { keeper, facts, step, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), {})
   assert.deepEqual(await step('offer'), {})
   await keeper.run()
@@ -125,13 +125,13 @@ test('a member accepts storage settings from another member only if the DCS has 
   assert.ok(!existsSync(file) && !keeper.serves(facts.plan))
 })
 
-test('a member that joins later and does not see the stanza does not begin a second repository', async (t) => {
+test('a member that joins later and finds no stanza in its storage reports that the storage is not shared, and does not configure pgBackRest', async (t) => {
   const { file, configured } = member(t, standIn(`echo '[{"status":{"code":1},"db":[],"backup":[]}]'`))
   assert.match((await configured()) ?? '', /is not the same storage on every member/)
   assert.ok(!existsSync(file))
 })
 
-test('a repository with a later timeline is refused, unless the cluster uses it now', async (t) => {
+test('the storage check refuses a repository that has a later timeline than the cluster, unless the cluster already uses that repository', async (t) => {
   const listing = '{"000000040000000000000007.gz":{"type":"file","size":9,"time":1}}'
   const script = standIn(`case "$*" in *repo-ls*) echo '${listing}';; *) echo '${WITH_STANZA}';; esac`)
   const { facts, step, configured } = member(t, script)
@@ -143,7 +143,7 @@ test('a repository with a later timeline is refused, unless the cluster uses it 
   assert.match(JSON.stringify(await step('check')), /has abandoned WAL.*it has timeline 4/)
 })
 
-test('secrets are neither accepted nor handed over without authentication and TLS', async (t) => {
+test('storage secrets are neither accepted nor handed to another member without authentication and TLS', async (t) => {
   const { keeper, facts, step, configured } = member(t, standIn(`echo '${WITH_STANZA}'`))
   await configured()
   const id = storageId(STORAGE)
@@ -155,7 +155,7 @@ test('secrets are neither accepted nor handed over without authentication and TL
     assert.match(JSON.stringify(one), /^"secrets are handed over only/)
 })
 
-test("no storage setting can add a line to pgBackRest's file or a word to a command", () => {
+test("a storage setting is refused if it could inject a line into pgBackRest's file or an argument into a command", () => {
   const paths = ['relative', '/a b', '/a/../b', '/a\nb', '/$(x)'].map((path) => ({ path }))
   const keys = ['bucket', 'region', 'endpoint', 'key', 'secret'].map((name) => ({ s3: { ...S3, [name]: 'aa\nb=c' } }))
   for (const change of [...paths, ...keys, { passphrase: 'a\nb' }, { passphrase: ' a' }])

@@ -95,7 +95,7 @@ test('pgBackRest works with one repository in S3 and one in a directory', { skip
       },
     )
 
-    await t.test('plain HTTP works from 2.58 on', async () => {
+    await t.test('an S3 endpoint with plain HTTP works from pgBackRest 2.58 on', async () => {
       await configure('db', { ...options, 'repo1-s3-endpoint': 'http://127.0.0.1', 'repo1-storage-port': s3.httpPort })
       assert.equal((await read()).problem === null, pgBackRestVersion() >= 2.58)
     })
@@ -169,7 +169,7 @@ test('pgBackRest works with a repository host', { skip }, async (t) => {
   })
 
   await t.test(
-    'the database host makes a backup itself from 2.55 on, and before that leaves it to the repository host',
+    'the database host makes a backup itself from pgBackRest 2.55 on, and with older versions leaves that to the repository host',
     async () => {
       const outcome = await tool.backup('incremental', source, t.signal)
       assert.deepEqual(outcome, pgBackRestVersion() >= 2.55 ? DONE : { kind: 'elsewhere' })

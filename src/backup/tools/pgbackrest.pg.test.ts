@@ -42,15 +42,18 @@ test('pgBackRest works with two repositories', { skip }, async (t) => {
   const plan = parseBackupPlan({ full: 'every 9999 weeks' })
   assert.ok(plan)
 
-  await t.test('a repository that is not configured is reported, and one that is added gets the stanza', async () => {
-    assert.deepEqual(await first.createStanza?.(source, signal), DONE)
-    assert.match((await read(second)).problem ?? '', /backup.repository is 2, but pgBackRest has only repo1/)
-    await appendFile(file, `repo2-path=${root}/two\nrepo2-bundle=y\n`)
-    assert.equal((await read()).lacksStanza, true)
-    assert.deepEqual(await first.createStanza?.(source, signal), DONE)
-  })
+  await t.test(
+    'a backup.repository that pgBackRest does not have is reported, and once that repository is configured, the stanza can be created in it',
+    async () => {
+      assert.deepEqual(await first.createStanza?.(source, signal), DONE)
+      assert.match((await read(second)).problem ?? '', /backup.repository is 2, but pgBackRest has only repo1/)
+      await appendFile(file, `repo2-path=${root}/two\nrepo2-bundle=y\n`)
+      assert.equal((await read()).lacksStanza, true)
+      assert.deepEqual(await first.createStanza?.(source, signal), DONE)
+    },
+  )
 
-  await t.test('a cluster that is added as a writer is listed, also when it is added again', async () => {
+  await t.test('a cluster that is added as a writer twice is listed once', async () => {
     const id = randomUUID()
     assert.deepEqual(await pgBackRest(command, 'other').writers.list(signal), [])
     assert.deepEqual(await first.writers.list(signal), [])
@@ -58,17 +61,20 @@ test('pgBackRest works with two repositories', { skip }, async (t) => {
     assert.deepEqual(await first.writers.list(signal), [id])
   })
 
-  await t.test('a backup in only one repository is no problem, and counts for that repository alone', async () => {
-    const amounts: Amount[] = []
-    assert.deepEqual(await second.backup('full', source, signal, (amount) => amounts.push(amount)), DONE)
-    const { bytes = 0 } = (await read(second)).backups[0] ?? {}
-    const isNear = (value?: number | null): boolean => Math.abs((value ?? 0) / bytes - 1) < 0.03
-    assert.ok(isNear(amounts[amounts.length >> 1]?.totalBytes), 'the total is known halfway')
-    assert.ok(isNear(amounts.at(-1)?.doneBytes), `${amounts.at(-1)?.doneBytes} of ${bytes} bytes were reported`)
-    assert.equal((await read()).problem, null)
-    assert.equal(dueBackup(plan, await read(first), Date.now()).kind, 'backup')
-    assert.equal(dueBackup(plan, await read(second), Date.now()).kind, 'nothing')
-  })
+  await t.test(
+    'a backup in only one of the repositories causes no problem report, and a backup stays due in the other',
+    async () => {
+      const amounts: Amount[] = []
+      assert.deepEqual(await second.backup('full', source, signal, (amount) => amounts.push(amount)), DONE)
+      const { bytes = 0 } = (await read(second)).backups[0] ?? {}
+      const isNear = (value?: number | null): boolean => Math.abs((value ?? 0) / bytes - 1) < 0.03
+      assert.ok(isNear(amounts[amounts.length >> 1]?.totalBytes), 'the total is known halfway')
+      assert.ok(isNear(amounts.at(-1)?.doneBytes), `${amounts.at(-1)?.doneBytes} of ${bytes} bytes were reported`)
+      assert.equal((await read()).problem, null)
+      assert.equal(dueBackup(plan, await read(first), Date.now()).kind, 'backup')
+      assert.equal(dueBackup(plan, await read(second), Date.now()).kind, 'nothing')
+    },
+  )
 
   await t.test('a warning about the configuration does not hide the backups', async (step) => {
     const correct = await readFile(file)
@@ -78,7 +84,7 @@ test('pgBackRest works with two repositories', { skip }, async (t) => {
   })
 
   await t.test(
-    'a trial of archive_command returns the error of a repository that takes no WAL, and leaves no file',
+    'a trial run of archive_command returns the error of a repository that cannot be read or written, and leaves no test file behind',
     async (step) => {
       const refused = { file: '000000010000000000000009', member: 'n/1' }
       const trial = (stanza: string) =>
@@ -97,7 +103,7 @@ test('pgBackRest works with two repositories', { skip }, async (t) => {
   )
 
   await t.test(
-    'a trial of archive_command also makes its test write with a pgBackRest that has no repo-put',
+    'a trial run of archive_command also tests writing if pgBackRest lacks the command repo-put',
     async (step) => {
       const program = join(root, 'pgbackrest')
       const refusal = `echo "ERROR: [048]: invalid command 'repo-put'" >&2; exit 48`
@@ -133,7 +139,7 @@ test("a restore that finds pgBackRest's lock taken is refused, and does not coun
   assert.equal(outcome.kind, 'refused')
 })
 
-test('a warning before the JSON, as pgBackRest 2.60 prints it, is skipped; other output is quoted', async (t) => {
+test('a warning before the JSON of pgbackrest info, as version 2.60 prints it, is skipped, and output without JSON is quoted in the error', async (t) => {
   const listed = (output: string) => pgBackRest(['sh', '-c', 'echo "$0"', output], 's').list(t.signal)
   const warning = "P00   WARN: configuration file contains invalid option 'misspelt'"
   assert.equal((await listed(`${warning}\n[{"backup":[],"db":[]}]`)).kind, 'read')

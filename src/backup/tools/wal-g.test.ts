@@ -23,7 +23,7 @@ test('an archive that cannot be read is not mistaken for one with a single timel
   assert.equal(found, 'ERROR: access denied')
 })
 
-test('the backup of a member whose pg_wal is a link gets the pg_wal that WAL-G has left out', async (t) => {
+test('a restore creates pg_wal if the backup lacks it, because WAL-G leaves out a pg_wal that is a symbolic link', async (t) => {
   const into = await mkdtemp(join(tmpdir(), 'matriarch-wal-g-'))
   t.after(() => rm(into, { recursive: true }))
   const outcome = await new WalG(['true'], 'orders').fetch({ label: 'base_1' }, into, t.signal)

@@ -4,7 +4,7 @@ import { applicationName } from './application-name.ts'
 
 const LONG = 'postgresql-production-eu-central-1a-member-0.internal.example.org'
 
-test('the leader knows a standby by at most 63 bytes of ASCII', () => {
+test("a member's name is converted as PostgreSQL converts application_name: cut to 63 bytes, with non-ASCII bytes replaced", () => {
   for (const [member, version, shown] of [
     ['n1', 150000, 'n1'],
     [LONG, 150000, LONG.slice(0, 63)],

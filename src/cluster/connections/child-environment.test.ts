@@ -10,7 +10,7 @@ const OWN = {
   PG_MALLOC_ARENA_MAX: '2',
 }
 
-test('9.1 children of the agent never see the variables that configure it', () => {
+test('9.1 child processes do not inherit the environment variables that configure the agent', () => {
   assert.deepEqual(childEnvironment(OWN, { PGPASSFILE: '/p' }), {
     PATH: '/bin',
     KUBERNETES_SERVICE_HOST: '10.0.0.1',
@@ -20,7 +20,7 @@ test('9.1 children of the agent never see the variables that configure it', () =
   })
 })
 
-test("1.5 the server gets no variables of the agent, Kubernetes or systemd's socket, and has its own malloc setting", () => {
+test('1.5 PostgreSQL inherits no variables of the agent or of Kubernetes, nor NOTIFY_SOCKET, and gets PG_MALLOC_ARENA_MAX as MALLOC_ARENA_MAX', () => {
   assert.deepEqual(serverEnvironment(OWN), { PATH: '/bin', MALLOC_ARENA_MAX: '2' })
 })
 

@@ -7,7 +7,7 @@ import { version } from './stored.ts'
 
 const stored = (text: string) => parseHistory({ text, version: version('1'), session: null })
 
-test('the timeline of a cluster is one after the last in its history, 1 for an empty history, and 0 without one', () => {
+test("the cluster's timeline is the last one in the history key plus 1, or 1 if that key is an empty list, or 0 if it is missing or invalid", () => {
   const cases: readonly (readonly [text: string | null, timeline: number])[] = [
     [null, 0],
     ['[]', 1],
@@ -37,7 +37,7 @@ test('a server on a former timeline shares the WAL of the cluster only up to the
   assert.equal(sharedWalEnd(stored('[]'), timeline(1), lsn(900)), 900)
 })
 
-test('a server that forked at another switchpoint than the cluster shares only the WAL before both', () => {
+test("a server that left a timeline at another LSN than the cluster did shares the cluster's WAL only up to the lower of the two LSNs", () => {
   const history = stored('[[1,300,"why"],[2,300,"passed over"]]')
   const left = (at: number) => [{ timeline: timeline(1), switchpoint: lsn(at), reason: 'why' }]
   const shared = (cameBy: ReturnType<typeof left> | null): number =>
@@ -77,7 +77,7 @@ test('records of three, four and five fields are kept unchanged, and malformed o
   for (const damaged of ['{}', 'no list', '[[1]]']) assert.equal(stored(damaged)?.whole, false)
 })
 
-test('a PITR to before a failover ends the earlier timeline at its target too, and the key stays as it was written', () => {
+test("after a PITR to before a failover, servers on either earlier timeline share the cluster's WAL only up to the PITR's target, and the history key is printed unchanged", () => {
   const text = '[[1,500,"why"],[2,200,"before"]]'
   const cases = [
     [1, 100, 100],

@@ -14,7 +14,7 @@ import {
   tagConflicts,
 } from './tags.ts'
 
-test('configuration 12 a flag that is off is published only beside its priority tag, and tags keep their order and types', () => {
+test('configuration 12 a boolean tag that is off is not published, except nofailover or nosync beside its priority tag, and published tags keep their order and types', () => {
   const table: readonly (readonly [Tags, string])[] = [
     [{ failover_priority: '1', nofailover: true }, '{"failover_priority":"1","nofailover":true}'],
     [{ nofailover: false, nosync: 0, clonefrom: '', noloadbalance: null, nostream: false }, '{}'],
@@ -25,7 +25,7 @@ test('configuration 12 a flag that is off is published only beside its priority 
   for (const [tags, expected] of table) assert.equal(JSON.stringify(publishedTags(tags)), expected)
 })
 
-test('configuration 12 nofailover and nosync decide if present, and otherwise a priority of 0 or less excludes the member', () => {
+test('configuration 12 nofailover and nosync override failover_priority and sync_priority, and without them a priority of 0 or less excludes the member', () => {
   const table: readonly (readonly [Tags, boolean, number])[] = [
     [{}, false, 1],
     [{ nofailover: true }, true, 0],
@@ -55,7 +55,7 @@ test('configuration 12 clonefrom and noloadbalance are read by truthiness, nostr
   assert.deepEqual([replicatefrom({ replicatefrom: 5 }), replicatefrom({ replicatefrom: '' })], ['5', null])
 })
 
-test('configuration 12 a flag that contradicts its priority gets a warning with the exact text that external tools search for', () => {
+test('configuration 12 nofailover or nosync that contradicts its priority tag gets a warning with the exact text that external tools search for', () => {
   const table: readonly (readonly [Tags, readonly string[]])[] = [
     [
       { nofailover: true, failover_priority: '1' },

@@ -32,7 +32,7 @@ const trees = fc.array(
   ),
 )
 
-test('dcs 1.2 a reader with cached earlier reads returns the same view as a new reader', () => {
+test('dcs 1.2 a ViewReader that has cached earlier reads returns the same view as parsing the keys anew', () => {
   fc.assert(
     fc.property(fc.array(trees, { minLength: 2, maxLength: 6 }), (series) => {
       const reader = new ViewReader()
@@ -41,7 +41,7 @@ test('dcs 1.2 a reader with cached earlier reads returns the same view as a new 
   )
 })
 
-test('dcs 1.2 an unchanged value is the same object in the next view', () => {
+test('dcs 1.2 a DCS key whose value has not changed is not parsed again, so the next view has the same object for it', () => {
   const reader = new ViewReader()
   const tree = (status: string): Map<string, StoredValue> =>
     new Map([

@@ -103,11 +103,11 @@ const ROLES: readonly (readonly [name: string, document: JsonObject, role: strin
   ['n3', { synchronous_mode: true }, 'replica'],
 ]
 for (const [name, document, role] of ROLES)
-  test(`7.2 ${name} is ${role} with ${JSON.stringify(document)} and n2 in the sync key`, () => {
+  test(`7.2 ${name} has the role ${role} if the configuration is ${JSON.stringify(document)} and the sync key names n2`, () => {
     assert.equal(row(name, {}, SYNC, document)['role'], role)
   })
 
-test('7.2 a primary shows its state, and every other member, even a standby leader, its replication state if it has one', () => {
+test('7.2 the state of a primary is that of its server, and the state of any other member, even a standby leader, is its replication state if it has one', () => {
   const member = { state: 'running', replication_state: 'in archive recovery' }
   assert.equal(row('n1', member)['state'], 'running')
   assert.equal(row('n2', member)['state'], 'in archive recovery')
@@ -159,7 +159,7 @@ test('7.2 a member on another timeline has an unknown lag instead of 0, unless i
   assert.deepEqual(lags({ ...behind, timeline: 5 }), [0, 0, 0, '0/B0004DF'])
 })
 
-test('7.2 what members publish about themselves is copied as it stands, hostile values included', () => {
+test('7.2 the timeline, tags and restart fields that a member publishes are copied into its row unchanged, even if they have the wrong type', () => {
   const published = {
     timeline: 'seven',
     pending_restart: true,
@@ -180,7 +180,7 @@ test('rows are sorted by name', () => {
   )
 })
 
-test('a schedule that cannot be read is shown as it was written', () => {
+test('the time of a scheduled switchover that cannot be parsed is shown as it was written', () => {
   const view = cluster({ failover: { leader: 'n1', scheduled_at: 'soon' } })
   const shown = clusterDocument(view, settings(), 's')['scheduled_switchover']
   assert.deepEqual(shown, { at: 'soon', from: 'n1' })

@@ -87,7 +87,7 @@ test('the problem texts of earlier releases are mapped to their reasons', () => 
   for (const [code, text, reasons] of RELEASED) assert.deepEqual(reasonsOf({ code, text }), reasons, text)
 })
 
-test('a known phrase gives no reason in the text of a problem with another code', () => {
+test('a phrase that implies a reason for one problem code implies none in the text of a problem with another code', () => {
   assert.deepEqual(reasonsOf({ code: 'backup_fails', text: '/data is half rewound, and cannot be moved aside' }), [])
 })
 

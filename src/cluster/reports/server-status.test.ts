@@ -25,7 +25,7 @@ for (const [before, next, after] of [
   ['running', 'crashed', 'crashed'],
   ['stopped', 'crashed', 'stopped'],
 ] as const)
-  test(`a server that is ${before} and enters "${next}" is ${after}`, () => {
+  test(`a server in the state "${before}" that is asked to enter "${next}" ends in "${after}"`, () => {
     assert.equal(server(before, next).state, after)
   })
 

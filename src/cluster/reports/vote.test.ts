@@ -28,7 +28,7 @@ const viewOf = (keys: Readonly<Record<string, string>>): ReturnType<typeof viewF
 const view = viewOf(KEYS)
 const VOTER = { view, proof: { run: runOf(RESTARTED), end: walEnd(900) }, isIncomplete: false }
 
-test('a proven end of the WAL counts in a vote until a backend crash restarts the server processes', () => {
+test("a vote reports the WAL end that the agent has established earlier, or a later received LSN, but forgets that WAL end once a backend crash has restarted the server's processes", () => {
   assert.equal(voteOf(RESTARTED, VOTER).walEnd, 900)
   assert.equal(voteOf({ ...RESTARTED, receivedLsn: lsn(950) }, VOTER).walEnd, 950)
   assert.equal(voteOf({ ...RESTARTED, activity: { startupWait: null, checkpointerPid: 8 } }, VOTER).walEnd, null)
@@ -40,7 +40,7 @@ test('a vote has no WAL position if the data directory may lack WAL, or the agen
   assert.equal(voteOf(RESTARTED, { ...VOTER, isIncomplete: null }).walEnd, null)
 })
 
-test('a standby follows the new leader only when neither its setting nor its WAL receiver names the old primary', () => {
+test('a vote says that the standby follows the new leader only when neither primary_conninfo nor the WAL receiver points at the old primary', () => {
   const [old, winner] = [
     { host: 'a', port: '5432' },
     { host: '::1', port: '5433' },
@@ -54,7 +54,7 @@ test('a standby follows the new leader only when neither its setting nor its WAL
   assert.deepEqual([follows(winner, winner), follows(winner, null), follows(null, null)], ['b', 'b', 'b'])
 })
 
-test('the old primary is recognized by its published role if the sync key names a later leader that was never promoted', () => {
+test('a standby that still points at the old primary does not claim to follow the new leader, even if the sync key names another leader that was never promoted', () => {
   const follows = (role: string): string | null => {
     const keys = {
       ...KEYS,
@@ -81,7 +81,7 @@ test('a vote includes the replayed position with its timeline, but not after the
   assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })
 
-test('a vote names a timeline only if the agent has heard of one that the DCS lacks', () => {
+test('a vote has heardTimeline only if the agent has heard of a timeline that the DCS lacks', () => {
   const heard = (voter: Parameters<typeof voteOf>[1]) => parseVote(printVote(voteOf(RESTARTED, voter)))?.heardTimeline
   assert.deepEqual([heard({ ...VOTER, heardTimeline: timeline(3) }), heard(VOTER)], [3, undefined])
 })

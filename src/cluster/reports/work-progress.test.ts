@@ -34,7 +34,7 @@ test('the rate of a stalled copy falls, and without any advance no time left is 
   assert.equal(at(100), '200 MB of 1.0 GB (20%), 1.0 MB/s, 13 min left')
 })
 
-test('no total is invented: not for an unknown one, an exceeded estimate, or a step without measurements', () => {
+test('the text says "total unknown" if no total is given, if the estimated total has been exceeded, or if the step reports no amounts', () => {
   const { meter, at } = metered()
   at(0, 0, null)
   assert.equal(at(2, 50, null), '50 MB, total unknown, 25 MB/s')
@@ -45,7 +45,7 @@ test('no total is invented: not for an unknown one, an exceeded estimate, or a s
   assert.equal(at(17), 'none')
 })
 
-test('a retry and a new step start a new rate', () => {
+test('the rate is measured anew after a retry and for each new step', () => {
   const { at } = metered()
   at(0, 0)
   at(10, 900)
@@ -54,7 +54,7 @@ test('a retry and a new step start a new rate', () => {
   assert.equal(at(22, 500, null, 'replay'), '500 MB, total unknown')
 })
 
-test('the document is read back as it was written, and wrong values count as unknown', () => {
+test('a progress document is parsed back as it was written, and invalid values in it are treated as unknown', () => {
   const progress = { step: 'copy', elapsedMs: 5, amount: { doneBytes: 10, totalBytes: 40 }, bytesPerSecond: 2 }
   assert.equal(progressDocument(progress)['seconds_left'], 15)
   assert.deepEqual(parseWorkProgress(progressDocument(progress)), progress)

@@ -35,7 +35,7 @@ test('a malformed schedule is refused', () => {
     assert.equal(parseSchedule(text), null, JSON.stringify(text))
 })
 
-test('a section with bad values still makes backups', () => {
+test('a backup section with an invalid stanza or schedule still gives a backup plan, with the defaults in their place', () => {
   assert.equal(parseBackupPlan(undefined), null)
   const plan = parseBackupPlan({ stanza: '--repo=/', full: 'never', command: 'pgbackrest  --config=/etc/x' })
   assert.deepEqual(plan, {
@@ -49,7 +49,7 @@ test('a section with bad values still makes backups', () => {
   })
 })
 
-test('a retention with one invalid value deletes no backup', () => {
+test('if keep_days is invalid, no retention applies at all, even with a valid keep_full, so that no backup is deleted', () => {
   assert.deepEqual(parseBackupPlan({ keep_full: 3 })?.retention, { fullBackups: 3, days: 0 })
   assert.deepEqual(parseBackupPlan({ keep_days: '30' })?.retention, { fullBackups: 1, days: 30 })
   for (const keep_days of ['a month', 0, -1, []])

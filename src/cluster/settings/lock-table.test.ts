@@ -5,12 +5,12 @@ import { needsMoreLocks, withDoubledLocks } from './lock-table.ts'
 
 const dynamic = (parameters: JsonObject): JsonObject => ({ ttl: 30, postgresql: { use_slots: true, parameters } })
 
-test('only a cluster that begins on PostgreSQL 19 or later, or moves there, needs more locks', () => {
+test('only a cluster that is created on PostgreSQL 19 or later, or is upgraded from before 19 to such a version, needs a higher max_locks_per_transaction', () => {
   assert.deepEqual([needsMoreLocks(null, 19), needsMoreLocks(12, 20)], [true, true])
   assert.deepEqual([needsMoreLocks(null, 18), needsMoreLocks(17, 18), needsMoreLocks(19, 20)], [false, false, false])
 })
 
-test('the default max_locks_per_transaction is doubled, and a configured one only on request, keeping the spelling of its name', () => {
+test('the default max_locks_per_transaction is doubled, but a configured value only if the caller asks for that, and its name keeps its letter case', () => {
   assert.deepEqual(withDoubledLocks({}, 'default only'), {
     postgresql: { parameters: { max_locks_per_transaction: 128 } },
   })

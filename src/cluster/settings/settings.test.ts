@@ -15,7 +15,7 @@ import {
 
 const settings = (document: JsonObject): ClusterSettings => clusterSettings(document, DEFAULT_TIMING)
 
-test('configuration 5.3 timings are adjusted as in the examples', () => {
+test('configuration 5.3 ttl, loop_wait and retry_timeout are adjusted to their minima and to each other, as in the examples of the specification', () => {
   const table: readonly (readonly [JsonObject, readonly number[]])[] = [
     [{}, [30, 10, 10]],
     [{ ttl: 10 }, [20, 1, 9]],
@@ -51,7 +51,7 @@ test('configuration 5.4 a timing that is no whole number leaves the last good on
       )
 })
 
-test('a standby cluster is not promoted when a text replaces its standby_cluster section', () => {
+test('if the standby_cluster section is replaced by a string, the previous section stays in force, so that the cluster is not promoted', () => {
   const before = settings({ standby_cluster: { host: 'far' } })
   assert.equal(clusterSettings({ standby_cluster: 'far' }, DEFAULT_TIMING, before).standbyCluster?.host, 'far')
   assert.equal(clusterSettings({ standby_cluster: null }, DEFAULT_TIMING, before).standbyCluster, null)
@@ -105,7 +105,7 @@ test('configuration 5.2 each key is read with its type; what cannot be read coun
     assert.deepEqual(settings({ [key]: value })[field], expected, `${key}=${JSON.stringify(value)}`)
 })
 
-test('configuration 5.2 the old name of a key counts only if the new one is absent, and the first non-empty section of slots is used', () => {
+test('configuration 5.2 an old key name such as master_start_timeout is read only if the new name is absent, and of the three names for permanent slots the first non-empty one is used', () => {
   assert.equal(settings({ primary_start_timeout: 'x', master_start_timeout: 7 }).primaryStartTimeoutMs, 300_000)
   const slots = settings({ permanent_replication_slots: {}, permanent_slots: { b: {} }, slots: { c: {} } })
   assert.deepEqual(slots.permanentSlots, { b: {} })

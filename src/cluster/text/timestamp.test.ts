@@ -109,7 +109,7 @@ test('what is printed reads back as the same moment', () => {
   )
 })
 
-test('no text makes the parser fail, and what it accepts is printable', () => {
+test('no text makes the parser throw, and a timestamp that it accepts is printed and parsed back unchanged', () => {
   const piece = fc.constantFrom(
     '2030',
     '-',
@@ -142,7 +142,7 @@ test('no text makes the parser fail, and what it accepts is printable', () => {
   )
 })
 
-test('epochMs counts the offset and the microseconds', () => {
+test('epochMs takes the zone offset and the microseconds into account, and is null without an offset', () => {
   const at = parseTimestamp('1970-01-01T01:00:00.001500+01:00')
   assert.ok(at)
   assert.equal(epochMs(at), 1.5)

@@ -24,7 +24,7 @@ test('configuration 1.2 values are printed as Python prints them', () => {
   for (const [value, expected] of table) assert.equal(textForm(value), expected)
 })
 
-test('configuration 1.3 booleans are parsed in any case, everything else is undefined', () => {
+test('configuration 1.3 on, true, yes, 1 and their opposites are parsed as booleans in any letter case, and any other value gives undefined', () => {
   for (const value of ['on', 'TRUE', 'Yes', '1', 1, true]) assert.equal(parseBool(value), true)
   for (const value of ['off', 'False', 'NO', '0', 0, false]) assert.equal(parseBool(value), false)
   for (const value of ['y', 'n', '', 'enabled', 2, null, [], undefined]) assert.equal(parseBool(value), undefined)
@@ -66,7 +66,7 @@ test('configuration 1.4 integers may be octal or hexadecimal and have a unit, an
     assert.equal(parseInteger(value, unit), expected, `${JSON.stringify(value)} ${unit}`)
 })
 
-test('configuration 1.4 real numbers may have a unit, are never octal, and are not rounded at the end', () => {
+test('configuration 1.4 real numbers may have a unit, are never octal, and are not rounded to an integer', () => {
   const table: readonly (readonly [Json, string | undefined, number | undefined])[] = [
     ['010', undefined, 10],
     ['0x10', undefined, undefined],
@@ -81,7 +81,7 @@ test('configuration 1.4 real numbers may have a unit, are never octal, and are n
     assert.equal(parseReal(value, unit), expected, `${JSON.stringify(value)} ${unit}`)
 })
 
-test('configuration 1.4 half is rounded to the even neighbour', () => {
+test('configuration 1.4 roundHalfEven rounds a number that ends in .5 to the nearest even integer', () => {
   assert.deepEqual(
     [-2.5, -1.5, -0.5, 0.5, 1.5, 2.5, 2.4, 2.6].map(roundHalfEven).map((n) => n + 0),
     [-2, -2, 0, 0, 2, 2, 2, 3],

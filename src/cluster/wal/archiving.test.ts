@@ -9,7 +9,7 @@ const name = (id: number, number: number): string =>
   [id, number >> 8, number & 255].map((part) => part.toString(16).toUpperCase().padStart(8, '0')).join('')
 const inSegment = (number: number) => lsn(number * segmentBytes + 100)
 
-test('the oldest unarchived segment is on the timeline of the primary, whichever file the archiver handled last', () => {
+test("the oldest unarchived segment is always named on the primary's current timeline, even if the archiver last handled a history, backup or partial file", () => {
   const oldest = (archived: string | null, failed: string | null, before?: string): string => {
     const lastArchived = archived === null ? null : { file: archived, atMs: 1 }
     const lastFailed = failed === null ? null : { file: failed, atMs: 2 }
@@ -27,7 +27,7 @@ test('the oldest unarchived segment is on the timeline of the primary, whichever
   }
 })
 
-test('a new primary takes on the unarchived segments that it has in full, and reports those that it has recycled', () => {
+test('of the segments that the old primary had not archived, the new primary lists those that it has in full as present, and those that it has recycled as missing', () => {
   const files = [name(1, 256), ...[255, 256, 257, 258].map((number) => name(2, number)), '00000002.history']
   const inherited = (oldest: number, own: number, had = files) =>
     inheritedSegments(backlogAt(name(2, oldest), { primary: inSegment(258), own: inSegment(own) }, segmentBytes), had)

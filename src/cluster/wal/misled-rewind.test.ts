@@ -13,7 +13,7 @@ const UNDONE = { 1: 500, 2: 700, 3: 200 }
 const RESTORED = on(4, UNDONE)
 
 const CASES: readonly (readonly [title: string, target: Ancestry, source: Ancestry, isMisled: boolean])[] = [
-  ['only failovers', on(1), on(3, { 1: 500, 2: 700 }), false],
+  ['a history with only failovers', on(1), on(3, { 1: 500, 2: 700 }), false],
   ['two promotions from one timeline', on(2, { 1: 500 }), on(3, { 1: 200 }), false],
   ['a PITR to after the failover that the target missed', on(1), on(3, { 1: 500, 2: 600 }), false],
   ['a target on the timeline that the PITR followed', on(3, { 1: 500, 2: 700 }), RESTORED, false],
@@ -26,11 +26,11 @@ const CASES: readonly (readonly [title: string, target: Ancestry, source: Ancest
   ['a failover after the PITR, and a target that missed everything', on(1), on(5, { ...UNDONE, 4: 900 }), true],
   ['a second PITR to before the first', RESTORED, on(5, { ...UNDONE, 4: 100 }), true],
   ['a second PITR along the abandoned timeline', RESTORED, on(5, { 1: 500, 2: 700, 3: 800 }), true],
-  ['the same timeline', RESTORED, RESTORED, false],
+  ['a target on the timeline of the source', RESTORED, RESTORED, false],
   ['a target without its history file', on(2), RESTORED, false],
 ]
 
 for (const [title, target, source, isMisled] of CASES)
-  test(`${title}: pg_rewind ${isMisled ? 'is' : 'is not'} misled`, () => {
+  test(`${title}: pg_rewind ${isMisled ? 'would' : 'would not'} leave wrong data on its target`, () => {
     assert.equal(misleadsRewind(target, source), isMisled)
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { asWritten, highestCredible, MOST_PASSED_OVER, parseTimelineHistory, timeline } from './timeline.ts'
 
-test('a reported timeline is believed only if a promotion could still begin the one after it', () => {
+test("a reported timeline that is implausibly far above the server's own is ignored when the timeline for a promotion is chosen", () => {
   const own = timeline(7)
   for (const told of [8, 7 + MOST_PASSED_OVER - 1, 7 + MOST_PASSED_OVER, 3000, 4_294_967_295]) {
     const begins = highestCredible(own, [timeline(told)]) + 1
@@ -11,7 +11,7 @@ test('a reported timeline is believed only if a promotion could still begin the 
   assert.equal(highestCredible(own, [null, timeline(9), undefined, timeline(8)]), 9)
 })
 
-test('a switchpoint beyond that of a later timeline is lowered to it, and the LSN from the history file is kept too', () => {
+test('if a history file has a switchpoint above that of a later timeline, as after a PITR, it is lowered to the later one, and the written LSN stays available', () => {
   for (const [written, real] of [
     [[], []],
     [

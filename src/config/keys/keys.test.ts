@@ -46,7 +46,7 @@ const camel = (key: string): string => key.replace(/_(\w)/g, (_, letter: string)
 /** Names in the typed configuration that differ from those in the file. */
 const RENAMED: Readonly<Record<string, string>> = { dateformat: 'dateFormat' }
 
-test('the documented defaults are those in force', () => {
+test('the documented default of each key is the value that is used when the key is not set', () => {
   const parsed = parseYaml(MINIMAL)
   assert.ok(parsed.kind === 'document')
   const document = parsed.value as JsonObject

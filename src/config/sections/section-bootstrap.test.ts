@@ -17,6 +17,6 @@ test('a file written by the first release of matriarch init takes its Raft partn
   assert.deepEqual(membersOf({ ...FIRST_INIT, bootstrap: { members: [] } }), [])
 })
 
-test("a file in Patroni's style lists no members", () => {
+test('bootstrap.members stays empty for a file with Raft partners that matriarch init did not write', () => {
   assert.deepEqual(membersOf({ ...FIRST_INIT, raft: PARTNERS }), [])
 })

@@ -37,7 +37,7 @@ test('good certificates give no finding, and their expiry dates are listed by fi
   assert.deepEqual(Object.fromEntries(expiries), { '/s.crt': NOW + 500 * DAY, '/ca.crt': NOW + 1000 * DAY })
 })
 
-test('an expiry is reported once and 30 days ahead, also that of the CA', () => {
+test('a certificate or a CA that expires within 30 days gets one finding', () => {
   assert.deepEqual(judge({ validity: lasting(-1000, 31) }).said, [])
   assert.deepEqual(judge({ validity: lasting(-1000, 30) }).said, [
     'expiry: the certificate in /s.crt expires on 2030-01-31 00:00 UTC',
@@ -52,7 +52,7 @@ test('a short-lived certificate is reported only in the last quarter of its vali
   assert.equal(judge({ validity: lasting(-70, 20) }).said.length, 1)
 })
 
-test('an expired certificate is an error only where the members verify it', () => {
+test('an expired certificate is an error if the members verify it, and otherwise only an expiry finding', () => {
   const validity = lasting(-1000, -1)
   assert.deepEqual(judge({ validity }).said, ['error: the certificate in /s.crt expired on 2029-12-31 00:00 UTC'])
   assert.match(
@@ -80,7 +80,7 @@ test('a wrong key, a wrong CA and a file without a certificate are reported', ()
   assert.match(judge({ files: { '/s.crt': 'nonsense' } }).said.join(), /holds no certificate in PEM format/)
 })
 
-test('an expired CA in the file does not count if another one signed the certificate', () => {
+test('an expired CA in the CA file is not reported if another CA in that file has signed the certificate', () => {
   const expired = newAuthority('old', lasting(-1000, -1))
   assert.deepEqual(judge({ files: { '/ca.crt': expired.certificate + CA.certificate } }).said, [])
 })

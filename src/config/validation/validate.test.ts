@@ -92,7 +92,7 @@ test('9 a valid configuration prints nothing and exits 0', async () => {
   assert.deepEqual(await check(RIGHT), { exitCode: 0, stdout: '', stderr: '' })
 })
 
-test('9.3 an empty configuration gives the sample of the specification', async () => {
+test('9.3 an empty configuration is reported with one line for each missing key, as in the specification', async () => {
   const result = await check('{}')
   assert.equal(result.exitCode, 1)
   assert.equal(
@@ -128,7 +128,7 @@ test('9 a file that cannot be loaded gives the same message as at startup', asyn
   })
 })
 
-test('16 W21 keys without effect are warnings and no error', async () => {
+test('16 W21 keys without effect cause warnings, but no error', async () => {
   const result = await check(`${RIGHT}\nttl: 5\n`)
   assert.equal(result.exitCode, 0)
   assert.match(result.stderr, /^warning: \/p\.yml:\d+: ttl: has no effect here/)
@@ -340,7 +340,7 @@ test("a Raft partner that is not started yet is only a warning, and the member's
   assert.equal(exitCode, 0)
 })
 
-test("the member's own ports are no error while it runs", async () => {
+test("ports that the member's own running agent and server listen on are not reported as in use", async () => {
   const listening = ['etcd:2379', '127.0.0.1:8008', '0.0.0.0:8008', '0.0.0.0:5432']
   const files = { '/bin': null, '/data': null, '/data/postmaster.pid': '77\n/data\n0\n5432\n/run\n' }
   const agent = (name: string): string => JSON.stringify({ patroni: { scope: 'batman', name } })

@@ -10,7 +10,7 @@ function read(text: string) {
   return textsIn(yaml.value, yaml)
 }
 
-test('names and secrets are read as Patroni reads them, and reported if that differs from how they are written', () => {
+test('an unquoted name or password such as 0123 is read as Patroni reads it, and is reported if the result differs from what is written', () => {
   const table: readonly (readonly [written: string, text: string | null, isAmbiguous: boolean])[] = [
     ['0123', '83', true],
     ['1_000', '1000', true],

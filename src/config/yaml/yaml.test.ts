@@ -89,7 +89,7 @@ test('1.1 nested aliases share their values instead of growing into a large tree
   assert.ok(Array.isArray(top) && top[0] === top[1])
 })
 
-test('keys that are not text get their JSON spelling, keys with a meaning in JavaScript are plain keys', () => {
+test('a key that YAML reads as a boolean or null becomes the text "true" or "null", and __proto__ and constructor are ordinary keys', () => {
   assert.deepEqual(Object.keys(read('on: 1\n~: 2\nx: 3') as object), ['true', 'null', 'x'])
   assert.deepEqual(Object.entries(read('__proto__: {a: 1}\nconstructor: 2') as object), [
     ['__proto__', { a: 1 }],
@@ -131,7 +131,7 @@ test('a broken text gives one error with its line and the keys around it, and ne
   }
 })
 
-test('whatever the text is, the answer is a document or an error', () => {
+test('for any text the parser returns a document or an error, and does not throw', () => {
   const syntax = fc.string({ unit: fc.constantFrom(...'ab: -[]{}#&*!|>\'"%@\n\t,?<~1.'.split('')), maxLength: 60 })
   fc.assert(
     fc.property(fc.oneof(syntax, fc.string({ unit: 'binary' })), (text) => {
@@ -221,7 +221,7 @@ function differences(texts: readonly string[], answers: readonly Json[]): string
   return texts.filter((text, i) => {
     const result = parseYaml(text)
     const answer = answers[i] as Json
-    // `=` alone and impossible dates: PyYAML fails, we keep the text.
+    // PyYAML fails on a lone `=` and on impossible dates, which our reader keeps as text.
     if (answer === 'error') return result.kind !== 'error'
     return result.kind === 'error' || !agrees(result.value, answer)
   })
@@ -281,7 +281,7 @@ for (const [what, text, message] of [
     /^its merge keys \(<<\) copy more than 200000 entries$/,
   ],
 ] as const)
-  test(`${what} is refused before it keeps the agent busy`, () => {
+  test(`${what} is refused, so that parsing cannot block the agent`, () => {
     const result = parseYaml(text)
     assert.ok(result.kind === 'error')
     assert.match(result.message, message)
@@ -299,7 +299,7 @@ test('a pg_hba of 20,000 rules and a kubeconfig of 300 clusters are read', () =>
   }
 })
 
-test('1.1 whatever the text is, it is read or refused with a message, never thrown at the caller', () => {
+test('1.1 any text is either parsed or refused with a message, and never causes an exception', () => {
   const piece = fc.constantFrom(
     'a',
     ': ',

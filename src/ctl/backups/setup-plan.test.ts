@@ -20,7 +20,7 @@ test('the configuration from backups --setup has a retention and a restore test,
   assert.deepEqual(dynamicFindings(made), [])
 })
 
-test('a second run keeps what the user has changed or removed since', () => {
+test('running backups --setup again keeps the settings that the user has changed or removed since the first run', () => {
   const first = withBackups({}, { ...WANTED, replicasFromBackup: true })
   const changed = mergePatch(first, { backup: { keep_full: null, full: 'daily 01:00' } })
   assert.deepEqual(withBackups(changed, WANTED), changed)

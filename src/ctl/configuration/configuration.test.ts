@@ -38,14 +38,14 @@ const load = (files: Readonly<Record<string, string>>, changes: Partial<Configur
 
 const DEFAULT_FILE = '/home/me/.config/patroni/patronictl.yaml'
 
-test('2.1 the default file depends on the platform', () => {
+test('2.1 the path of the default configuration file depends on the operating system', () => {
   const at = (platform: NodeJS.Platform, env = {}) => defaultConfigFile({ platform, env, home: '/home/me' })
   assert.equal(at('linux'), DEFAULT_FILE)
   assert.equal(at('linux', { XDG_CONFIG_HOME: '/xdg' }), '/xdg/patroni/patronictl.yaml')
   assert.equal(at('darwin'), '/home/me/Library/Application Support/patroni/patronictl.yaml')
 })
 
-test('2.1 no file is needed, the default file is used if it exists, and variables override it', async () => {
+test('2.1 the configuration loads without any file, the default file is used if it exists, and environment variables override it', async () => {
   const nothing = await load({})
   assert.deepEqual([nothing.scope, nothing.namespace, nothing.store.kind], [null, 'service', null])
   const files = { [DEFAULT_FILE]: 'scope: a\nnamespace: /ns/\netcd3: {host: h}' }
@@ -73,7 +73,7 @@ test('if nothing names a DCS, the configuration of the agent on this machine is 
   )
 })
 
-test('12.18 the origin of the DCS setting is recorded', async () => {
+test('12.18 the configuration records where the DCS setting came from: a line of a file, --dcs-url or the environment', async () => {
   const files = { '/f': 'scope: a\netcd3: {host: h}' }
   assert.equal((await load(files, { configFile: '/f' })).storeOrigin, '/f:2')
   assert.equal((await load(files, { configFile: '/f', dcsUrl: 'h' })).storeOrigin, '--dcs-url')
@@ -82,7 +82,7 @@ test('12.18 the origin of the DCS setting is recorded', async () => {
   assert.equal((await load({})).storeOrigin, 'no source')
 })
 
-test('2.1 a directory is merged in order; PATRONI_CONFIGURATION counts only without a file', async () => {
+test('2.1 the YAML files of a directory are merged in the order of their names, and PATRONI_CONFIGURATION is used only if there is no file', async () => {
   const files = { '/etc/p/2.yml': 'scope: two', '/etc/p/1.yaml': 'scope: one\nname: n', '/etc/p/3.txt': 'scope: no' }
   const { scope, name } = await load(files, { configFile: '/etc/p' })
   assert.deepEqual([scope, name], ['two', 'n'])
@@ -145,7 +145,8 @@ const URLS: readonly (readonly [string, unknown])[] = [
 ]
 
 for (const [url, expected] of URLS) {
-  test(`2.3 --dcs-url ${JSON.stringify(url)}`, () => assert.deepEqual(withDcsUrl({}, url), expected))
+  test(`2.3 --dcs-url ${JSON.stringify(url)} becomes the configuration ${JSON.stringify(expected)}`, () =>
+    assert.deepEqual(withDcsUrl({}, url), expected))
 }
 
 test('2.3 --dcs-url replaces every DCS section, but keeps the credentials of a section for the same kind of DCS', () => {

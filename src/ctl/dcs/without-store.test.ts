@@ -60,7 +60,7 @@ function lonely(): TestWorld {
   return world
 }
 
-test("while the DCS is down, list shows the members' own reports and what is missing", async () => {
+test('while the DCS is down, list shows the state that each member reports itself, and how many Raft voters are missing', async () => {
   const { code, out, err } = await lonely().run('list')
   assert.deepEqual([code, out], [1, ''])
   for (const line of [
@@ -82,14 +82,14 @@ test('while the DCS is down, why explains the incident from the journals that ca
   assert.match(out, /^Demotion at .*: db1\n {2}Why: db1 got no answer from the DCS, .* \(no majority\)\.$/m)
 })
 
-test('an agent of another cluster is not asked for this one', async () => {
+test("while the DCS is down, list for another cluster than the local member's asks no agent", async () => {
   const world = lonely()
   const { err } = await world.run('list', 'invoices')
   assert.equal(err.split('\n').length, 2)
   assert.deepEqual(world.sent, [])
 })
 
-test('before the first members have founded a Raft group, list says what is missing', async () => {
+test('before the first members have founded a Raft group, list says that the group does not exist yet and that their agents must be started', async () => {
   const world = lonely()
   const { raft } = world
   world.raft = { ...raft, status: async (budget) => ({ ...(await raft.status(budget)), members: [] }) }
@@ -98,7 +98,7 @@ test('before the first members have founded a Raft group, list says what is miss
   assert.doesNotMatch(err, /0 of 0/)
 })
 
-test('a slow DCS is waited for, except by the commands that can ask the members instead', async () => {
+test('resume waits for a slow DCS, but list, topology and why give up on it and ask the members instead', async () => {
   const world = lonely()
   world.storeAnswers = 'done'
   world.storeTakesMs = 9000
@@ -107,7 +107,7 @@ test('a slow DCS is waited for, except by the commands that can ask the members 
   assert.equal((await world.run('resume')).err, 'Error: Cluster is not paused\n')
 })
 
-test('list and status repeat why the local member takes no part in a Raft group', async () => {
+test('list and status print the reason that the local member gives for not taking part in a Raft group', async () => {
   const world = lonely()
   const { raft } = world
   const waiting = 'raft: this member stays out'

@@ -134,7 +134,7 @@ test('8.8 malformed pairs and documents are refused with the reason', async () =
   assert.deepEqual(world.written, [])
 })
 
-test('8.8 without options an editor opens; comments show in the diff, and mistakes can be corrected', async () => {
+test('8.8 without options edit-config opens an editor, offers to reopen it after invalid YAML, and shows added comments in the diff', async () => {
   const world = testWorld({ orders: ORDERS })
   const texts = ['ttl: [1', '# comment\nttl: 20']
   world.edit = (text) => {
@@ -207,7 +207,7 @@ for (const [title, before, changes, after] of MERGES) {
   test(`8.8 ${title}`, () => assert.equal(JSON.stringify(changedConfig(before, changes)), JSON.stringify(after)))
 }
 
-test('the parameters that minor releases have added are known', async () => {
+test('PostgreSQL parameters that were added in minor releases are not reported as unknown', async () => {
   const pairs = ['--pg', 'composite_type_mismatch=error', '--pg', 'output_plugin_libraries=pgoutput']
   const { err } = await testWorld({ orders: ORDERS }).run('edit-config', 'orders', '--force', ...pairs)
   assert.doesNotMatch(err, /no such parameter/)
@@ -252,7 +252,7 @@ test("a parameter that only the leader's PostgreSQL knows is stored without --fo
   assert.doesNotMatch(refused.err, /work_mem2/)
 })
 
-test('a leader that cannot be asked about a parameter is named, and --force still stores the parameter', async () => {
+test('if the leader cannot be asked whether it knows a parameter, a warning gives the reason, and --force still stores the parameter', async () => {
   const { leader: _, ...leaderless } = ORDERS
   for (const [keys, reason] of [
     [ORDERS, /could not be asked whether it has work_mem2: 10.20.0.11:5432.*ECONNREFUSED/],
@@ -264,7 +264,7 @@ test('a leader that cannot be asked about a parameter is named, and --force stil
   }
 })
 
-test('a timing that Patroni would raise gets a warning, as long as Patroni runs a member', async () => {
+test("a ttl or retry_timeout below Patroni's minimum gets a warning as long as Patroni runs any member", async () => {
   const argv = ['edit-config', '-q', '--force', '-s', 'ttl=5', '-s', 'loop_wait=1', '-s', 'retry_timeout=2']
   const ours = { version: '5.0.0' }
   const mixed = { ...ORDERS, 'members/db1': ours, 'members/db2': ours }

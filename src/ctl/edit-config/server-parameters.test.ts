@@ -7,7 +7,7 @@ import type { Session } from '../session.ts'
 import { memberKey } from '../testing/world.ts'
 import { parametersOfLeader } from './server-parameters.ts'
 
-test('a leader that hangs holds up a change only until the deadline', async (t) => {
+test("if the leader's PostgreSQL hangs when it is asked about a parameter, the wait ends at the deadline with a warning", async (t) => {
   const stored = (text: string) => ({ text, version: version('1'), session: null })
   const keys = new Map([
     ['leader', stored('db1')],

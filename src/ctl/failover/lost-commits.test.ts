@@ -8,7 +8,7 @@ const FORK = END - 50e6
 const IDLE = { replication_state: '' }
 const HISTORY = [1, 2, 3].map((timeline) => [timeline, FORK - 3 + timeline, 'no recovery target specified'])
 
-/** Answers the one question of `reinit`, and returns its warnings. */
+/** Runs `reinit` for db2, confirms its prompt, and returns its warnings. */
 async function reinit(db2: JsonObject, more: Keys = {}): Promise<string> {
   const world = testWorld({
     orders: { ...ORDERS, history: HISTORY, 'members/db2': memberKey('10.20.0.12', db2), ...more },
@@ -54,7 +54,7 @@ test('reinit says that the loss is unknown if the DCS keys do not show whether t
 const LAST = { name: 'db1', conn_url: '', api_url: 'https://10.20.0.11:8008/', version: '5.3.0', lease_ms: 1 }
 const EMPTY = memberKey('10.20.0.12', { role: 'uninitialized', state: 'stopped', xlog_location: null })
 
-/** Answers the two questions of `remove` for a cluster without a leader, and returns its warnings. */
+/** Runs `remove` for a cluster without a leader, confirms its two prompts, and returns its warnings. */
 async function remove(keys: Keys): Promise<string> {
   const status = { optime: END, last_leader: LAST }
   const world = testWorld({ orders: { initialize: '7412345678901234567', status, ...keys } })
@@ -74,7 +74,7 @@ test('remove says which commits the cluster may lose once its DCS keys are delet
   assert.match(await remove({ 'members/db1': EMPTY, 'members/db2': EMPTY }), /check the mounts or restore a backup/)
 })
 
-test('remove is silent if a member that runs has every commit, or if there never was a database', async () => {
+test('remove gives no warning about lost commits if a running member has every commit, or if there never was a database', async () => {
   const db2 = { 'members/db2': memberKey('10.20.0.12', IDLE) }
   assert.equal(await remove({ ...db2, sync: { leader: 'db1', sync_standby: 'db2' } }), '')
   assert.equal(await remove({ ...db2, status: { optime: END, shutdown_lsn: END, last_leader: LAST } }), '')

@@ -93,17 +93,42 @@ const SINGLE: Keys = { ...ORDERS, 'members/db2': memberKey('10.20.0.12', { tags:
 const { 'members/db3': _, ...NO_CANDIDATE } = SINGLE
 
 const REFUSALS: readonly (readonly [string, Keys, readonly string[], string])[] = [
-  ['no leader', { 'members/db2': memberKey('h') }, ['switchover'], 'This cluster has no leader'],
+  [
+    'a switchover in a cluster without a leader',
+    { 'members/db2': memberKey('h') },
+    ['switchover'],
+    'This cluster has no leader',
+  ],
   [
     '--leader names a member that does not lead',
     ORDERS,
     ['switchover', '--leader', 'db2'],
     'Member db2 is not the leader of cluster orders',
   ],
-  ['the alias --primary', ORDERS, ['switchover', '--primary', 'x'], 'Member x is not the leader of cluster orders'],
-  ['nobody to switch to', NO_CANDIDATE, ['switchover', '--force'], 'No candidates found to switchover to'],
-  ['nobody to fail over to', NO_CANDIDATE, ['failover', '--force'], 'No candidates found to failover to'],
-  ['no candidate', ORDERS, ['failover', '--force'], 'Failover could be performed only to a specific candidate'],
+  [
+    '--primary, the alias of --leader, names a member that does not lead',
+    ORDERS,
+    ['switchover', '--primary', 'x'],
+    'Member x is not the leader of cluster orders',
+  ],
+  [
+    'a switchover when the only replica has the tag nofailover',
+    NO_CANDIDATE,
+    ['switchover', '--force'],
+    'No candidates found to switchover to',
+  ],
+  [
+    'a failover when the only replica has the tag nofailover',
+    NO_CANDIDATE,
+    ['failover', '--force'],
+    'No candidates found to failover to',
+  ],
+  [
+    'a failover with --force and without --candidate',
+    ORDERS,
+    ['failover', '--force'],
+    'Failover could be performed only to a specific candidate',
+  ],
   [
     'the leader as candidate',
     ORDERS,
@@ -111,13 +136,13 @@ const REFUSALS: readonly (readonly [string, Keys, readonly string[], string])[] 
     'Member db1 is already the leader of cluster orders',
   ],
   [
-    'an excluded candidate',
+    'a candidate with the tag nofailover',
     SINGLE,
     ['failover', '--candidate', 'db2', '--force'],
     'Member db2 does not exist in cluster orders or is tagged as nofailover',
   ],
   [
-    'a schedule in pause',
+    'a scheduled switchover while the cluster is paused',
     { ...ORDERS, config: { pause: true } },
     ['switchover', '--scheduled', '2030-05-02T10:00', '--force'],
     "Can't schedule switchover in the paused state",
@@ -145,7 +170,7 @@ for (const [title, keys, argv, message] of REFUSALS) {
   })
 }
 
-test('8.13 a refusal by the server gives exit code 0, and 3 with --strict', async () => {
+test('8.13 if the leader refuses the switchover, the exit code is 0, or 3 with --strict', async () => {
   const world = testWorld({ orders: ORDERS })
   const text = 'switchover is not possible: no good candidates have been found'
   world.answer = () => answered(412, text)
@@ -155,7 +180,7 @@ test('8.13 a refusal by the server gives exit code 0, and 3 with --strict', asyn
   assert.equal((await world.run('--strict', 'switchover', '--force')).code, 3)
 })
 
-test('8.13 an answer without an outcome is reported as an unknown result', async () => {
+test('8.13 if the agent answers that the operation may still be in progress, the result is reported as unknown and not as failed', async () => {
   const world = testWorld({ orders: ORDERS })
   const text = 'Failover status unknown after 20 seconds; operation may still be in progress'
   world.answer = () => answered(503, text)
@@ -190,7 +215,7 @@ test('8.13 a connection that breaks after the request was sent queues no second 
   assert.deepEqual(world.written, [])
 })
 
-test('8.13 a DCS failure after the server has accepted does not turn success into failure', async () => {
+test('8.13 a switchover that has succeeded exits with 0 even if the DCS cannot be read afterwards', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => {
     world.storeAnswers = 'unknown'
@@ -223,7 +248,7 @@ test('10 a failover to an asynchronous node needs another confirmation, and with
   assert.equal(world.sent.at(-1)?.url, 'https://10.20.0.12:8008/failover')
 })
 
-test('8.13 in a formation the group is prompted for, and is mandatory with --force', async () => {
+test('8.13 in a Citus cluster switchover prompts for the group, and with --force it requires --group', async () => {
   const world = testWorld({ 'shop/0': { ...ORDERS }, 'shop/1': AFTER })
   world.env = { ...world.env, PATRONI_CITUS_GROUP: '0', PATRONI_CITUS_DATABASE: 'shop' }
   const forced = await world.run('switchover', 'shop', '--force')
@@ -240,7 +265,7 @@ test('1.3 the end of input at a prompt aborts', async () => {
   assert.deepEqual([code, err], [1, 'Aborted!\n'])
 })
 
-test('--wait follows every member until the new leader leads and the others follow', async () => {
+test('--wait polls every member until the new leader is the primary and the others stream', async () => {
   const world = testWorld({ orders: ORDERS })
   let polls = 0
   world.answer = ({ method, url }) => {

@@ -23,7 +23,7 @@ function cluster(patch: JsonObject = {}) {
   return { config, change, run, folder, admit: (...argv: string[]) => run('admit-site', ...argv) }
 }
 
-test("admit-site copies the first host's pg_hba rules for the other site without reordering the rules, keeps the user's settings, and can be repeated", async () => {
+test("admit-site adds pg_hba rules for the other site's hosts beside those of an existing host, keeps the user's rules and settings, and changes nothing when repeated", async () => {
   const own = [
     'host all intern all reject',
     'hostssl replication replicator 192.0.2.11/32 cert',
@@ -48,7 +48,7 @@ test("admit-site copies the first host's pg_hba rules for the other site without
   assert.equal((await admit(...WEST)).out, 'Not changed\n')
 })
 
-test("the other site's servers do not count as hosts of this cluster", async () => {
+test("the other site's servers are not counted as hosts of this cluster when member add computes synchronous_node_count", async () => {
   const { admit, config, run, folder } = cluster()
   await admit(...WEST)
   assert.deepEqual(hostsIn(rulesIn(config())), Object.values(ADDRESSES))
@@ -71,7 +71,7 @@ test('a changed list of hosts replaces their pg_hba rules, and also standby_clus
   }
 })
 
-test('a third site needs --replace', async () => {
+test('admit-site refuses a second partner site, unless --replace is given to replace the first', async () => {
   const { admit, config } = cluster()
   await admit(...WEST)
   assert.match((await admit('north1=192.0.2.31')).err, /kept for a site at 192.0.2.21, 2001:db8::2 already/)
@@ -79,7 +79,7 @@ test('a third site needs --replace', async () => {
   assert.deepEqual(otherSiteHosts(config()), ['192.0.2.31'])
 })
 
-test('admit-site refuses with the reason, and changes nothing', async () => {
+test('admit-site refuses invalid hosts or an unsuitable cluster with the reason, and changes nothing', async () => {
   for (const [patch, argv, reason] of [
     [{}, [], /Missing argument 'NAME=ADDRESS'/],
     [{}, ['west1'], /Invalid host 'west1'/],

@@ -24,7 +24,7 @@ const NAMES = Object.keys(ADDRESSES)
 const first = (pem = '') => certificatesIn(pem)[0] ?? assert.fail('no certificate')
 const YEAR_MS = 365 * 86_400_000
 
-/** Agents that change real files. After each change every member must trust every other. */
+/** Fakes agents that change real certificate files, and records whether any member distrusts another after a change. */
 function cluster(issuedMs = NOW_MS) {
   const made = hostsWorld(parent, issuedMs)
   const read = (...path: string[]) => readFileSync(join(made.folder, ...path), 'utf8')
@@ -47,7 +47,7 @@ function cluster(issuedMs = NOW_MS) {
   return { ...made, made, read, all, state, at: (name: string) => join(made.folder, name) }
 }
 
-test('certificates renew signs the same keys again, and status shows the dates', async () => {
+test('certificates renew issues new certificates for the existing keys, and certificates status shows the new expiry dates', async () => {
   const { run, all, at } = cluster(NOW_MS - YEAR_MS)
   const [keys, before] = [all('server.key'), all('server.crt')]
   const { code, err } = await run('certificates', 'renew', '--ca', at('ca'))
@@ -60,7 +60,7 @@ test('certificates renew signs the same keys again, and status shows the dates',
   assert.match((await run('certificates', 'status')).out, /\| db3 +\| 2039-04-29 +\| orders CA +\| 2039-04-29/)
 })
 
-test("another cluster's CA, or a directory without one, changes nothing", async () => {
+test("--ca with another cluster's CA, or with a directory that has no CA, is refused and changes nothing", async () => {
   const [{ run, state, at }, other] = [cluster(), cluster()]
   assert.match(
     (await run('certificates', 'renew', '--ca', other.at('ca'))).err,
@@ -71,7 +71,7 @@ test("another cluster's CA, or a directory without one, changes nothing", async 
   assert.equal(state.changes, 0)
 })
 
-test('a rotation that is interrupted after any change leaves all members trusting each other, and is finished by running it again', async () => {
+test('a CA rotation that is interrupted after any change leaves all members trusting each other, and is finished by running it again', async () => {
   for (let lostAt = 0; lostAt < 9; lostAt++) {
     const { run, all, read, state, at } = cluster()
     state.lostAt = lostAt
@@ -146,7 +146,7 @@ test('--local moves a host whose CA has expired to a new CA, without agent or DC
   assert.deepEqual(world.sent, [])
 })
 
-test('a member refuses certificate files with which its servers would not work', async () => {
+test('a member refuses a new certificate or CA file with which TLS would fail, such as a certificate for another key, and keeps its files', async () => {
   const [{ documents, read }, other] = [cluster(), cluster()]
   const before = [read('db1', 'server.crt'), read('db1', 'ca.crt')]
   const refusal = async (part: CertificateChange['part'], pem: string, document = documents['db1'] ?? {}) =>
@@ -161,7 +161,7 @@ test('a member refuses certificate files with which its servers would not work',
   assert.deepEqual([read('db1', 'server.crt'), read('db1', 'ca.crt')], before)
 })
 
-test('a witness takes part in a rotation by way of its Raft port', async () => {
+test('a CA rotation also replaces the certificates of a witness, which it reaches through its Raft port', async () => {
   const { run, read, all, at, world, documents, state } = cluster()
   const { 'members/db3': _, ...keys } = world.clusters.get('orders') ?? {}
   world.clusters.set('orders', keys)
@@ -181,7 +181,7 @@ test('a witness takes part in a rotation by way of its Raft port', async () => {
   assert.ok(isSignedBy(first(read('db3', 'server.crt')), first(read('new', 'ca.crt'))))
 })
 
-test("rotate-ca moves to a company's intermediate CA, unless that may not sign the members' names", async () => {
+test("rotate-ca moves to a company's intermediate CA, unless that CA's name constraints exclude the members' names", async () => {
   const { made, all, state } = cluster()
   const rotate = (ca: string) => made.run('certificates', 'rotate-ca', '--force', '--days', '30', '--ca', ca)
   const restricted = new CompanyCa(parent, 'ec', ['nameConstraints=critical,permitted;DNS:example.com'])

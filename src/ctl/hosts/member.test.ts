@@ -78,7 +78,7 @@ test("member add writes the new host's files with private permissions and for it
   for (const name of ['', ...readdirSync(out)]) assert.equal(statSync(join(out, name)).mode & 0o077, 0, name)
 })
 
-test('a new server gets the file with which this host reaches the other site, and a witness does not', async () => {
+test('member add copies other-site.yml from this host for a new server, but not for a witness', async () => {
   const { member, out, made } = cluster()
   writeFileSync(join(made.folder, 'db1', 'other-site.yml'), 'scope: east\n')
   assert.equal((await member('add', 'db4=192.0.2.14')).code, 0)
@@ -88,7 +88,7 @@ test('a new server gets the file with which this host reaches the other site, an
   assert.ok(!existsSync(join(out, 'other-site.yml')))
 })
 
-test('member replace of a lost host removes its vote and its rules, also when it is run again', async () => {
+test('member replace removes the Raft vote and the pg_hba rules of a lost host, and can be run again with the same result', async () => {
   const { member, hosts, voters, lose, file, out, config } = cluster()
   lose('db3', '192.0.2.13')
   for (const round of [1, 2]) {
@@ -102,7 +102,7 @@ test('member replace of a lost host removes its vote and its rules, also when it
   }
 })
 
-test('a host is replaced at its own address without a change of the rules', async () => {
+test("member replace with a new host at the lost host's address leaves the pg_hba rules unchanged", async () => {
   const { member, lose, config, file } = cluster()
   lose('db3', '192.0.2.13')
   const before = config()
@@ -121,7 +121,7 @@ test('member remove lowers synchronous_node_count again, and warns that with two
   assert.deepEqual(hosts('all'), ['192.0.2.11', '192.0.2.12'])
 })
 
-test('a new host or witness stays in joining_hosts until it is removed, and removing the third voter sets expect_redundancy', async () => {
+test('member add lists the new host in joining_hosts and member remove takes it out, and going from three voters to two sets expect_redundancy', async () => {
   const { member, config, lose } = cluster()
   await member('add', 'vote=192.0.2.14', '--witness')
   assert.deepEqual(config().joining_hosts, ['192.0.2.14'])
@@ -132,7 +132,7 @@ test('a new host or witness stays in joining_hosts until it is removed, and remo
   assert.equal(config().expect_redundancy, true)
 })
 
-test('the risks that member add and replace print allow for a host that is down and for a member tagged nofailover', async () => {
+test('the warnings of member add and replace about losing a host take into account a host that is already down and a member tagged nofailover', async () => {
   const down = cluster()
   down.lose('db3', '192.0.2.13')
   const added = await down.member('add', 'db4=192.0.2.14')
@@ -146,7 +146,7 @@ test('the risks that member add and replace print allow for a host that is down 
   assert.match(replaced.out, /without db2, no member could take over/)
 })
 
-test('strict mode goes off at two servers, and comes back with the third', async () => {
+test('member remove turns strict mode off when two servers are left, and member add turns it on again with a third', async () => {
   const { member, config, lose, setStrict } = cluster()
   setStrict(true)
   lose('db3', '192.0.2.13')
@@ -157,9 +157,14 @@ test('strict mode goes off at two servers, and comes back with the third', async
 })
 
 for (const [title, isStrict, flags, said] of [
-  ['a third server does not turn strict mode on while that would stop writes', false, [], /strict stays false/],
   [
-    'strict mode that was chosen for two servers stays, with a warning',
+    'adding a third server does not turn strict mode on while there is no synchronous standby, because writes would stop',
+    false,
+    [],
+    /strict stays false/,
+  ],
+  [
+    'adding a witness to two servers keeps strict mode on if the user has turned it on, and warns that a failure would leave no standby',
     true,
     ['--witness'],
     /no standby would be left/,
@@ -200,7 +205,7 @@ for (const [line, reason, prepare] of REFUSED)
     assert.deepEqual([one.config(), one.voters(), existsSync(one.out)], [...before, false])
   })
 
-test("another cluster's CA is refused before anything changes", async () => {
+test("member add refuses another cluster's CA before it changes anything", async () => {
   const [{ made, config }, other] = [cluster(), cluster()]
   const before = config()
   const { err } = await made.run('member', 'add', 'db4=192.0.2.14', '--ca', join(other.made.folder, 'ca'))
@@ -208,7 +213,7 @@ test("another cluster's CA is refused before anything changes", async () => {
   assert.deepEqual(config(), before)
 })
 
-test('a witness replaces a lost host without access to PostgreSQL, also when the command is run again', async () => {
+test('member replace --witness replaces a lost host by a witness that gets no pg_hba rules and no PostgreSQL settings, and can be run again', async () => {
   const { member, hosts, lose, file, out } = cluster()
   lose('db3', '192.0.2.13')
   for (const round of [1, 2]) {
@@ -230,7 +235,7 @@ test('a DCS that does not answer is named, and no files are written', async () =
   assert.match((await made.run('certificates', 'status')).err, /^Error: .* did not answer: timed out/)
 })
 
-test("member add takes a company's ready certificate or signs with its CA, and a wrong one changes nothing", async () => {
+test("member add uses a certificate that a company's CA has issued, or issues one with that CA, and refuses an untrusted or mismatched certificate without a change", async () => {
   const { made, config, file, out } = cluster()
   const company = new CompanyCa(parent, 'ec')
   const add = (ca: string) => made.run('member', 'add', 'db4=192.0.2.14', '--ca', ca, '--out', out)

@@ -70,7 +70,7 @@ function call(to: string, request: MemberCall, access: Partial<RestAccess> = {})
 
 const bodyOf = (answer: MemberAnswer): string => (answer.kind === 'answered' ? answer.body : answer.kind)
 
-test('2.6 the endpoint replaces the path of the address', async () => {
+test("2.6 a request goes to the member's REST URL with its path replaced by the endpoint, and is not sent if that URL is invalid", async () => {
   assert.deepEqual(await call(url, GET), { kind: 'answered', status: 200, body: 'fine' })
   await call(url, POST)
   assert.deepEqual(requests, ['GET /patroni', 'POST /restart'])
@@ -89,21 +89,21 @@ test('2.6 after a connection breaks with the request sent, only an idempotent re
   assert.equal(requests.length, 1)
 })
 
-test('2.6 a refused connection means that the request was not sent', async () => {
+test('2.6 a refused connection is reported as "not sent"', async () => {
   const closed = createServer()
   const port = await listen(closed)
   await new Promise((resolve) => closed.close(resolve))
   assert.equal((await call(`http://127.0.0.1:${port}/patroni`, POST)).kind, 'not sent')
 })
 
-test('12.3 a request to a server that does not answer ends at the limit, and is not repeated', async () => {
+test('12.3 a request to a server that does not answer ends at its time limit with an unknown outcome, and is not repeated', async () => {
   handle = () => {}
   const answer = await call(url, { ...GET, limitMs: 200 })
   assert.match(answer.kind === 'unknown' ? answer.reason : '', /timed out$/)
   assert.equal(requests.length, 1)
 })
 
-test('2.6 redirects are followed, but credentials never leave the host', async () => {
+test('2.6 a redirect to the same host is followed, but a redirect to another host is not, so that credentials never leave the host', async () => {
   handle = (request, response) => {
     if (request.url === '/here') response.end('followed')
     else response.writeHead(307, { location: '/here' }).end()

@@ -29,7 +29,7 @@ No changes to apply on member db3
   assert.deepEqual(world.sent[0], { method: 'POST', url: 'https://10.20.0.11:8008/reload', body: null })
 })
 
-test('7 names that match no eligible member are left out, and it is an error if none remains', async () => {
+test('7 member names that do not exist or have the wrong role are skipped, and it is an error if no member remains', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(202, '')
   const partly = await world.run('reload', 'orders', 'db2', 'db9', '--force')
@@ -96,7 +96,7 @@ Success: restart on member db2
   ])
 })
 
-test('a restart of pending members where none is marked says that nothing happens', async () => {
+test('restart --pending says that nothing is restarted if no member has a pending restart', async () => {
   const world = testWorld({ orders: ORDERS })
   const { err } = await world.run('restart', 'orders', '--pending', '--force')
   assert.match(err, /No member is marked with Pending restart, none is restarted\./)
@@ -118,7 +118,7 @@ test('10 for a setting such as max_connections, the replicas restart first if it
   assert.deepEqual(await orderOf('150', '100'), ['2', '1', '3'])
 })
 
-test('10 restart asks when, whether, and for which versions', async () => {
+test('10 restart prompts for the time, for a confirmation, and for a PostgreSQL version below which to restart', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = restarts
   world.input = ['', 'y', '']
@@ -181,7 +181,7 @@ test('8.11 restart refuses a schedule in a pause, and a malformed version', asyn
   assert.deepEqual(world.sent, [])
 })
 
-test('8.11 --any restarts one member', async () => {
+test('8.11 restart --any restarts only one of the matching members', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = () => answered(503, 'restart failed')
   const { out, code } = await world.run('restart', 'orders', '-r', 'replica', '--any', '--force')
@@ -216,7 +216,7 @@ Success: reinitialize for member db2
   assert.equal((await world.run('reinit', 'orders')).err, 'Error: db1 is not a member of cluster\n')
 })
 
-test('10 reinit --wait ends when every copy runs', async () => {
+test('10 reinit --wait ends when every reinitialized member is running again', async () => {
   const world = testWorld({ orders: ORDERS })
   const polls: Record<string, number> = {}
   world.answer = ({ method, url }) => {
@@ -244,7 +244,7 @@ Reinitialize is completed on: db2
   )
 })
 
-test('8.12 during a copy, a live line shows the progress and the time limit', async () => {
+test('8.12 during reinit --wait, a line that is updated in place shows the progress of the copy and the time limit', async () => {
   const world = testWorld({ orders: ORDERS })
   world.showsProgress = true
   let polls = 0
@@ -261,7 +261,7 @@ test('8.12 during a copy, a live line shows the progress and the time limit', as
   assert.match(err, /db2: creating replica, 1\.6 GB of 6\.4 GB \(25%\), \d+ MB\/s, \d+ s left \(/)
 })
 
-test('8.12 waiting ends after the time that was given for it, and says that the copy goes on', async () => {
+test('8.12 reinit --wait gives up at its time limit, and says that the copy goes on', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ method }) =>
     method === 'POST'
@@ -285,7 +285,7 @@ test('8.12 waiting ends after the time that was given for it, and says that the 
   assert.equal(code, 3)
 })
 
-test('8.12 waiting ends when a member stays silent', async () => {
+test('8.12 reinit --wait gives up when a member has not answered for 300 s', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ method }) => (method === 'POST' ? answered(200, '') : { kind: 'not sent', reason: 'gone' })
   const { code, err } = await world.run('--strict', 'reinit', 'orders', 'db2', '--force', '--wait')
@@ -378,7 +378,7 @@ test('7 a refusal that comes as an HTML page is printed in one line', async () =
   assert.match(out, /^Failed: .*status code=400, \(Bad Request: The body is <odd>\)$/m)
 })
 
-test('reinit --wait does not take the old server, which still streams, for the new copy', async () => {
+test('reinit --wait does not report completion while the old server still streams, but only after a new postmaster has started', async () => {
   const world = testWorld({ orders: ORDERS })
   const streaming = (since: string) => ({
     state: 'running',
@@ -429,7 +429,7 @@ test('reinit asks before it deletes a logical slot that the primary lacks, and o
   )
 })
 
-test('demote-cluster names the logical slots that it drops before it asks', async () => {
+test('demote-cluster names the logical slots that it would drop, before it asks for confirmation', async () => {
   const { gap: _, ...cdc } = GAP.cdc
   const world = testWorld({ orders: { ...ORDERS, status: { logical_slots: { cdc } } } })
   world.input = ['n']
@@ -437,7 +437,7 @@ test('demote-cluster names the logical slots that it drops before it asks', asyn
   assert.match(err, /A standby cluster drops its logical slots.*: cdc/)
 })
 
-test('each request for one member names that member and its cluster, and says whether its address may lead to another member', async () => {
+test("reload, restart, reinit and flush give the REST client the member's name and cluster to verify, and say whether its address may lead to another member", async () => {
   const scheduled = { scheduled_restart: { schedule: '2031-01-01T00:00:00+00:00' } }
   for (const [host, isInDoubt] of [
     ['10.20.0.12', false],

@@ -26,7 +26,7 @@ function world(of: Keys): TestWorld {
   return found
 }
 
-test('members migrate in the order one replica, the primary, the others, and back to Patroni the primary comes last', async () => {
+test('migrate moves one replica to Matriarch first, then the primary, then the rest, and on the way back to Patroni it moves the primary last', async () => {
   for (const [to, versions, next] of [
     ['matriarch', [PATRONI, PATRONI, PATRONI], /^Next: Matriarch for db2 \(try the agent on a replica first/m],
     ['matriarch', [PATRONI, OURS, PATRONI], /^Next: Matriarch for db1 \(the primary: from then on its lease guard/m],
@@ -41,7 +41,7 @@ test('members migrate in the order one replica, the primary, the others, and bac
   }
 })
 
-test("migrate shows each member's agent, their differences, and what the loss of an agent would do", async () => {
+test("migrate shows each member's agent, where the members differ in version or tags, and what would happen if the primary's agent were lost", async () => {
   const differing = keys([PATRONI, OURS, '4.0.6'], {
     'members/db3': memberKey('10.20.0.13', { version: '4.0.6', tags: { nofailover: true } }),
   })
@@ -55,7 +55,7 @@ test("migrate shows each member's agent, their differences, and what the loss of
   assert.match((await world(keys([OURS, PATRONI, OURS])).run('migrate')).out, /its lease guard ends PostgreSQL before/)
 })
 
-test('an unsafe or unknown state is reported, and no step is named', async () => {
+test("if the cluster's state is unsafe or unknown, migrate lists what to fix first, and proposes no next member", async () => {
   const all = [PATRONI, PATRONI, PATRONI]
   const cases: readonly (readonly [Keys, RegExp])[] = [
     [keys([PATRONI, '3.3.2', PATRONI]), /- db2: Patroni 3\.3\.2 is too old to be beside Matriarch: update it/],
@@ -128,7 +128,7 @@ test('--step pauses, waits for the new agent and resumes, and the cluster stays 
   }
 })
 
-test('migrate --to patroni warns that backups end', async () => {
+test('migrate --to patroni warns that Patroni makes no backups, if the cluster has a backup section', async () => {
   const told = async (config: JsonObject, to: string) =>
     (await world(keys([OURS, OURS, PATRONI], { config })).run('migrate', '--to', to)).out
   const backup = { full: 'sunday 02:00' }
@@ -137,7 +137,7 @@ test('migrate --to patroni warns that backups end', async () => {
   assert.doesNotMatch(await told({ ttl: 30 }, 'patroni'), /Warning/)
 })
 
-test('migrate --to patroni names the memory settings that only size_memory sets', async () => {
+test('migrate --to patroni warns that Patroni ignores size_memory, and names the memory parameters that are not set explicitly', async () => {
   const told = async (postgresql: JsonObject) =>
     (await world(keys([OURS, OURS, OURS], { config: { postgresql } })).run('migrate', '--to', 'patroni')).out
   assert.match(
