@@ -60,6 +60,16 @@ export function aborted(signal: AbortSignal): Promise<null> {
   })
 }
 
+/** @returns `null` if the answer has not come within the limit; the work is not cancelled */
+export async function inTime<T>(clock: Clock, limitMs: number, answer: Promise<T>): Promise<T | null> {
+  const answered = new AbortController()
+  try {
+    return await Promise.race([answer, clock.sleep(limitMs, answered.signal).then(() => null)])
+  } finally {
+    answered.abort()
+  }
+}
+
 export interface Polling {
   readonly everyMs: number
   /** The time limit. Without one, polling goes on until the signal aborts. */

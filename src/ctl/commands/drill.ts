@@ -8,11 +8,12 @@ import { Drill, type DrillPlan, refusalOf } from '../drill/drill.ts'
 import { reportPage } from '../drill/page.ts'
 import { checkOptions, DRILL_OPTIONS, loginsOf, serversOf, unhealthiness } from '../drill/plan.ts'
 import { EXIT_CODES, reportOf } from '../drill/report.ts'
-import { ask, DrillTable, TABLE_PREFIX } from '../drill/table.ts'
+import { DrillTable, TABLE_PREFIX } from '../drill/table.ts'
 import { reportText } from '../drill/text.ts'
 import { CtlError } from '../errors.ts'
 import { fitCandidate } from '../failover/fit-candidate.ts'
 import type { Session } from '../session.ts'
+import { askServer } from '../sql/ask.ts'
 import { askAgents } from '../status/ask.ts'
 import { wrap } from '../status/wrap.ts'
 import { confirm } from '../term/prompts.ts'
@@ -39,7 +40,7 @@ export default defineCommand({
     const { state } = await askAgents(session, place.cluster, place.group)
     const unhealthy = unhealthiness(group, state)
     if (unhealthy.length > 0 && !options.allowUnhealthy) throw refusalOf(unhealthy)
-    const survey = await ask(session, server, SURVEY)
+    const survey = await askServer(session, server, SURVEY)
     if ('kind' in survey)
       throw new CtlError(`${server['user']} cannot use database ${server['dbname']} on ${primary}: ${survey.message}`)
     const [synchronousCommit, leftovers] = survey[0] ?? []

@@ -1,10 +1,9 @@
 // The drill's table, and every statement on it. Names are schema-qualified, because connections through the application's address keep their own
 // search_path.
-import type { Clock } from '../../ports/clock.ts'
-import type { Keywords, SqlAnswer, SqlClient, SqlFailure, SqlSession } from '../sql/client.ts'
+import { askServer, type Link, type Rows } from '../sql/ask.ts'
+import type { Keywords, SqlFailure } from '../sql/client.ts'
 
 export const TABLE_PREFIX = 'matriarch_drill_'
-const STATEMENT_MS = 10_000
 
 /**
  * SQL that identifies the server by its timeline and start time. A promotion changes the timeline, and two servers on one timeline differ in their
@@ -12,13 +11,6 @@ const STATEMENT_MS = 10_000
  */
 const SERVER = `pg_catalog.concat(pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8), '/',
   pg_catalog.encode(pg_catalog.timestamptz_send(pg_catalog.pg_postmaster_start_time()), 'hex'))`
-
-export interface Link {
-  readonly sql: SqlClient
-  readonly clock: Clock
-}
-
-type Rows = readonly (readonly (string | null)[])[]
 
 export class DrillTable {
   /** The table's name, including its schema. It needs no quotes. */
@@ -62,7 +54,7 @@ export class DrillTable {
     const unpublished = `DO $$ DECLARE found_name name; BEGIN
       SELECT pubname INTO found_name FROM pg_publication_tables WHERE schemaname || '.' || tablename = '${this.name}';
       IF FOUND THEN RAISE 'publication % would send it to subscribers that lack it, so use another database', found_name; END IF; END $$`
-    return ask(
+    return askServer(
       this.#link,
       primary,
       `SET LOCAL synchronous_commit = local;
@@ -73,7 +65,7 @@ export class DrillTable {
   /** Returns the numbers of all rows. The same statement checks that the server is a primary, because a standby may lack rows that are not lost. */
   async rows(primary: Keywords): Promise<ReadonlySet<number> | SqlFailure> {
     const select = `SELECT pg_is_in_recovery(), string_agg(seq::text, ',') FROM ${this.name}`
-    const answer = await ask(this.#link, primary, select)
+    const answer = await askServer(this.#link, primary, select)
     if ('kind' in answer) return answer
     const [isStandby, numbers] = answer[0] ?? []
     if (isStandby !== 'f') return { kind: 'failed', sqlState: null, message: 'its server is a standby' }
@@ -83,33 +75,9 @@ export class DrillTable {
   /** Drops the table. If the drill's own waiting commits lock it, their sessions are terminated. @returns `null` if the table is gone */
   async drop(primary: Keywords): Promise<SqlFailure | null> {
     const drop = `SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '2s'; DROP TABLE IF EXISTS ${this.name}`
-    let answer = await ask(this.#link, primary, drop)
+    let answer = await askServer(this.#link, primary, drop)
     if ('kind' in answer && answer.sqlState === '55P03')
-      answer = await ask(this.#link, primary, `SELECT pg_terminate_backend(pid) FROM ${this.#commits}; ${drop}`)
+      answer = await askServer(this.#link, primary, `SELECT pg_terminate_backend(pid) FROM ${this.#commits}; ${drop}`)
     return 'kind' in answer ? answer : null
-  }
-}
-
-/** Runs one transaction on a connection of its own, with a deadline. */
-export async function ask({ sql, clock }: Link, server: Keywords, text: string): Promise<Rows | SqlFailure> {
-  const connected = await sql.connect(server)
-  if (connected.kind === 'failed') return connected
-  const answer = await inTime(clock, STATEMENT_MS, connected.session.run(text))
-  connected.session.close()
-  if (answer === null) return { kind: 'failed', sqlState: null, message: `no answer within ${STATEMENT_MS / 1000} s` }
-  return answer.kind === 'failed' ? answer : answer.kind === 'rows' ? answer.rows : []
-}
-
-/** @returns `null` if the answer has not come within the limit */
-export async function inTime(
-  clock: Clock,
-  limitMs: number,
-  answer: ReturnType<SqlSession['run']>,
-): Promise<SqlAnswer | null> {
-  const answered = new AbortController()
-  try {
-    return await Promise.race([answer, clock.sleep(limitMs, answered.signal).then(() => null)])
-  } finally {
-    answered.abort(null)
   }
 }

@@ -1,6 +1,8 @@
+import { inTime } from '../../ports/clock.ts'
+import type { Link } from '../sql/ask.ts'
 import type { Keywords, SqlAnswer, SqlFailure, SqlSession } from '../sql/client.ts'
 import type { Attempt, Outcome } from './record.ts'
-import { type DrillTable, inTime, type Link } from './table.ts'
+import type { DrillTable } from './table.ts'
 
 /** After this time a client tries another session. A commit on the old one is still awaited, and never cancelled. */
 const PATIENCE_MS = 2000

@@ -1,8 +1,6 @@
 import type { ServerAddress } from '../../cluster/partner-site.ts'
-import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Session } from '../session.ts'
-
-const ANSWER_MS = 10_000
+import { askServer } from '../sql/ask.ts'
 
 /** Asks a server of either site as the superuser. @returns the reason as a string if it gives no answer */
 export async function firstRow(
@@ -10,7 +8,7 @@ export async function firstRow(
   { host, port }: ServerAddress,
   question: string,
 ): Promise<readonly (string | null)[] | string> {
-  const connected = await sql.connect({
+  const login = {
     ...member?.security,
     host,
     port,
@@ -18,12 +16,7 @@ export async function firstRow(
     dbname: 'postgres',
     application_name: 'matriarchctl',
     ...(member?.password ? { password: member.password } : {}),
-  })
-  if (connected.kind === 'failed') return connected.message
-  const answer = await withBudget(clock, ANSWER_MS, signal, (budget) =>
-    Promise.race([connected.session.run(question), aborted(budget.signal)]),
-  )
-  connected.session.close()
-  if (answer?.kind === 'rows') return answer.rows[0] ?? []
-  return answer?.kind === 'failed' ? answer.message : 'it answers no query'
+  }
+  const answer = await askServer({ sql, clock }, login, question, signal)
+  return 'kind' in answer ? answer.message : (answer[0] ?? [])
 }

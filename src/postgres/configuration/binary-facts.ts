@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises'
 import type { Config } from '../../config/types.ts'
-import type { Clock } from '../../ports/clock.ts'
+import { type Clock, inTime } from '../../ports/clock.ts'
 import type { SqlRow } from '../connection/sql.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { binaryVersion, type ServerVersion } from '../version.ts'
@@ -30,17 +30,6 @@ export function binaryFacts(commands: Commands): BinaryFacts {
   }
 }
 
-/** @returns `null` if the answer is late; the work is not cancelled */
-export async function inTime<T>(answer: Promise<T>, clock: Clock, limitMs = ANSWER_MS): Promise<T | null> {
-  const timer = new AbortController()
-  const late = (): null => null
-  try {
-    return await Promise.race([answer, clock.sleep(limitMs, timer.signal).then(late, late)])
-  } finally {
-    timer.abort()
-  }
-}
-
 /**
  * Filters errors of pg_file_settings down to those that would fail a start. That view checks values against the catalog of the session's
  * database, which a start does not. So an error counts only if the `postgres` program refuses the files too, or does not answer. The program
@@ -57,7 +46,7 @@ export async function confirmedErrors(
   const first = errors.find(isDoubtful)
   if (!first) return errors
   const args = ['-C', 'port', '-D', dataDir, `--config-file=${String(first['config_file'])}`]
-  const trial = await inTime(commands.tool('postgres', args, { signal }), clock)
+  const trial = await inTime(clock, ANSWER_MS, commands.tool('postgres', args, { signal }))
   return trial?.code === 0 ? errors.filter((row) => !isDoubtful(row)) : errors
 }
 

@@ -2,9 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { inTime } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import type { Setting, Trial } from '../core/settings-plan.ts'
-import { inTime } from './binary-facts.ts'
 import { printSettings } from './layout.ts'
 
 const RETRY_MS = 60_000
@@ -51,7 +51,7 @@ export class Trials {
           this.#isAsking = false
           if (open.some((one) => answerTo(one) === undefined)) this.#failedAt = clock.now()
         })
-      await inTime(asking, clock, waitMs)
+      await inTime(clock, waitMs, asking)
     }
     const answers = new Map<string, Trial>()
     for (const one of settings) {

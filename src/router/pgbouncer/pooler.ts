@@ -202,16 +202,16 @@ export class Pooler {
 
   /**
    * Ends the connections that clients still have to a former server, which will never answer.
-   * @param whom `writers` spares the read-only clients, which were on other servers and may finish there. `on dead servers` is for a
+   * @param clients `writers` spares the read-only clients, which were on other servers and may finish there. `on dead servers` is for a
    * router that has just started, and does not know where the clients were
    */
-  async cut(whom: 'writers' | 'all' | 'on dead servers'): Promise<void> {
+  async cut(clients: 'writers' | 'all' | 'on dead servers'): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
       const isLost =
-        whom === 'on dead servers'
+        clients === 'on dead servers'
           ? await deadServers(console, this.#clock)
-          : ({ database }: ConsoleRow) => whom === 'all' || !Object.hasOwn(this.config.readers, String(database))
+          : ({ database }: ConsoleRow) => clients === 'all' || !Object.hasOwn(this.config.readers, String(database))
       const count = await cutConnections(console, this.#clock, isLost)
       if (count > 0) this.#log.info(`${this.config.socket}: ended ${count} clients that hung on another server`)
     } finally {
