@@ -14,7 +14,7 @@ function inSites(first: string, second: string, third: string): Keys {
 
 const TWO_SITES = inSites('east', 'east', 'west')
 
-test('list shows several sites in a column, a single site in the title, and no site if there is none', async () => {
+test('list has a Site column if there are several sites, names a single site in its title, and mentions no site if none is set', async () => {
   const list = async (orders: Keys): Promise<string> => (await testWorld({ orders }).run('list')).out
   assert.match(await list(TWO_SITES), /\| Site \| Member \|[^]*\| west \| db3 /)
   const single = await list(inSites('east', 'east', 'east'))
@@ -31,7 +31,7 @@ test('list --site shows the members of that site', async () => {
   )
 })
 
-test('switchover --site sends the site, and the question names the move', async () => {
+test('switchover --site sends the site to the agent, and its confirmation prompt names the old and the new site', async () => {
   const world = testWorld({ orders: TWO_SITES })
   world.answer = () => answered(200, 'Successfully switched over to "db3"')
   world.input = ['', '', 'now', 'y']
@@ -40,7 +40,7 @@ test('switchover --site sends the site, and the question names the move', async 
   assert.deepEqual(world.sent[0]?.body, { candidate: '', leader: 'db1', site: 'west' })
 })
 
-test('an unknown site, a site without candidates, and a site beside a candidate are refused before any request', async () => {
+test('--site is refused without any change if the site is unknown or has no candidate, or if --candidate is given too', async () => {
   const refusals: readonly (readonly [readonly string[], RegExp])[] = [
     [['list', '--site', 'south'], /Site south does not exist in cluster orders: its sites are east, west/],
     [['switchover', '--force', '--site', 'south'], /Site south does not exist/],

@@ -8,10 +8,10 @@ import { refuseBesidePartner } from './promoted-partner.ts'
 
 const PARTNER = { partner_site: { host: 'west1,west2' } }
 
-test('matriarchctl recover is refused only if the partner site has a primary with the same system identifier', async ({
+test('the check of the partner site refuses matriarchctl recover only if that site has a primary with the same system identifier', async ({
   signal,
 }) => {
-  /** Only west2 answers. */
+  /** Runs the check of the partner site. Only its host west2 answers, with `row`: whether it is in recovery, and its system identifier. */
   const recover = (row: readonly string[], document: JsonObject = PARTNER): Promise<void> => {
     const run = async () => ({ kind: 'rows', columns: [], rows: [row] }) as const
     const connect: SqlClient['connect'] = async ({ host }) =>

@@ -16,7 +16,7 @@ const CURRENT = {
   'members/db3': memberKey('10.20.0.13', { version: '5.3.0' }),
 }
 
-/** The host of db1, which has the lock. Each agent reports what its member key says. */
+/** Sets matriarchctl up on the host of db1, the leader. Each agent answers a request with the content of its member key. */
 function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; readonly dataDir: string } {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-restore-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -41,7 +41,7 @@ function afterSwap(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
 const reinitialized = ({ sent }: TestWorld): readonly string[] =>
   sent.map(({ url }) => url).filter((url) => url.endsWith('/reinitialize'))
 
-test('restore refuses a standby cluster, whose restored data would be a second primary', async (t) => {
+test('restore refuses to run on a standby cluster, because the restored data would become a second primary', async (t) => {
   const { world } = onLeader(t, {
     config: { standby_cluster: { host: 'east1' } },
     'members/db1': memberKey('10.20.0.11', { role: 'standby_leader' }),
@@ -59,7 +59,7 @@ test('restore does not touch the replica that keeps the data from before a major
   assert.match(out, /db2 follows the restored data\nSuccess/)
 })
 
-test('restore fails if the cluster stays paused, reinitializes no replica, and keeps its record of the unfinished run', async (t) => {
+test('if restore cannot end the pause, it fails, reinitializes no replica, and keeps its record of the unfinished run', async (t) => {
   const { world, dataDir } = afterSwap(t, {
     config: { pause: true },
     'members/db2': memberKey('10.20.0.12', { version: '5.3.0', timeline: 3, replication_state: '' }),
@@ -74,7 +74,7 @@ test('restore fails if the cluster stays paused, reinitializes no replica, and k
 interface OlderReplica {
   readonly version?: string
   readonly isPaused?: boolean
-  /** The replica's answer to the nth request for a copy; `null`: it accepts. */
+  /** The error text with which the replica refuses the nth request to reinitialize, or `null` if it accepts that request. */
   readonly refusal?: (request: number) => string | null
   /** The fields that differ from the default in the replica's nth status, counted from when it accepted the request for a copy. */
   readonly status: (look: number) => JsonObject
@@ -110,13 +110,15 @@ function withOlder(
   return { world, looksInPause: () => looksInPause }
 }
 
-/** The old server runs until status request number `begin`, which shows the copy under way. */
+/**
+ * Returns a replica's statuses: it stays on its old timeline until status request number `begin`, is being copied then, and is healthy afterwards.
+ */
 const copiesAt =
   (begin: number) =>
   (look: number): JsonObject =>
     look < begin ? { timeline: 3 } : look === begin ? { state: 'creating replica' } : {}
 
-test('the pause lasts until a replica of Patroni or of an older release has given up its data', async (t) => {
+test('restore keeps the cluster paused until a replica that runs Patroni or an older Matriarch has begun its new copy', async (t) => {
   for (const version of ['4.1.4', '5.2.0']) {
     const { world, looksInPause } = withOlder(t, { version, status: copiesAt(5) })
     const { code } = await world.run(...RESTORE)
@@ -124,13 +126,13 @@ test('the pause lasts until a replica of Patroni or of an older release has give
   }
 })
 
-test('a problem that a replica with an older agent still reports after its copy causes no second copy', async (t) => {
+test('restore does not reinitialize a replica with an older agent a second time if it still reports an old problem after its copy', async (t) => {
   const starting = { state: 'starting', problems: [{ code: 'cannot_rewind', text: 'use_pg_rewind is off' }] }
   const { world } = withOlder(t, { status: (look) => (look === 2 ? starting : copiesAt(1)(look)) })
   assert.deepEqual([(await world.run(...RESTORE)).code, reinitialized(world).length], [0, 1])
 })
 
-test('restore waits for a replica with an older agent that checks the leader for minutes before its copy', async (t) => {
+test('restore keeps waiting if a replica with an older agent accepts the request to reinitialize, but begins its copy only minutes later', async (t) => {
   const refusal = (request: number): string | null => (request > 1 ? 'reinitialize already in progress' : null)
   const { world, looksInPause } = withOlder(t, { refusal, status: copiesAt(2500) })
   assert.deepEqual([(await world.run(...RESTORE)).code, looksInPause()], [0, 2500])
@@ -154,7 +156,7 @@ test('the cluster stays paused if a replica with an older agent refuses its new 
   }
 })
 
-test('a repeated run reinitializes a replica with an older agent even after the pause was ended by hand', async (t) => {
+test('a rerun of an interrupted restore reinitializes a replica with an older agent, even if the pause was ended by hand', async (t) => {
   const { world } = withOlder(t, { isPaused: false, status: copiesAt(1) })
   const { code, out } = await world.run(...RESTORE)
   assert.deepEqual([code, reinitialized(world).length], [0, 1])
@@ -175,14 +177,14 @@ test('restore reinitializes a delayed replica at once, instead of waiting for it
   assert.match(out, /db2 has a delayed or paused replay, and is reinitialized\n.*Success/s)
 })
 
-test('a run that only finishes an earlier one says that it has restored nothing, and how to restore again', async (t) => {
+test('a rerun that only finishes an interrupted restore says that later commits are kept, and how to restore again', async (t) => {
   const { world, dataDir } = afterSwap(t, {})
   const { code, out } = await world.run(...RESTORE)
   assert.deepEqual([code, existsSync(noteFile(dataDir))], [0, false])
   assert.match(out, /commits since then stay. To restore again, .*data\.before-restore/)
 })
 
-test('a repeated run does not end a pause that began after the restore had resumed the cluster', async (t) => {
+test('a rerun of a failed restore does not end a pause that began after the first run had resumed the cluster', async (t) => {
   const { world, dataDir } = afterSwap(t, {})
   const { answer } = world
   world.answer = (sent) => (sent.url.includes('writable') ? answered(503, '') : answer(sent))
@@ -193,7 +195,7 @@ test('a repeated run does not end a pause that began after the restore had resum
   assert.match(err, /paused, and not by the earlier restore/)
 })
 
-test('restore refuses a backup of PostgreSQL 11 before it asks a member for anything', async (t) => {
+test('restore refuses a backup of PostgreSQL 11 before it sends any request to a member', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-restore-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const command = join(folder, 'pgbackrest')
@@ -215,7 +217,7 @@ test('restore refuses a backup of PostgreSQL 11 before it asks a member for anyt
 const STRICT = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
 const ALONE = { config: STRICT, sync: { leader: 'db1', sync_standby: 'db2' } }
 
-/** The replicas are gone, and the `sync` key still names one. */
+/** Sets up an interrupted restore in a cluster whose replicas have no member keys any more. */
 function withoutReplicas(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
   const host = afterSwap(t, changes)
   const { 'members/db2': _db2, 'members/db3': _db3, ...keys } = host.world.clusters.get('orders') ?? {}
@@ -248,12 +250,12 @@ test('without a replica restore fails in strict mode, and a repeated run suspend
   ])
 })
 
-test('--suspend-strict-mode in a repeated run suspends nothing once a standby confirms commits', async (t) => {
+test('a rerun of restore with --suspend-strict-mode leaves strict mode on if there is a synchronous standby by then', async (t) => {
   const { world } = afterSwap(t, ALONE)
   assert.deepEqual([(await world.run(...RESTORE, '--suspend-strict-mode')).code, world.written], [0, []])
 })
 
-test('a repeated run keeps a suspension of strict mode that release 5.3 has made, and says how to end it', async (t) => {
+test('a rerun of restore keeps a suspension of strict mode that Matriarch 5.3 has made, and says how to end the suspension', async (t) => {
   const { world } = withoutReplicas(t, { config: { ...STRICT, strict_mode_suspended: true } })
   const { code, out } = await world.run(...RESTORE)
   assert.deepEqual([code, world.written], [0, []])

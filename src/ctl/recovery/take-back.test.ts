@@ -8,7 +8,7 @@ import { takeBackObstacle } from './take-back.ts'
 const host = (timeline: number | null, systemIdentifier: string | null = '7') =>
   parseHostReport({ name: 'db2', dynamic: {}, systemIdentifier, walEnd: timeline && { timeline, lsn: 100 } })
 
-test('a host that matriarchctl recover left out is taken back only if it cannot be on a later timeline than the recovered host was', () => {
+test('a host that matriarchctl recover left out may rejoin only if it is certainly not on a later timeline than the recovered host was on', () => {
   for (const fit of [host(2), host(3), host(null, null), null]) assert.equal(takeBackObstacle(fit, 3), null)
   assert.match(takeBackObstacle(host(4), 3) ?? '', /db2 is on timeline 4, which began after the recovery/)
   assert.match(takeBackObstacle(host(null), 3) ?? '', /unknown whether db2 was promoted/)
@@ -51,23 +51,23 @@ function surveyOf(group: string | null, timeline: number, successor: Json = SUCC
   return { ...log, id: 'db2:2380#life', group, successor, host: report }
 }
 
-test('raft add takes back a host of the replaced Raft group unless it is on a later timeline, and adds a member without a Raft log', async () => {
+test('after matriarchctl recover, raft add accepts a host of the replaced Raft group unless it is on a later timeline, and accepts a host without a Raft log', async () => {
   assert.match(await add(surveyOf('old', 3)), /Success/)
   assert.match(await add(surveyOf('old', 4)), /on timeline 4/)
   assert.match(await add(surveyOf(null, 4, null)), /Success/)
   assert.match(await add(null, null), /Success/, 'without a recovery only the Raft leader has to reach it')
 })
 
-test('raft add also checks a host that does not know that matriarchctl recover was run', async () =>
+test('raft add refuses a host on a later timeline, even if that host does not know that matriarchctl recover was run', async () =>
   assert.match(await add(surveyOf('old', 4, null)), /on timeline 4/))
 
-test('after matriarchctl recover, raft add adds no host that it cannot check', async () =>
+test('after matriarchctl recover, raft add refuses a host that it cannot reach to check its timeline', async () =>
   assert.match(await add(null), /Nothing was changed: db2:2380 .*ECONNREFUSED/))
 
 test('raft add refuses a host that an earlier matriarchctl recover left out, because recovered_timeline describes only the latest run', async () =>
   assert.match(await add(surveyOf('older', 2)), /unknown whether db2 was promoted/))
 
-test('raft add refuses a removed server, whose pg_hba rules are gone, but does not refuse a witness', async () => {
+test('raft add refuses a PostgreSQL host that no replication rule in pg_hba admits, but needs no such rule for a witness', async () => {
   const adding = async (networks: readonly string[], survey: JsonObject): Promise<string> => {
     const pg_hba = networks.map((network) => `hostssl replication replicator ${network} scram-sha-256`)
     const world = testWorld({ orders: { ...ORDERS, config: JSON.stringify({ postgresql: { pg_hba } }) } })

@@ -71,7 +71,11 @@ const REBUILT = { group: 'rebuilt', voters: [id(8), id(9)], hasLeader: true }
 const SUCCESSOR = { group: 'new', replaces: ['old'], members: [id(2)], lastIndex: 1e9 + 5 }
 
 const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = [
-  ['a majority answers', { peers: [member(2), { ...member(4), host: null }] }, /3 of 5 Raft voters answer/],
+  [
+    'a majority of the Raft voters answers',
+    { peers: [member(2), { ...member(4), host: null }] },
+    /3 of 5 Raft voters answer/,
+  ],
   [
     'a member is in contact with a Raft leader',
     { peers: [member(2, {}, { hasLeader: true })] },
@@ -94,7 +98,7 @@ const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = 
     /another Raft group/,
   ],
   [
-    'another host was recovered',
+    'recover has already been run on another host',
     { peers: [member(2, {}, { group: 'new', successor: SUCCESSOR })] },
     /raft add db3:2380/,
   ],
@@ -105,14 +109,18 @@ const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = 
     /db1:5432 runs as a primary/,
   ],
   [
-    'a server refuses the login',
+    'a PostgreSQL server refuses the login, so that its role is unknown',
     { strays: [{ address: 'a:1', role: { unknown: 'no entry' } }] },
     /may be a primary \(no entry\)/,
   ],
-  ['a member has more WAL', { peers: [member(2, at(2, 1001))] }, /db2 has more WAL/],
-  ['a member is on a later timeline', { peers: [member(2, at(3, 900))] }, /db2 has more WAL/],
+  ['another member has more WAL than this host', { peers: [member(2, at(2, 1001))] }, /db2 has more WAL/],
+  ['another member is on a later timeline than this host', { peers: [member(2, at(3, 900))] }, /db2 has more WAL/],
   ["a member's WAL is unreadable", { peers: [member(2, { walEnd: null })] }, /WAL of db2 cannot be read/],
-  ["this host's WAL is unreadable", { own: member(3, { walEnd: null }), peers: [member(2)] }, /db2 may have more/],
+  [
+    "this host's WAL is unreadable, and another member has survived",
+    { own: member(3, { walEnd: null }), peers: [member(2)] },
+    /db2 may have more/,
+  ],
   [
     'a member has another system identifier',
     { peers: [member(2, { systemIdentifier: '7000000000000000002' })] },
@@ -128,19 +136,19 @@ const REFUSED: readonly (readonly [string, Partial<RecoveryFacts>, RegExp])[] = 
 ]
 
 for (const [title, changes, reason] of REFUSED)
-  test(`recover is refused where ${title}`, () => {
+  test(`recover is refused if ${title}`, () => {
     const verdict = judgeRecovery(facts(changes))
     assert.match(verdict.kind === 'refuse' ? verdict.because : verdict.kind, reason)
   })
 
 const dismissed = (n: number) => member(n, {}, { successor: SUCCESSOR })
 const ALLOWED: readonly (readonly [string, Partial<RecoveryFacts>])[] = [
-  ['it is alone', {}],
-  ['it is alone, with unreadable WAL', { own: member(3, { walEnd: null }) }],
-  ['it is still a primary, in a pause', { own: member(3, { isPrimary: true }) }],
+  ['it is the only surviving host', {}],
+  ['it is the only surviving host, although its WAL is unreadable', { own: member(3, { walEnd: null }) }],
+  ['its own PostgreSQL still runs as a primary, as it can in a pause', { own: member(3, { isPrimary: true }) }],
   ['it has no Raft log', { own: member(3, {}, { group: null, voters: [] }), peers: [member(2)] }],
   ['another surviving member has as much WAL', { peers: [member(2)] }],
-  ['another surviving member went further on an earlier timeline', { peers: [member(2, at(1, 2000))] }],
+  ['another surviving member has a higher LSN, but on an earlier timeline', { peers: [member(2, at(1, 2000))] }],
   ['hosts without data have founded a Raft group', { peers: [member(8, EMPTY, REBUILT), member(9, EMPTY, REBUILT)] }],
   [
     'a host that an earlier run of recover left out answers',
@@ -153,7 +161,7 @@ const ALLOWED: readonly (readonly [string, Partial<RecoveryFacts>])[] = [
 ]
 
 for (const [title, changes] of ALLOWED)
-  test(`a host may be recovered where ${title}`, () =>
+  test(`recover is allowed on a host if ${title}`, () =>
     assert.deepEqual(judgeRecovery(facts(changes)), { kind: 'recover' }))
 
 test('a second run of recover ignores the later WAL of a host that the first left out, and does not add that host to the new Raft group', () => {
@@ -165,12 +173,12 @@ test('a second run of recover ignores the later WAL of a host that the first lef
   assert.doesNotMatch(consequences(second).join('\n'), /followed by/)
 })
 
-test('recover waits out the lease of a primary that it cannot reach', () => {
+test('recover waits until the lease of an unreachable primary must have expired', () => {
   const verdict = judgeRecovery(facts({ own: member(3, {}, { leaderlessMs: 12_000 }) }))
   assert.deepEqual([verdict.kind, 'ms' in verdict && verdict.ms], ['wait', 18_000])
 })
 
-test('a second run only waits for the promotion, and is refused once a Raft majority runs and a member holds the leader lock', () => {
+test('once recover has founded a new Raft group, a rerun only waits for the promotion, and is refused if that group has a majority and a member has the leader lock', () => {
   const founded = { group: 'new', successor: SUCCESSOR, hasLeader: true }
   assert.equal(judgeRecovery(facts({ own: member(3, {}, { ...founded, voters: [id(3)] }) })).kind, 'founded')
   const pair = { ...founded, voters: [id(3), id(2)] }
@@ -179,7 +187,7 @@ test('a second run only waits for the promotion, and is refused once a Raft majo
   assert.equal(judgeRecovery(facts(both, { leader: 'db3' })).kind, 'refuse')
 })
 
-test('the confirmation names the WAL that is known to be missing, strict mode and the pause', () => {
+test('the confirmation prompt of recover says how much WAL is known to be lost, that strict mode is suspended, and that the pause is ended', () => {
   const text = consequences(facts()).join('\n')
   for (const wanted of [
     /db1 sent only to other hosts, although/,
@@ -191,7 +199,7 @@ test('the confirmation names the WAL that is known to be missing, strict mode an
   assert.doesNotMatch(consequences(facts({ own: member(1, at(2, 3048)) })).join('\n'), /sent only|at least/)
 })
 
-test('the new Raft group keeps configuration, history, timeline and slots, and names only the recovered host as a candidate', () => {
+test('the Raft group that recover founds keeps the configuration, history, timeline and slots, and names only the recovered host as the failover candidate', () => {
   const peers = [member(2), member(8, EMPTY, REBUILT), member(9, EMPTY, { group: null })]
   const { keys, ...group } = newGroup(facts({ peers }), { group: 'new', prefix: '/s/', wallMs: 5_000 })
   assert.deepEqual(group, { group: 'new', replaces: ['old', 'rebuilt'], learners: [id(2), id(8)], lastIndex: 109 })
@@ -219,7 +227,7 @@ test("a second run of recover raises recovered_at and the Raft log index, and ta
   assert.deepEqual(JSON.parse(keys['/s/config'] ?? ''), { ttl: 25, recovered_at: 901, recovered_timeline: 2 })
 })
 
-test('restored pg_hba rules admit the new hosts in place of the lost ones', () => {
+test('when a restored configuration is given new hosts, their addresses replace those of the lost hosts in the pg_hba rules', () => {
   const rules = (...hosts: readonly number[]): JsonObject => {
     const of = (what: string) => hosts.map((n) => `hostssl ${what} 192.0.2.${n}/32 scram-sha-256`)
     return { postgresql: { pg_hba: [...of('replication r'), ...of('all all'), 'hostssl all all 10.0.0.0/8 md5'] } }
@@ -228,7 +236,7 @@ test('restored pg_hba rules admit the new hosts in place of the lost ones', () =
   assert.deepEqual(withHosts(rules(1, 2, 3), ['192.0.2.1', '192.0.2.2']), rules(1, 2, 3))
 })
 
-test('on another DCS recover changes nothing and says what helps', async () => {
+test('on a DCS other than the built-in Raft, recover changes nothing and suggests a manual failover or --from-backup', async () => {
   const world = testWorld({})
   world.files['/db3.yml'] = 'scope: orders\nname: db3\npostgresql: {data_dir: /nowhere}\n'
   const { code, err } = await world.run('-c', '/db3.yml', 'recover', '--force')
@@ -236,7 +244,7 @@ test('on another DCS recover changes nothing and says what helps', async () => {
   assert.deepEqual([code, world.written], [1, []])
 })
 
-test('recover --from-backup names --repository where a host without repository settings finds no backup', async () => {
+test('recover --from-backup suggests --repository if it finds no backup on a host without repository settings', async () => {
   // This command imitates a pgBackRest whose repository is empty.
   const info = JSON.stringify([{ name: 'orders', status: { code: 1 }, backup: [], db: [], archive: [] }])
   const backup = { full: 'sunday 02:00', command: `awk BEGIN{print${JSON.stringify(info)}}` }

@@ -8,7 +8,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { MemberAnswer } from '../session.ts'
 import { answered, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
-// Every planted secret contains LEAK.
+// Every secret in these tests contains the word LEAK, so that one search finds any secret in a report.
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-report-'))
 after(() => rmSync(folder, { recursive: true }))
 
@@ -129,7 +129,7 @@ async function bundle(prepare: (world: TestWorld) => void = () => {}, ...global:
   return { code, out, file, world, paths, read: (path: string) => tar('-xzOf', `orders-report/${path}`) }
 }
 
-test('the report has what support needs, and no secret of a file, a variable, the DCS, a journal or an error', async () => {
+test('the report contains the versions, settings, statuses and journals, but no secret from a file, a variable, the DCS, a journal or an error', async () => {
   const { code, paths, read, file, world } = await bundle(undefined, '--strict')
   const ofMembers = NAMES.flatMap((name) => [`members/${name}/status.json`, `members/${name}/journal.json`])
   const diagnoses = ['status.txt', 'status.json', 'why.txt', 'doctor.txt', 'history.txt'].map(
@@ -149,7 +149,7 @@ test('the report has what support needs, and no secret of a file, a variable, th
   assert.match(`${again.code} ${again.err}`, /^1 Error: The report cannot be written: .*EEXIST/)
 })
 
-test('a member that is silent, or whose address leads to another, is named as missing', async () => {
+test('the report lists a member as not included if it does not answer, or if another member answers at its address', async () => {
   const prepare = (world: TestWorld): void => {
     world.answer = ({ url }) =>
       url.includes('.0.12') ? { kind: 'unknown', reason: `timed out, ${ODD}` } : agent(url.replace('.0.13', '.0.11'))
@@ -182,7 +182,7 @@ test('without the DCS, the dynamic configuration comes from an agent or from the
   }
 })
 
-test('with nothing that answers, the report still has the local settings and the errors', async () => {
+test('if neither the DCS nor any member answers, the report is still written, and gives the connection error', async () => {
   const { code, read } = await bundle((world) => {
     world.storeAnswers = 'unknown'
     world.answer = () => ({ kind: 'not sent', reason: 'connect ECONNREFUSED' })
@@ -204,7 +204,7 @@ test('a request that hangs until its time limit on every member does not delay t
   assert.match(read('matriarchctl/doctor.txt'), /not_checked on db3\n +not checked: timed out/)
 })
 
-test("a member's name cannot lead out of the bundle's folder", async () => {
+test('a member named ".." gets a harmless folder name in the report, so that its files stay inside the bundle', async () => {
   const { paths } = await bundle((world) => {
     world.clusters.set('orders', { ...ORDERS, config: DYNAMIC, 'members/..': memberKey('10.20.0.14') })
     world.answer = ({ url }) => (url.includes('.0.14') ? answered(200, '{"state":"running"}') : agent(url))

@@ -35,7 +35,7 @@ test('replicas restart first, and each streams before the next member stops', as
   assert.deepEqual([...events], ['db2 restarts', 'db2 streams', 'db3 restarts', 'db3 streams', 'db1 restarts'])
 })
 
-test("the first failure ends the restart, with PostgreSQL's reason", async () => {
+test("if a member fails to restart, the command shows PostgreSQL's error and restarts no further member", async () => {
   const problems = [{ code: 'parameters_reverted', text: 'FATAL: could not map anonymous shared memory' }]
   const { posts, code, err } = await restart({}, () => ({ ...STREAMING, problems }), answered(503, 'restart failed'))
   assert.deepEqual([code, posts], [1, ['POST 2']])
@@ -45,7 +45,7 @@ test("the first failure ends the restart, with PostgreSQL's reason", async () =>
   )
 })
 
-test('a replica that does not stream again ends the restart, but one that did not stream before only has to run', async () => {
+test('the command fails if a restarted replica does not stream again, but does not wait for streaming if the replica did not stream before', async () => {
   const stuck = await restart({}, () => ({ state: 'running' }))
   assert.deepEqual([stuck.code, stuck.posts], [1, ['POST 2']])
   assert.match(stuck.err, /db2 is not back in service/)
@@ -53,12 +53,12 @@ test('a replica that does not stream again ends the restart, but one that did no
   assert.deepEqual((await restart(fromArchive, () => ({ state: 'running' }))).posts, ['POST 2', 'POST 3'])
 })
 
-test("a member that does not meet the restart's conditions does not end the restart", async () => {
+test('if a member declines because it does not meet the conditions of the restart, the command goes on with the next member', async () => {
   const { posts, code } = await restart({}, () => STREAMING, answered(503, 'restart conditions are not satisfied'))
   assert.deepEqual([code, posts], [0, ['POST 2', 'POST 3', 'POST 1']])
 })
 
-test('if max_connections is lowered and another setting changes, one replica restarts before the leader and again after it', async () => {
+test('a replica on which a lower max_connections and another change are pending restarts twice: before the leader and again after it', async () => {
   const pending_restart_reason = {
     max_connections: { old_value: '200', new_value: '100' },
     huge_pages: { old_value: 'try', new_value: 'on' },

@@ -14,12 +14,12 @@ const pendingFor = (name: string, old_value: string, new_value: string): JsonObj
 })
 const PENDING = pendingFor('server_version', '17.5', '17.6')
 
-/** Three members, of which db1 leads. A restart or a switchover gives a member the new version. */
+/** Sets up three members, of which db1 leads. A member runs the new PostgreSQL version once it has restarted, or has stepped down in a switchover. */
 function cluster(states: Readonly<Record<string, JsonObject>> = {}, keys: Keys = {}) {
   const world = testWorld({ orders: { ...ORDERS, ...keys } })
   const members: Record<string, JsonObject> = { db1: PENDING, db2: PENDING, db3: PENDING, ...states }
   const posts: string[] = []
-  /** These answers replace the next successful ones. */
+  /** A test adds error answers here. Each is used once, for the next request to restart or to switch over. */
   const refusals: MemberAnswer[] = []
   world.answer = ({ method, url, body }) => {
     const name = `db${/0\.1(\d):/.exec(url)?.[1]}`
@@ -39,7 +39,7 @@ function cluster(states: Readonly<Record<string, JsonObject>> = {}, keys: Keys =
   return { world, members, posts, refusals, run }
 }
 
-test('the replicas restart, and a switchover restarts the leader; a second run does nothing', async () => {
+test('restart --rolling restarts the replicas, and then the leader by a switchover; a second run finds nothing to restart', async () => {
   const { run, posts } = cluster()
   const { code, out } = await run()
   assert.deepEqual([code, posts], [0, ['db2', 'db3', 'switchover to any']])
@@ -75,7 +75,7 @@ test('a restart that a busy replica refuses, and a switchover that finds no cand
   }
 })
 
-test('the first failure ends the rolling restart', async () => {
+test('if a member fails to restart, restart --rolling restarts no further member', async () => {
   const { run, posts, refusals } = cluster()
   refusals.push(answered(503, 'restart failed'))
   const { code, err } = await run()
@@ -83,17 +83,17 @@ test('the first failure ends the rolling restart', async () => {
   assert.match(err, /db2 failed to restart. Not restarted: db1, db3\n$/)
 })
 
-test('only a replica with the new version takes over', async () => {
+test('if only one replica has the new PostgreSQL version, restart --rolling switches over to that replica', async () => {
   const { run, posts } = cluster({ db2: OLD })
   assert.deepEqual([(await run()).code, posts], [0, ['db3', 'switchover to db3']])
 })
 
-test('members that are named restart even if they have no pending restart', async () => {
+test('members that are named on the command line are restarted even if they have no pending restart', async () => {
   const { run, posts } = cluster({ db1: NEW, db2: NEW, db3: NEW })
   assert.deepEqual([(await run('orders', ...NAMES)).code, posts], [0, ['db2', 'db3', 'switchover to any']])
 })
 
-test('a rolling restart that cannot succeed stops no member', async () => {
+test('if restart --rolling can tell in advance that it cannot succeed, it gives the reason and restarts no member', async () => {
   const tags = { tags: { nofailover: true } }
   const noCandidate = { 'members/db2': memberKey('10.20.0.12', tags), 'members/db3': memberKey('10.20.0.13', tags) }
   const scheduled = { failover: { leader: 'db1', scheduled_at: '2031-01-01T00:00:00+00:00' } }

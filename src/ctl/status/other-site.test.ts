@@ -11,7 +11,7 @@ import { statusScreen } from './screen.ts'
 
 const EAST = { host: '192.0.2.11,192.0.2.12,192.0.2.13' }
 
-test('each problem with the other site fits 24 lines of 100 columns, with the line about that site', () => {
+test('for each kind of problem with the partner site, the status screen fits 24 lines of 100 columns and includes its "Other site" line', () => {
   const config = { standby_cluster: EAST, partner_site: EAST }
   const keys = { initialize: '7', leader: 'west1', config: JSON.stringify(config) }
   const stored = Object.entries(keys).map(

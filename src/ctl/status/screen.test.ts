@@ -20,7 +20,7 @@ const screenOf = (incident: keyof typeof INCIDENTS): string => statusScreen(stat
 const inOneLine = (text: string): string => text.replaceAll(/\s+/g, ' ')
 
 for (const [incident, facts] of Object.entries(INCIDENTS))
-  test(`a screen of 24 lines and 100 columns has every cause and the first item's remedies when ${incident}`, () => {
+  test(`the status screen fits 24 lines of 100 columns, and shows every root cause and the remedies of the first one, when ${incident}`, () => {
     const state = stateOf(facts)
     const screen = statusScreen(state, FAILOVER, 100)
     const lines = screen.trimEnd().split('\n')
@@ -58,7 +58,7 @@ Seen by n2; last DCS contact 0 s ago.
   )
 })
 
-test('a parameter that is pending on three members is one item with one command', () => {
+test('a restart that is pending for the same parameter on three members is shown as one item with one command', () => {
   assert.deepEqual(screenOf('a parameter needs a restart').match(/^( - | +\$ ).*/gm), [
     ' - n1, n2, n3: a restart of PostgreSQL is pending for max_connections: 100 -> 200',
     '     $ matriarchctl restart orders --pending',

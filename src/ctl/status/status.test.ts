@@ -86,7 +86,7 @@ test('the exit code of status follows the convention of monitoring checks', asyn
   assert.deepEqual(await codes(verdict('not-known')), [3])
 })
 
-test('without the DCS, status asks the agent of the configuration file and the members that it names', async () => {
+test('if the DCS does not answer, status gets the state of the cluster through the agent that the local configuration names', async () => {
   const world = testWorld({ orders: ORDERS })
   world.storeAnswers = 'unknown'
   world.env = { ...world.env, PATRONI_RESTAPI_CONNECT_ADDRESS: '10.20.0.12:8008' }
@@ -103,7 +103,7 @@ test('if no agent answers, status says so and tells the user what to try', async
   assert.match(out, /systemctl status matriarch/)
 })
 
-test('the status of one group of a Citus formation is not asked of an agent of another group', async () => {
+test('status --group does not ask the local agent if that agent belongs to another Citus group', async () => {
   const world = testWorld({ 'orders/0': ORDERS, 'orders/1': ORDERS })
   const own = { PATRONI_RESTAPI_CONNECT_ADDRESS: '10.20.0.99:8008', PATRONI_CITUS_DATABASE: 'd' }
   world.env = { ...world.env, ...own, PATRONI_CITUS_GROUP: '0' }
@@ -165,7 +165,7 @@ test('status does not present a failover from the journals as the last one if an
   )
 })
 
-test('consequences are listed beneath their cause', async () => {
+test('status lists the consequences of a problem beneath that problem', async () => {
   const consequences = [{ severity: 'error', member: 'db1', text: 'commits wait', todo: 'Or:', command: 'x' }]
   const { out } = await status({ problems: [{ severity: 'error', member: 'db2', text: 'is down', consequences }] })
   assert.match(out, /TO DO\n ! db2: is down\n {5}Consequences:\n {5}> db1: commits wait\n {9}Or:\n {9}\$ x\n\n/)

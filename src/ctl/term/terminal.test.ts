@@ -20,7 +20,7 @@ function piped(input: string): { readonly terminal: Terminal; readonly output: (
   return { terminal: processTerminal(streams, () => assert.fail()), output: () => text }
 }
 
-test('1.3 piped lines answer one prompt after the other, verbatim', async () => {
+test('1.3 with piped input, each line answers one prompt and keeps its spaces, and an empty line selects the default', async () => {
   const { terminal, output } = piped('\n two \r\nlast')
   assert.equal(await askText(terminal, 'A', 'x'), 'x')
   assert.equal(await askText(terminal, 'B'), ' two ')
@@ -29,7 +29,7 @@ test('1.3 piped lines answer one prompt after the other, verbatim', async () => 
   assert.equal(output(), 'A [x]: B: C []: D: ')
 })
 
-test('1.3 a prompt without a default is repeated, and invalid numbers and answers are reported', async () => {
+test('1.3 a prompt without a default is repeated after an empty answer, and an invalid number or yes/no answer gives an error and a new prompt', async () => {
   const { terminal, output } = piped('\n\nx\n 7\n maybe\n YES \n')
   assert.equal(await askInteger(terminal, 'Group'), 7)
   assert.equal(await confirm(terminal, 'Sure?'), true)
@@ -69,11 +69,11 @@ test('4.5 a wide character takes two columns, and a combining character takes no
   )
 })
 
-test('4.5 a title that is too long is cut', () => {
+test('4.5 a title that is wider than its table is truncated', () => {
   assert.equal(prettyTable([{ header: 'A', align: 'left' }], [], ' Cluster: x '), '+ Cl+\n| A |\n+---+\n+---+\n')
 })
 
-test('12.3 a wait is shown on a terminal after a moment, and its line disappears', async () => {
+test('12.3 during a long wait a terminal shows a progress line, which is erased when the wait ends', async () => {
   let now = 0
   let shown = ''
   const steps: (() => void)[] = []

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { archiverIn, ofArchiver } from './archiver.ts'
 
-test('an archiver is recognised only in a command that pushes WAL with a backup tool', () => {
+test('pgBackRest or WAL-G is recognised in an archive_command only if the command runs that tool to push WAL', () => {
   const program = (command: string): string | undefined => archiverIn(command)?.program
   assert.equal(program('test ! -e x && pgbackrest --config=/etc/pgbackrest --stanza=a archive-push %p'), 'pgbackrest')
   assert.equal(program('envdir /etc/env "/opt/bin/wal-g" wal-push %p'), '/opt/bin/wal-g')
   for (const command of ['', '/bin/true', 'cp %p /srv/pgbackrest /%f']) assert.equal(program(command), undefined)
 })
 
-test('a backup tool that is too old blocks the upgrade, and one without stated support gives a warning', () => {
+test('a backup tool that is too old for the new PostgreSQL version blocks the upgrade, and one whose support is unknown gives a warning', () => {
   const verdict = (tool: 'pgbackrest' | 'wal-g', version: string | null, major: number): string =>
     ofArchiver({ tool, program: tool }, version, major)
       .map(({ severity, text, todo }) => `${severity} ${text} ${todo[0]}`)

@@ -17,7 +17,7 @@ const server: Server = {
 }
 const traces = (): Promise<string> => cluster.sql('SELECT count(*) FROM pg_publication')
 
-/** One server stands for both the old and the new cluster. */
+/** Sets up a logical upgrade with these changes to its upgrade record. One PostgreSQL server acts as both the old and the new cluster. */
 async function prepared(changes: JsonObject): Promise<TestWorld> {
   await prepareSource(server, ['postgres'])
   const world = testWorld({
@@ -41,27 +41,27 @@ for (const [action, clients] of [
   ['abort', 'old'],
   ['finish', 'new'],
 ] as const) {
-  test(`${action} changes nothing if a concurrent cutover updates the upgrade record first`, async () => {
+  test(`upgrade ${action} changes nothing if a concurrent cutover updates the upgrade record first`, async () => {
     const world = await prepared({ clients })
     world.storeAnswers = 'refused'
     assert.equal((await world.run('upgrade', action)).code, 1)
     assert.deepEqual([world.written.map((one) => one.cluster), await traces()], [['orders'], '1'])
   })
 
-  test(`${action} can be run again, also when a database was dropped`, async () => {
+  test(`upgrade ${action} succeeds twice in a row, even if one of the replicated databases was dropped`, async () => {
     const world = await prepared({ clients, slots: { gone: 'matriarch_upgrade_2', ...RECORD.slots } })
     for (const run of ['first', 'second']) assert.equal((await world.run('upgrade', action)).err, '', run)
     assert.equal(await traces(), '0')
   })
 
-  test(`after ${action}, the configuration keeps the cluster name that routers use, and the last step number of the upgrade`, async () => {
+  test(`after upgrade ${action}, the configuration keeps the cluster name that routers use, and the last step number of the upgrade`, async () => {
     const world = await prepared({ clients, routed_as: 'first' })
     await world.run('upgrade', action)
     assert.match(JSON.stringify(world.written.at(-1)), /"upgrade":\{"of":"first","finished":6\}/)
   })
 }
 
-test('finish lets clients connect to the new cluster if its agent has not done so yet, because no agent would do so afterwards', async () => {
+test("upgrade finish lets clients connect to the new cluster if that cluster's agent has not done so yet, because no agent would do so afterwards", async () => {
   const world = await prepared({ clients: 'new' })
   await setSide(server, { step: 5, isOpen: false })
   assert.equal((await world.run('upgrade', 'finish')).code, 0)

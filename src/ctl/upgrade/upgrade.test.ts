@@ -42,7 +42,7 @@ test('upgrade check asks the primary, lists the blocking issues, and exits with 
   assert.match(out, /\n2 issues block the upgrade.\n$/)
 })
 
-test('upgrade check --in-place names what upgrade in-place would refuse', async () => {
+test('upgrade check --in-place lists as a blocking issue the error with which upgrade in-place would refuse to start', async () => {
   const world = testWorld({ orders: ORDERS })
   answering(world, { postgres: CLUSTER, shop: SHOP })
   const options = ['--to', '99', '--keep', 'db9']
@@ -52,7 +52,7 @@ test('upgrade check --in-place names what upgrade in-place would refuse', async 
   assert.ok(out.includes(`Blocking issues:\n  - ${refusal}\n`), out)
 })
 
-test('upgrade check --in-place warns that a second site cannot follow', async () => {
+test('if partner_site is set, upgrade check --in-place warns that the standby cluster there cannot follow the upgrade', async () => {
   for (const config of [{ partner_site: { host: 'west1' } }, {}]) {
     const world = testWorld({ orders: { ...ORDERS, config } })
     answering(world, { postgres: CLUSTER, shop: SHOP })
@@ -61,7 +61,7 @@ test('upgrade check --in-place warns that a second site cannot follow', async ()
   }
 })
 
-test('upgrade check reports a missing version, a missing leader and a server that does not answer', async () => {
+test('upgrade check fails with an explanation if --to is missing, the cluster has no leader, or the primary gives no usable answer', async () => {
   const world = testWorld({ orders: ORDERS, idle: {} })
   const error = async (...argv: string[]) => (await world.run('upgrade', 'check', ...argv)).err
   assert.match(await error(), /Missing option '--to'/)
@@ -80,7 +80,7 @@ test('an upgrade command that is given the name of the new cluster tells the use
     assert.match((await world.run('upgrade', action, 'next')).err, /Name the old one in this command: orders\n/)
 })
 
-test('upgrade status shows the progress of the new cluster while it has no leader', async () => {
+test('while the new cluster has no leader, upgrade status says how far its creation has got', async () => {
   const upgrade = { peer: 'next', step: 1, clients: 'old', moving: false, slots: {} }
   for (const [next, says] of [
     [{}, /next is not made yet/],

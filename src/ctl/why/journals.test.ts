@@ -8,7 +8,7 @@ const demoted = (number: number) => {
   return { number, at, until: at, times: 1, rule: 'demoted-renewal-refused', text: 'demoted', tookMs: 1, entries }
 }
 
-test('why reads a long journal page by page, and uses the pages that it has if a later one fails', async () => {
+test('matriarchctl why reads a long journal page by page, and uses the pages that it has if a later one fails', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ url }) => {
     if (url.includes('before=7')) return { kind: 'unknown', reason: 'timed out' }
@@ -25,7 +25,7 @@ test('why reads a long journal page by page, and uses the pages that it has if a
   assert.deepEqual([...queries], [null, '9', '7'])
 })
 
-test('why does not show the stale state from the key of a member that does not answer', async () => {
+test('matriarchctl why says that an unreachable member does not answer, instead of showing the stale state from its member key', async () => {
   const world = testWorld({ orders: ORDERS })
   world.answer = ({ url }) =>
     url.includes('10.20.0.12') ? { kind: 'not sent', reason: 'no route to host' } : answered(200, '{}')
@@ -33,7 +33,7 @@ test('why does not show the stale state from the key of a member that does not a
   assert.match(now, /^Now: db1 leads, db2 does not answer, db3 streaming/)
 })
 
-test("why rejects a journal that another member sends at a member's address, and says when the last leader's journal is missing", async () => {
+test("matriarchctl why rejects a journal that another member sends at a member's address, and says when the last leader's journal is missing", async () => {
   const { leader: _, ...leaderless } = ORDERS
   const world = testWorld({ orders: { ...leaderless, sync: { leader: 'db1' } } })
   world.answer = () => answered(200, JSON.stringify({ name: 'db2', records: [] }))

@@ -16,7 +16,7 @@ const answer = (status: number, body: unknown, index = '7') =>
     doubtful: false,
   }) as const
 
-test('an invalid session is recognized anywhere in the error text', () => {
+test('the Consul error "invalid session" is recognized anywhere in an error text', () => {
   assert.ok(isInvalidSession('invalid session "adf4238a-882b-9ddc-4a9d-5b6758e4159e"'))
   assert.ok(isInvalidSession('rpc error making call: rpc error making call: invalid session "x"'))
   assert.ok(!isInvalidSession('rpc error making call: No cluster leader'))
@@ -38,7 +38,7 @@ test("Consul's minimum session TTL is read from the error with which it refuses 
   }
 })
 
-test('the result of a transaction follows from which operation failed, and from the text of its error', () => {
+test("Consul's answer to a transaction is classified by which operation failed and by the text of its error", () => {
   const failed = (OpIndex: number, What: string) => answer(409, { Results: null, Errors: [{ OpIndex, What }] })
   const table = [
     [answer(200, { Results: [{ KV: { ModifyIndex: 9 } }], Errors: null }), { kind: 'applied', revision: '9' }],
@@ -77,7 +77,7 @@ test('3.4 a scope is turned into a service name that is valid in DNS', () => {
   assert.equal(serviceName('a.b c/d'), 'a-b-cu0047d')
 })
 
-test('ttl is divided into twice the session TTL plus the lock delay; with a short ttl the delay is only 1 ms', () => {
+test('ttl is split so that it equals twice the session TTL plus the lock delay; if a short ttl leaves no room for a delay, the delay is 1 ms', () => {
   const table = [
     [30_000, 0, 13_500, 3000],
     [22_000, 0, 10_000, 2000],

@@ -75,7 +75,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     assert.fail(`never came true: ${what}`)
   }
 
-  test('4.2 the lock outlives the node of the agent: a restart of Consul beside the primary is no failover', async () => {
+  test('4.2 the leader keeps its lock when the node of its local Consul agent leaves the catalog, as it does in a restart of that Consul agent', async () => {
     const a = await open('node', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const { leader } = await view(a)
@@ -104,7 +104,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     assert.equal((await a.renew(await view(a), budget(3000))).kind, 'refused')
   })
 
-  test('4.2 a leader whose session ended early has its lock back before others get it', async () => {
+  test('4.2 a leader whose session was destroyed gets its lock back with its next renewal', async () => {
     const a = await open('back', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const held = await view(a)
@@ -113,7 +113,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     assert.equal(await server.get('service/back/leader'), 'a')
   })
 
-  test('the leader keeps its lock whatever error or garbage a server answers with', async () => {
+  test('the leader keeps its lock when Consul answers with errors or malformed responses', async () => {
     const relay = await HttpRelay.start({ port: server.port })
     try {
       const host = `127.0.0.1:${relay.port}`
@@ -164,7 +164,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
       )
       asked.length = 0
       for (let i = 0; i < 10; i += 1) await cycle()
-      // Each cycle asks for the session, the member key and the tree, and a request may be repeated.
+      // In each cycle the member sends three requests, for its session, its member key and the tree. The limit allows for one retry per cycle.
       assert.ok(asked.length <= 40, `${asked.length} requests in 10 cycles:\n${asked.join('\n')}`)
       const heard: StoreEvent[] = []
       b.onChange((event) => heard.push(event))
@@ -268,7 +268,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     await until('it is registered without a change of state', isRegistered)
   })
 
-  test('1.7 a new ttl means a new session, to which the keys move', async () => {
+  test('1.7 after a change of ttl, the next renewal moves the leader key to a new session with the new lifetime', async () => {
     const a = await open('ttl', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const first = await view(a)
@@ -301,7 +301,7 @@ describe('consul, one server with access control', { skip: binary === null ? 'Co
     assert.equal(await server.get(`service/several/${KEYS.leader}`), 'a')
   })
 
-  test('while Consul is frozen, the cached keys are not used and a renewal has an unknown outcome; afterwards the member recovers', async () => {
+  test('while Consul is frozen, the cached keys are not used and a renewal has an unknown outcome; once Consul runs again, the member recovers', async () => {
     const a = await open('frozen', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const held = await view(a)

@@ -12,7 +12,7 @@ const TIMING = { ttlMs: 300_000, loopWaitMs: 100_000, retryTimeoutMs: 30_000 }
 const MEMBERS = 30
 const binary = consulBinary()
 
-test('no member reads an old or empty tree from a restarted server that is still applying its log', {
+test('no member reads outdated keys or an empty listing from a restarted Consul server that is still applying its Raft log', {
   skip: binary === null ? 'Consul is not there' : false,
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'consul-test-'))

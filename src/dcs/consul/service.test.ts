@@ -7,7 +7,7 @@ import { Service } from './service.ts'
 
 const URLS = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: 'http://127.0.0.1:8008/patroni' }
 
-/** A service whose requests stay open until the test answers them. */
+/** Sets up a member's service registration in Consul. Its requests stay open until the test answers them. */
 function setUp(t: TestContext) {
   const log = new LogBook()
   const parts = { clock, log, timing: () => ({ ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }) }
@@ -30,7 +30,7 @@ function setUp(t: TestContext) {
   return { log, asked, tell, answer }
 }
 
-test('of the changes made while a registration is under way, the latest is sent right after it, without waiting for another cycle', async (t) => {
+test("if a member's state changes several times during a service registration, only the latest state is sent, as soon as that registration ends", async (t) => {
   const { asked, tell, answer } = setUp(t)
   tell('running', 'replica')
   tell('running', 'primary')
@@ -40,7 +40,7 @@ test('of the changes made while a registration is under way, the latest is sent 
   await answer(200)
 })
 
-test('a failed request is repeated by the next cycle, not at once', async (t) => {
+test('a failed service registration is repeated in the next cycle, not at once', async (t) => {
   const { asked, tell, answer } = setUp(t)
   tell('running', 'replica')
   await answer(500)
@@ -50,7 +50,7 @@ test('a failed request is repeated by the next cycle, not at once', async (t) =>
   await answer(200)
 })
 
-test('after a failed request, which Consul may have applied, the earlier role is registered again', async (t) => {
+test('if the registration of a new role fails and the member returns to its old role, the old role is registered again, because Consul may have applied the new one', async (t) => {
   const { asked, tell, answer } = setUp(t)
   tell('running', 'replica')
   await answer(200)
@@ -61,7 +61,7 @@ test('after a failed request, which Consul may have applied, the earlier role is
   await answer(200)
 })
 
-test('a service that Consul does not know counts as deregistered', async (t) => {
+test('if Consul answers a deregistration with 404, the request is not repeated and nothing is logged', async (t) => {
   const { log, asked, tell, answer } = setUp(t)
   tell('stopped', 'replica')
   await answer(404)

@@ -5,10 +5,12 @@ import type { Answer, Gateway } from '../../http/gateway.ts'
 import type { Listing } from '../tree/cache.ts'
 import { PrefixSource } from './source.ts'
 
-/** The keys of a Consul server as of each index of its log. */
+/** The keys that a Consul server has after it has applied its Raft log up to each index. */
 const LOG: Readonly<Record<number, readonly string[]>> = { 1: [], 5: ['config'], 9: ['config', 'leader'] }
 
-/** A server that answers a read from as much of its log as it has `applied`. A consistent read waits until it has applied `all`. */
+/**
+ * Fakes a restarted Consul server. An ordinary read sees its Raft log up to the index `applied`, and a consistent read up to the last index, `all`.
+ */
 function restartedConsul(consistency: 'default' | 'stale') {
   const server = { applied: 9, all: 9, consistentReads: 0 }
   const answer = async ({ query }: { readonly query?: Readonly<Record<string, string>> }): Promise<Answer> => {
@@ -39,7 +41,7 @@ const keysOf = (listing: Listing | string) =>
   typeof listing === 'string' ? listing : listing.keys.map(({ key }) => key)
 
 for (const consistency of ['default', 'stale'] as const) {
-  test(`with ${consistency} consistency, a list never shows a log that Consul has only partly applied`, async () => {
+  test(`with ${consistency} consistency, a listing never returns outdated keys from a restarted Consul that has applied only a part of its Raft log`, async () => {
     const { server, list } = restartedConsul(consistency)
     for (const applied of [1, 1, 5]) {
       server.applied = applied
@@ -48,7 +50,7 @@ for (const consistency of ['default', 'stale'] as const) {
   })
 }
 
-test('a list needs no consistent read while the index does not go back', async () => {
+test("only the first listing uses a consistent read, as long as the index in Consul's answers does not decrease", async () => {
   const { server, list } = restartedConsul('default')
   for (let i = 0; i < 3; i++) await list()
   assert.equal(server.consistentReads, 1)
@@ -61,7 +63,7 @@ test('the older keys of a Consul that was restored from a backup are accepted', 
   assert.deepEqual(await list(), LOG[5])
 })
 
-test('a blocking query does not report the keys of a log that Consul has only partly applied', async () => {
+test('a blocking query does not report outdated keys from a restarted Consul that has applied only a part of its Raft log', async () => {
   const { server, source, list } = restartedConsul('default')
   await list()
   server.applied = 1

@@ -36,7 +36,7 @@ function deps(net: Net): BootstrapDeps & { readonly log: LogBook; readonly asked
   }
 }
 
-test('3.1 over http each address of the setting host is an endpoint; over https the host name is not resolved', async () => {
+test('3.1 over http, each IP address to which the setting "host" resolves becomes an endpoint; over https, the host name itself is the endpoint', async () => {
   const d = deps({ addresses: { 'etcd.local': ['10.0.0.1', '10.0.0.2', 'fe80::1'] } })
   const host = { protocol: 'http', name: 'etcd.local', port: 2379 } as const
   assert.deepEqual(await bootstrapEndpoints({ ...NOWHERE, host }, d, budget(1000)), [
@@ -48,14 +48,14 @@ test('3.1 over http each address of the setting host is an endpoint; over https 
   assert.deepEqual(await bootstrapEndpoints({ ...NOWHERE, host: secure }, d, budget(1000)), ['https://etcd.local:2379'])
 })
 
-test('a host that has no address yields nothing and a warning', async () => {
+test('a host name that does not resolve gives no endpoint, and a warning is logged', async () => {
   const d = deps({})
   const host = { protocol: 'http', name: 'gone', port: 2379 } as const
   assert.deepEqual(await bootstrapEndpoints({ ...NOWHERE, host }, d, budget(1000)), [])
   assert.ok(d.log.has('warning: Can not resolve gone'))
 })
 
-test('3.1 SRV labels are tried in their order; the first with a result decides the protocol', async () => {
+test('3.1 the SRV record names of etcd are tried in a fixed order, and the first that exists decides between http and https', async () => {
   const d = deps({
     srv: {
       '_etcd-ssl._tcp.example.org': [
@@ -75,7 +75,7 @@ test('3.1 SRV labels are tried in their order; the first with a result decides t
   ])
 })
 
-test('3.1 SRV records of peer ports lead to the member list of the first peer that answers; srv_suffix is part of the record name', async () => {
+test("3.1 with SRV records of etcd's peer ports, the endpoints come from the member list of the first peer that answers; srv_suffix is part of the record name", async () => {
   const members = JSON.stringify([
     { clientURLs: ['http://c1:2379'] },
     { clientURLs: ['http://c2:2379/'] },
@@ -101,7 +101,7 @@ test('3.1 without an SRV record the configured hosts are used, with a warning', 
   assert.ok(d.log.has('warning: No DNS SRV record leads to an etcd server in example.org'))
 })
 
-test('6.6 a name server that does not answer delays the search only until its budget ends', async (t) => {
+test('6.6 a name server that does not answer delays the search for etcd endpoints only until the timeout of that search', async (t) => {
   const waitedMs = expiredLimitsMs(t)
   const d = { ...deps({}), resolveSrv: () => new Promise<never>(() => {}) }
   const begun = systemClock.now()
@@ -112,7 +112,7 @@ test('6.6 a name server that does not answer delays the search only until its bu
   assert.ok(waitedMs() < 1000, `${waitedMs()} ms`)
 })
 
-test('only URLs are taken from a member list', () => {
+test("entries of etcd's member list that are not http or https URLs are ignored", () => {
   assert.deepEqual(clientUrls(['http://a:1', 'https://b:2/', 'unix://x', 'nonsense', 5, null]), [
     'http://a:1',
     'https://b:2',
@@ -120,7 +120,7 @@ test('only URLs are taken from a member list', () => {
   assert.deepEqual(clientUrls('http://a:1'), [])
 })
 
-test('a member list that came over TLS leads to no unencrypted address', () => {
+test("if etcd's member list was fetched over TLS, its http URLs are not used", () => {
   const both = ['http://a:1', 'https://a:2']
   assert.deepEqual(withoutDowngrade(both, 'https://seed:2'), ['https://a:2'])
   assert.deepEqual(withoutDowngrade(['http://a:1'], 'https://seed:2'), ['https://seed:2'])

@@ -14,7 +14,7 @@ function problems(section: JsonObject): string[] {
   return parsed.kind === 'problems' ? parsed.problems.map(({ key, message }) => `${key}: ${message}`) : []
 }
 
-test('3.1 hosts are a list or a comma string, with the default port where none is given', () => {
+test('3.1 the setting "hosts" may be a list or a comma-separated string, and a host without a port gets the default port', () => {
   assert.deepEqual(parse({ hosts: 'a:2379, b:2380,c' }).source.urls, [
     'http://a:2379',
     'http://b:2380',
@@ -25,7 +25,7 @@ test('3.1 hosts are a list or a comma string, with the default port where none i
   assert.deepEqual(parse({ hosts: ['a'], port: '99' }).source.urls, ['http://a:99'])
 })
 
-test('3.1 IPv6 addresses come with and without brackets when a port follows', () => {
+test('3.1 an IPv6 address is accepted in brackets, and also without brackets if a port follows', () => {
   assert.deepEqual(parse({ hosts: ['[::1]:2379', '[fe80::1]', '2001:db8::1:2380'] }).source.urls, [
     'http://[::1]:2379',
     'http://[fe80::1]:2379',
@@ -33,7 +33,7 @@ test('3.1 IPv6 addresses come with and without brackets when a port follows', ()
   ])
 })
 
-test('3.1 the setting host is kept as a name, because it may resolve to several addresses', () => {
+test('3.1 the setting "host" is kept as a name, because it may resolve to several addresses', () => {
   assert.deepEqual(parse({ host: 'etcd.example' }).source.host, { protocol: 'http', name: 'etcd.example', port: 2379 })
   assert.deepEqual(parse({ host: '127.0.0.1:2380', protocol: 'https' }).source.host, {
     protocol: 'https',
@@ -65,14 +65,14 @@ test('3.1 proxy acts as a url with use_proxies, and takes precedence over all ot
   assert.ok(!parse({ hosts: ['a'], use_proxies: false }).useProxies)
 })
 
-test('3.1 srv has two aliases, and may be set together with hosts', () => {
+test('3.1 discovery_srv and srv_domain are aliases of the setting srv, which may be set together with hosts', () => {
   for (const key of ['srv', 'discovery_srv', 'srv_domain']) {
     const { source } = parse({ [key]: 'example.org', srv_suffix: 'east', hosts: ['a'] })
     assert.deepEqual([source.srv, source.srvSuffix, source.urls], ['example.org', 'east', ['http://a:2379']])
   }
 })
 
-test('3.1 the TLS files are read, and ca_cert counts as cacert', () => {
+test('3.1 the settings for the TLS files are parsed, and ca_cert is an alias of cacert', () => {
   assert.deepEqual(parse({ host: 'a', ca_cert: '/ca', cert: '/c', key: '/k' }).tls, {
     cacert: '/ca',
     cert: '/c',
@@ -86,7 +86,7 @@ test('a section without an endpoint is an error that names the settings srv, hos
   assert.deepEqual(problems({ hosts: [], host: '' }).length, 1)
 })
 
-test('every bad value is named with its key', () => {
+test('the error for an invalid setting names its key and its value', () => {
   assert.deepEqual(problems({ hosts: ['a:b:c d'] }), ["etcd3.hosts: 'a:b:c d' is not of the form host[:port]"])
   assert.deepEqual(problems({ host: 'a:99999' }), ["etcd3.host: 'a:99999' is not of the form host[:port]"])
   assert.deepEqual(problems({ host: 'a', port: 'many' }), ["etcd3.port: 'many' is not a port number"])
@@ -99,7 +99,7 @@ test('an invalid url is not quoted in the error, because it may hold a password'
   assert.equal(text, 'etcd3.url: is not a URL of the form http[s]://host[:port]')
 })
 
-test('https is used whether it is written in hosts, host or protocol', () => {
+test('https is used if the URL in hosts or host begins with it, or if protocol is https', () => {
   assert.deepEqual(parse({ hosts: ['https://a:1'] }).source.urls, ['https://a:1'])
   assert.equal(parse({ host: 'https://a:1' }).source.host?.protocol, 'https')
   assert.deepEqual(parse({ url: 'a:1', protocol: 'https' }).source.urls, ['https://a:1'])

@@ -9,7 +9,7 @@ function candidates(source: Partial<EndpointSource>): readonly string[] {
     .map((one) => (one.kind === 'urls' ? one.urls.join() : `${one.kind} ${one.protocol} ${one.name}`))
 }
 
-test('srv comes before hosts, and host is ignored if hosts is set', () => {
+test('the SRV records of the setting "srv" are tried before "hosts", and "host" is ignored if "hosts" is set', () => {
   const host = { protocol: 'http', name: 'h', port: 1 } as const
   assert.deepEqual(candidates({ srv: 'x.org', srvSuffix: 'east', urls: ['http://a:1'], host }), [
     'client record https _etcd-client-ssl-east._tcp.x.org',

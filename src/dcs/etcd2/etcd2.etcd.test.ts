@@ -40,7 +40,7 @@ async function put(url: string, body: string, headers: Readonly<Record<string, s
   return answer.status
 }
 
-/** Passes requests on, and cuts the connection instead of the answer to the first one that changes this key. */
+/** Starts a proxy to etcd. It forwards every request, but cuts the connection instead of answering the first request that changes `key`. */
 async function loseAnswer(port: number, key: string): Promise<http.Server> {
   let lost = false
   const server = http.createServer((request, response) => {
@@ -111,7 +111,7 @@ describe('etcd by version 2 of its API, three servers', { skip }, () => {
     assert.deepEqual(heard, ['leader'])
   })
 
-  test('a member whose acquisition got no answer recognizes the lock as its own, with the whole lifetime', async () => {
+  test('if the answer to a successful lock acquisition is lost, the member still finds that it has the lock, with a lease of the full ttl', async () => {
     const proxy = await loseAnswer(servers[0]?.clientPort ?? 0, '/leader')
     try {
       const host = `127.0.0.1:${(proxy.address() as AddressInfo).port}`
@@ -132,7 +132,7 @@ describe('etcd by version 2 of its API, three servers', { skip }, () => {
     }
   })
 
-  test('the initialize key of a running bootstrap is prolonged with the member key, and expires with that member', async () => {
+  test('during a bootstrap the initialize key has a TTL that each update of the member key renews; with the system identifier it becomes permanent', async () => {
     const a = await open({ hosts: hosts() }, 'a')
     const node = async (): Promise<{
       readonly ttl?: number
@@ -230,7 +230,7 @@ describe('etcd by version 2 of its API, secured', { skip }, () => {
     }
   })
 
-  test('the start waits on a server that offers only API version 3, and advises naming the section etcd3', async () => {
+  test('if the server offers only API version 3, the member keeps waiting at startup, and advises renaming the configuration section to etcd3', async () => {
     const [server] = (await startCluster(1)) as [EtcdProcess]
     const made = makeStore({ kind: 'etcd', section: { hosts: [`127.0.0.1:${server.clientPort}`] }, timing: TIMING })
     try {

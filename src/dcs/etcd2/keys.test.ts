@@ -42,7 +42,7 @@ test('the error for a server without version 2 of the API says that this version
   assert.match(verdict.kind === 'unreadable' ? verdict.reason : '', /--enable-v2.*name the section etcd3/)
 })
 
-test('a listing has all leaves below the prefix, with folders left out', () => {
+test('a listing contains every key below the prefix, including keys in subdirectories, but not the directories themselves', () => {
   const leaf = (key: string, value: string, modifiedIndex: number) => ({ key, value, modifiedIndex })
   const members = { key: '/s/b/members', dir: true, modifiedIndex: 1, nodes: [leaf('/s/b/members/a', '{}', 5)] }
   const empty = { key: '/s/b/optime', dir: true, modifiedIndex: 2 }
@@ -64,7 +64,7 @@ test('a listing has all leaves below the prefix, with folders left out', () => {
   assert.equal(readListing('/s/b/', answer(502, 'Bad gateway')), 'etcd answered 502 Bad gateway')
 })
 
-test('conditions are sent with the request, and version 0 is not sent as index 0, which would match any version', () => {
+test('the conditions of a write become prevExist, prevIndex and prevValue, and version 0 is not sent as prevIndex=0, which would match any version', () => {
   const key = '/s/b/leader'
   const request = (conditions: Parameters<typeof writeRequest>[2]) => writeRequest(key, 'ü&x', conditions, null).body
   assert.equal(request([]), 'value=%C3%BC%26x')

@@ -55,7 +55,7 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
   })
 
   for (const how of ['frozen', 'killed'] as const) {
-    test(`a renewal goes through although the server in use is ${how}, within the retry time`, async () => {
+    test(`if the etcd server in use is ${how}, a renewal of the lock succeeds on another server within retry_timeout`, async () => {
       const a = await join('a')
       assert.equal((await a.store.acquire(budget(3000))).kind, 'done')
       const seen = await view(a)
@@ -138,7 +138,7 @@ describe('three etcd servers', { skip: hasEtcd() ? false : 'etcd is not installe
     for (const member of [...answered, await join('d')]) assert.equal((await view(member, 10_000)).leader?.name, name)
   })
 
-  test('an idle member sends one keep-alive in each cycle, the leader also one read, and nothing else', async () => {
+  test('in each cycle of an idle cluster, etcd gets only one keep-alive from each member and one read from the leader', async () => {
     const [a, b] = [await join('a'), await join('b')]
     await a.store.acquire(budget(3000))
     const cycle = async ({ store }: MadeStore, holds: boolean): Promise<void> => {

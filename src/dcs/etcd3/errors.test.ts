@@ -57,6 +57,6 @@ test('a cancel reason of a watch in the long form "rpc error: code = ... desc = 
   assert.ok(isLeaseNotFound(serverError('etcdserver: requested lease not found ')))
 })
 
-test('an answer without an error is not taken for an error', () => {
+test('an answer without an error field is not parsed as an error', () => {
   for (const odd of [undefined, null, [], 'x', {}, { header: {} }]) assert.equal(errorFrom(odd as never), null)
 })

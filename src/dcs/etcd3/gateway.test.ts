@@ -29,7 +29,7 @@ async function cluster(servers: number): Promise<FakeEtcd> {
   return etcd
 }
 
-/** A client has no lease and no watch, so every call is one that the test has made. */
+/** Starts the DCS adapter in client mode, in which it has no lease and no watch. So every call that etcd gets is one that the test has made. */
 async function client(etcd: FakeEtcd, more: Readonly<Record<string, string | boolean>> = {}): Promise<MadeStore> {
   const made = await startedStore({ section: { hosts: etcd.hosts, ...more }, mode: 'client', timing: TIMING })
   opened.push(made.store)
@@ -37,7 +37,7 @@ async function client(etcd: FakeEtcd, more: Readonly<Record<string, string | boo
   return made
 }
 
-test('1.6 a call goes to the server in use, then to the others in the order of the list', async () => {
+test('1.6 if the etcd server in use fails, a call is retried on another server, and later calls no longer go to the failed one first', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
   await store.load(budget(PATIENT_MS))
@@ -67,21 +67,25 @@ async function untilCalls(etcd: FakeEtcd, count: number): Promise<void> {
   while (etcd.callsTo('/kv/txn').length < count) await sleep(2, null, { ref: false })
 }
 
-test('1.6 a hung server uses up only its share of the budget', HANG_LIMIT, async (t) => {
-  const [etcd, clock] = [await cluster(3), new ManualClock()]
-  const store = await clientOn(clock, etcd)
-  await store.load(budgetOf(clock, 2000, NEVER))
-  const current = etcd.calls.splice(0)[0]?.server
-  etcd.fault = (call) => (call.server === current ? { kind: 'hang' } : null)
-  const limits = t.mock.method(clock, 'deadline')
-  const loading = store.load(budgetOf(clock, 900, NEVER))
-  await untilCalls(etcd, 1)
-  assert.equal(Math.min(...limits.mock.calls.map(({ arguments: [at] }) => at)), 300)
-  await clock.advance(300)
-  assert.equal((await loading).kind, 'done')
-})
+test(
+  "1.6 a hung etcd server uses up only its share of a call's timeout, and the call goes on to the next server",
+  HANG_LIMIT,
+  async (t) => {
+    const [etcd, clock] = [await cluster(3), new ManualClock()]
+    const store = await clientOn(clock, etcd)
+    await store.load(budgetOf(clock, 2000, NEVER))
+    const current = etcd.calls.splice(0)[0]?.server
+    etcd.fault = (call) => (call.server === current ? { kind: 'hang' } : null)
+    const limits = t.mock.method(clock, 'deadline')
+    const loading = store.load(budgetOf(clock, 900, NEVER))
+    await untilCalls(etcd, 1)
+    assert.equal(Math.min(...limits.mock.calls.map(({ arguments: [at] }) => at)), 300)
+    await clock.advance(300)
+    assert.equal((await loading).kind, 'done')
+  },
+)
 
-test('1.6 when all servers hang, the call ends with its budget', HANG_LIMIT, async () => {
+test('1.6 when all etcd servers hang, a call ends at its timeout', HANG_LIMIT, async () => {
   const [etcd, clock] = [await cluster(3), new ManualClock()]
   const store = await clientOn(clock, etcd)
   etcd.fault = () => ({ kind: 'hang' })
@@ -93,18 +97,22 @@ test('1.6 when all servers hang, the call ends with its budget', HANG_LIMIT, asy
   assert.equal((await loading).kind, 'unknown')
 })
 
-test('an attempt that the caller cancels does not hide why the one before it failed', HANG_LIMIT, async () => {
-  const [etcd, clock, caller] = [await cluster(2), new ManualClock(), new AbortController()]
-  const store = await clientOn(clock, etcd)
-  const body = JSON.stringify({ error: 'etcdserver: no leader', code: 14 })
-  etcd.fault = () => (etcd.callsTo('/kv/txn').length === 1 ? { kind: 'status', status: 503, body } : { kind: 'hang' })
-  const loading = store.load(budgetOf(clock, 900, caller.signal))
-  await untilCalls(etcd, 2)
-  caller.abort()
-  assert.match(JSON.stringify(await loading), /unknown.*etcdserver: no leader/)
-})
+test(
+  'if the caller cancels a call during a retry, the outcome still gives the error of the previous attempt',
+  HANG_LIMIT,
+  async () => {
+    const [etcd, clock, caller] = [await cluster(2), new ManualClock(), new AbortController()]
+    const store = await clientOn(clock, etcd)
+    const body = JSON.stringify({ error: 'etcdserver: no leader', code: 14 })
+    etcd.fault = () => (etcd.callsTo('/kv/txn').length === 1 ? { kind: 'status', status: 503, body } : { kind: 'hang' })
+    const loading = store.load(budgetOf(clock, 900, caller.signal))
+    await untilCalls(etcd, 2)
+    caller.abort()
+    assert.match(JSON.stringify(await loading), /unknown.*etcdserver: no leader/)
+  },
+)
 
-test('1.6 when all servers hang, a renewal of the lock ends with its budget', HANG_LIMIT, async () => {
+test('1.6 when all etcd servers hang, a renewal of the lock ends at its timeout', HANG_LIMIT, async () => {
   const [etcd, clock] = [await cluster(3), new ManualClock()]
   const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: BRIEF, clock })
   opened.push(store)
@@ -117,7 +125,7 @@ test('1.6 when all servers hang, a renewal of the lock ends with its budget', HA
   assert.equal((await renewing).kind, 'unknown')
 })
 
-test('1.6 when all servers fail, the call is repeated after a pause until its budget ends', async (t) => {
+test('1.6 when all etcd servers fail, a call is retried after a pause, until its timeout', async (t) => {
   const [etcd, clock] = [await cluster(2), new ManualClock()]
   const store = await clientOn(clock, etcd)
   etcd.fault = (call) => (call.path.endsWith('/kv/txn') ? { kind: 'status', status: 503, body: '' } : null)
@@ -151,7 +159,7 @@ test('3.1 a server that reports an older Raft term than the others is skipped', 
   assert.notEqual(etcd.callsTo('/kv/txn')[0]?.server, current)
 })
 
-test('the known Raft term is dropped only when every server is behind it', async () => {
+test('a Raft term lower than the highest one seen is accepted only after every etcd server has answered with a lower term', async () => {
   const etcd = await cluster(3)
   const { store, log } = await client(etcd)
   etcd.state.term = 7
@@ -175,7 +183,7 @@ test('6.5 an expired token is renewed and the call repeated, without the caller 
   assert.ok(etcd.callsTo('/kv/txn').every(({ token }) => token === undefined || token.startsWith('token-')))
 })
 
-test('6.5 a real lack of permission does not cause repeated logins', async () => {
+test('6.5 if etcd keeps answering "permission denied", a write is refused after one new login and one retry', async () => {
   const etcd = await cluster(1)
   etcd.users = { admin: 'secret' }
   const { store } = await client(etcd, { username: 'admin', password: 'secret' })
@@ -200,7 +208,7 @@ test('a password that was changed and reloaded is used for the next login', asyn
   assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
 })
 
-test('no line of the log and no reason holds a password or a token', async () => {
+test('neither the log nor the error of a failed call contains the password or the token', async () => {
   const etcd = await cluster(1)
   etcd.users = { admin: 'hunter2' }
   const { store, log } = await client(etcd, { username: 'admin', password: 'hunter2' })
@@ -211,7 +219,7 @@ test('no line of the log and no reason holds a password or a token', async () =>
   assert.ok(!said.includes('hunter2') && !said.includes('token-'), said)
 })
 
-test('3.1 at the start the member list replaces the configured hosts, and no listed server is left out', async () => {
+test("3.1 at startup etcd's member list replaces the configured hosts, so a call succeeds even if the only configured host fails", async () => {
   const etcd = await cluster(3)
   const made = await startedStore({ section: { host: etcd.hosts[0] ?? '' }, mode: 'client', timing: TIMING })
   opened.push(made.store)
@@ -219,7 +227,7 @@ test('3.1 at the start the member list replaces the configured hosts, and no lis
   assert.equal((await made.store.load(budget(PATIENT_MS))).kind, 'done')
 })
 
-test('3.1 proxies are used as they are configured', async () => {
+test('3.1 with the setting "proxy", the list of etcd members is not requested and no other server is tried', async () => {
   const etcd = await cluster(2)
   const made = await startedStore({ section: { proxy: etcd.urls[0] ?? '' }, mode: 'client', timing: TIMING })
   opened.push(made.store)
@@ -229,7 +237,7 @@ test('3.1 proxies are used as they are configured', async () => {
   assert.equal((await made.store.load(brief(made.store, 500))).kind, 'unknown')
 })
 
-test('3.1 once all known servers are gone the configured ones are asked again', async () => {
+test("3.1 once all servers of etcd's member list are unreachable, the configured hosts are tried again", async () => {
   const old = await cluster(1)
   const next = await cluster(1)
   const section = { hosts: [...old.hosts, ...next.hosts] }
@@ -253,7 +261,7 @@ test('3.2 an older server is called at the API path of its version', async () =>
   assert.deepEqual([...new Set(etcd.calls.map(({ path }) => path))], ['/v3beta/kv/txn'])
 })
 
-test('the start waits while etcd is unreachable, logs that, and succeeds when etcd is there', async () => {
+test('startup waits while etcd is unreachable, logs that, and succeeds once etcd answers', async () => {
   const etcd = await cluster(1)
   etcd.fault = () => ({ kind: 'status', status: 503, body: '' })
   const made = makeStore({ section: { hosts: etcd.hosts }, timing: TIMING })
@@ -263,7 +271,7 @@ test('the start waits while etcd is unreachable, logs that, and succeeds when et
   assert.ok(made.log.has('info: waiting on etcd'))
 })
 
-test('3.2 wrong credentials at the start are fatal, and the message says that authentication failed', async () => {
+test('3.2 wrong credentials at startup are fatal, and the message says that authentication failed', async () => {
   const etcd = await cluster(1)
   etcd.users = { admin: 'secret' }
   const made = makeStore({ section: { hosts: etcd.hosts, username: 'admin', password: 'guess' }, timing: TIMING })
@@ -274,7 +282,7 @@ test('3.2 wrong credentials at the start are fatal, and the message says that au
   })
 })
 
-test('3.2 credentials do no harm if authentication is off; if it is on and they are missing, the start keeps waiting', async () => {
+test('3.2 credentials do no harm if etcd has authentication off; if it is on and they are missing, startup keeps waiting and logs which settings are needed', async () => {
   const off = await cluster(1)
   const fine = await startedStore({ section: { hosts: off.hosts, username: 'u', password: 'p' }, timing: TIMING })
   opened.push(fine.store)
@@ -287,7 +295,7 @@ test('3.2 credentials do no harm if authentication is off; if it is on and they 
   assert.ok(made.log.has('etcd requires a login: set etcd3.username and etcd3.password'))
 })
 
-test('3.2 the start keeps waiting on an unsupported etcd version, but behind a proxy such a version is fatal', async () => {
+test('3.2 startup keeps waiting if the etcd version is unsupported, but fails if that version is found through the setting "proxy"', async () => {
   const etcd = await cluster(1)
   etcd.version = { etcdserver: '2.3.8', etcdcluster: '2.3.0' }
   const made = makeStore({ section: { hosts: etcd.hosts }, timing: TIMING })
@@ -299,7 +307,7 @@ test('3.2 the start keeps waiting on an unsupported etcd version, but behind a p
   assert.equal((await proxied.store.start(budget(PATIENT_MS).signal)).kind, 'fatal')
 })
 
-test('a server that stays unreachable is logged now and then, not with each attempt', async () => {
+test('an etcd server that keeps failing causes one warning for several attempts, not one for each', async () => {
   const etcd = await cluster(1)
   const { store, log } = await client(etcd)
   etcd.fault = () => ({ kind: 'status', status: 503, body: '' })
@@ -329,7 +337,7 @@ test('a caller that cancels its request neither invalidates the cached keys nor 
   assert.deepEqual(etcd.callsTo('/kv/txn'), [])
 })
 
-test('the text of a refusal that is not JSON reaches the caller', async () => {
+test('if etcd rejects a request with a body that is not JSON, the caller gets that body in the error', async () => {
   const etcd = await cluster(1)
   const { store } = await client(etcd)
   const body = 'CommonName of client sending a request against gateway will be ignored and not used as expected\n'
@@ -340,7 +348,7 @@ test('the text of a refusal that is not JSON reaches the caller', async () => {
   )
 })
 
-test('a user who may not list the etcd members goes on with the configured hosts', async () => {
+test('if the etcd user has no permission to list the etcd members, the configured hosts are used', async () => {
   const etcd = await cluster(1)
   etcd.fault = ({ path }) => {
     if (path === '/v3/auth/authenticate') return { kind: 'status', status: 200, body: '{"token":"t"}' }
@@ -352,7 +360,7 @@ test('a user who may not list the etcd members goes on with the configured hosts
   assert.ok(log.has('permission denied'))
 })
 
-test('a keep-alive that was answered before a change of the etcd leader does not renew the lock, although the leader key is still there', async () => {
+test('a renewal has an unknown outcome if the Raft term changes between its keep-alive and its read, even though the leader key is still there', async () => {
   const etcd = await cluster(1)
   const { store } = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING })
   opened.push(store)

@@ -66,7 +66,7 @@ test('3.2 a renewal in an idle cluster is one keep-alive, one linearizable read,
   )
 })
 
-test('the lease counts from just before the answered request was sent', async () => {
+test('if a renewal needs a retry, the lease is counted from just before the successful request was sent', async () => {
   const { etcd, a, seen } = await leader()
   etcd.fault = on(
     '/lease/keepalive',
@@ -92,26 +92,26 @@ test('the lease counts from just before the answered request was sent', async ()
 
 /** These answers say nothing about who has the lock, so they must never be taken for a loss of the lock. */
 const NOTHING_SAID: readonly (readonly [string, Fault])[] = [
-  ['no leader', { kind: 'status', status: 503, body: '{"error":"etcdserver: no leader","code":14}' }],
-  ['403 of a proxy', { kind: 'status', status: 403, body: '<html>Forbidden</html>' }],
+  ['the error "no leader"', { kind: 'status', status: 503, body: '{"error":"etcdserver: no leader","code":14}' }],
+  ['status 403 from a proxy', { kind: 'status', status: 403, body: '<html>Forbidden</html>' }],
   ['permission denied', { kind: 'status', status: 403, body: '{"error":"etcdserver: permission denied","code":7}' }],
-  ['429', { kind: 'status', status: 429, body: 'Too Many Requests' }],
-  ['500', { kind: 'status', status: 500, body: '' }],
-  ['an unknown code', { kind: 'status', status: 500, body: '{"error":"what?","code":99}' }],
-  ['404 of another program', { kind: 'status', status: 404, body: '404 page not found' }],
+  ['status 429', { kind: 'status', status: 429, body: 'Too Many Requests' }],
+  ['status 500', { kind: 'status', status: 500, body: '' }],
+  ['an unknown error code', { kind: 'status', status: 500, body: '{"error":"what?","code":99}' }],
+  ['status 404 from a program other than etcd', { kind: 'status', status: 404, body: '404 page not found' }],
   ['a redirect', { kind: 'status', status: 301, body: '' }],
-  ['200 with an HTML page', { kind: 'status', status: 200, body: '<html>Welcome</html>' }],
-  ['200 with nothing', { kind: 'status', status: 200, body: '' }],
-  ['200 with a list', { kind: 'status', status: 200, body: '[]' }],
-  ['half a document', { kind: 'half' }],
-  ['half a document after etcd has applied the request', { kind: 'half', applies: true }],
+  ['status 200 with an HTML page', { kind: 'status', status: 200, body: '<html>Welcome</html>' }],
+  ['status 200 with an empty body', { kind: 'status', status: 200, body: '' }],
+  ['status 200 with a JSON array', { kind: 'status', status: 200, body: '[]' }],
+  ['half a JSON document', { kind: 'half' }],
+  ['half a JSON document, after etcd has applied the request', { kind: 'half', applies: true }],
   ['a dropped connection', { kind: 'drop' }],
   ['silence', { kind: 'hang' }],
   ['an invalid token', { kind: 'status', status: 401, body: '{"error":"etcdserver: invalid auth token","code":16}' }],
 ]
 
 for (const [title, fault] of NOTHING_SAID) {
-  test(`1.4 a renewal that is answered by ${title} has an unknown outcome, and never counts as refused`, async () => {
+  test(`1.4 a renewal of the lock has an unknown outcome, and is never reported as refused, if the answer is: ${title}`, async () => {
     const { etcd, a, seen } = await leader()
     etcd.fault = (call) => (call.path.endsWith('/watch') ? null : fault)
     const outcome = await a.store.renew(seen, brief(a, 700))
@@ -122,7 +122,7 @@ for (const [title, fault] of NOTHING_SAID) {
 }
 
 for (const [title, fault] of NOTHING_SAID) {
-  test(`1.4 an acquisition that is answered by ${title} does not count as successful`, async () => {
+  test(`1.4 an acquisition of the lock is not reported as successful if the answer is: ${title}`, async () => {
     const etcd = await cluster()
     const a = await member(etcd)
     etcd.fault = on('/kv/txn', fault)
@@ -133,7 +133,7 @@ for (const [title, fault] of NOTHING_SAID) {
   })
 }
 
-test('6.4 a lease that has expired is replaced within the renewal, and the key is created anew', async () => {
+test('6.4 if the etcd lease has expired and the lock is still free, a renewal gets a new lease and creates the leader key again', async () => {
   const { etcd, a, seen } = await leader()
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
   const outcome = await a.store.renew(seen, budget(PATIENT_MS))
@@ -150,7 +150,7 @@ test('3.2 a renewal is refused when the lease has expired and another member has
   assert.deepEqual(outcome, { kind: 'refused', reason: 'b has the leader key' })
 })
 
-test('6.3 a leader key that an operator deleted is noticed by the renewal, which puts it back', async () => {
+test('6.3 if the leader key was deleted by hand, the next renewal notices that and creates the key again', async () => {
   const { etcd, a, seen } = await leader()
   etcd.state.remove(LEADER)
   await systemClock.sleep(50, budget(1000).signal)
@@ -158,7 +158,7 @@ test('6.3 a leader key that an operator deleted is noticed by the renewal, which
   assert.equal(etcd.state.valueOf(LEADER), 'a')
 })
 
-test('5 a key that an earlier agent of this member has left is bound to the new lease', async () => {
+test("a leader key that this member's agent left before a restart causes a warning, and the next renewal binds it to the new etcd lease", async () => {
   const etcd = await cluster()
   etcd.state.put(LEADER, 'a', etcd.state.grant(30))
   const a = await member(etcd)
@@ -172,7 +172,7 @@ test('5 a key that an earlier agent of this member has left is bound to the new 
   assert.notEqual((await view(a)).leader?.session, seen.leader?.session)
 })
 
-test('3.2 an acquisition whose lease has expired meanwhile is repeated once with a new lease', async () => {
+test("3.2 if the member's etcd lease has expired, an acquisition of the lock is retried once with a new lease, and succeeds", async () => {
   const etcd = await cluster()
   const a = await member(etcd)
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)
@@ -180,7 +180,7 @@ test('3.2 an acquisition whose lease has expired meanwhile is repeated once with
   assert.equal(etcd.callsTo('/lease/grant').length, 2)
 })
 
-test('5 an acquisition that was applied although its answer was lost counts as successful', async () => {
+test('an acquisition of the lock that etcd applied is reported as successful, even if its answer was lost', async () => {
   const etcd = await cluster()
   const a = await member(etcd)
   etcd.fault = on('/kv/txn', { kind: 'drop', applies: true }, 1)
@@ -188,7 +188,7 @@ test('5 an acquisition that was applied although its answer was lost counts as s
   assert.equal(etcd.state.valueOf(LEADER), 'a')
 })
 
-test('5 if a server applies an acquisition and then hangs, the member finds at its next read that it has the lock', async () => {
+test('if an etcd server applies an acquisition of the lock and then hangs, the member finds at its next read that it has the lock', async () => {
   const etcd = await cluster()
   const a = await member(etcd)
   etcd.fault = on('/kv/txn', { kind: 'hang', applies: true })
@@ -210,7 +210,7 @@ test('a release is conditional on the value and the revision of the leader key',
   assert.equal(etcd.state.valueOf(LEADER), null)
 })
 
-test('a release whose answer was lost counts as successful if the key is gone', async () => {
+test('a release of the lock whose answer was lost is reported as successful if the leader key is gone', async () => {
   const { etcd, a } = await leader()
   etcd.fault = on('/kv/txn', { kind: 'drop', applies: true }, 1)
   const outcome = await a.store.release(budget(PATIENT_MS))
@@ -226,7 +226,7 @@ test('3.2 the leader key and the member key share one lease', async () => {
   assert.equal(etcd.state.leases.size, 1)
 })
 
-test('1.7 a new ttl means a new lease, to which the keys move', async () => {
+test('1.7 after a change of ttl, the leader key and the member key move to a new etcd lease with that ttl', async () => {
   const { etcd, a, seen } = await leader()
   await a.store.touchMember({ state: 'running' }, budget(PATIENT_MS))
   a.store.configure({ ...TIMING, ttlMs: 60_000 })
@@ -237,7 +237,7 @@ test('1.7 a new ttl means a new lease, to which the keys move', async () => {
   assert.equal(now.members[0]?.session, now.leader?.session)
 })
 
-test('two operations at the same time do not end up with two leases', async () => {
+test('two concurrent operations that both need a new etcd lease create only one', async () => {
   const etcd = await cluster()
   const a = await member(etcd)
   for (const id of etcd.state.leases.keys()) etcd.state.expire(id)

@@ -47,7 +47,7 @@ test('3.2 in an idle cluster, loading the keys sends no request to etcd', async 
   assert.deepEqual(etcd.calls, [])
 })
 
-test('3.2 a stream that is cut into single bytes is understood', async () => {
+test('3.2 a watch stream that arrives one byte at a time is parsed correctly', async () => {
   const { etcd, a, events } = await setUp()
   etcd.pieceBytes = 1
   etcd.state.put(`${P}leader`, 'bü')
@@ -106,7 +106,7 @@ test('3.2 a watch whose start revision was compacted begins again with a listing
   assert.equal((await view(a)).leader?.name, 'd')
 })
 
-test('a member that is refused the lock while its watch opens sees the lock holder in its next load', async () => {
+test('a member that fails to get the lock while its watch is still opening sees the lock holder when it next loads the keys', async () => {
   const { etcd, a } = await setUp()
   // etcd first confirms that the watch is created, and only later sends the changes since the listing.
   etcd.deaf.add(0)
@@ -118,7 +118,7 @@ test('a member that is refused the lock while its watch opens sees the lock hold
   assert.equal((await view(a)).leader?.name, 'b')
 })
 
-test('while there is no watch a load waits for one, and has an unknown outcome when its budget ends', async (t) => {
+test('while no watch is open, loading the keys waits for one, and has an unknown outcome if it times out first', async (t) => {
   const { etcd, a } = await setUp()
   etcd.fault = (call) => (call.path.endsWith('/watch') ? { kind: 'hang' } : null)
   etcd.endWatches()
@@ -132,7 +132,7 @@ test('while there is no watch a load waits for one, and has an unknown outcome w
   assert.equal((await later).kind, 'done')
 })
 
-test('5 a keep-alive notices that etcd hangs, and the cached keys are not used any more', async () => {
+test('after a renewal has timed out because etcd hangs, the cached keys are not used any more', async () => {
   const { etcd, a } = await setUp()
   assert.equal((await a.store.acquire(budget(2000))).kind, 'done')
   const seen = await view(a)
@@ -142,7 +142,7 @@ test('5 a keep-alive notices that etcd hangs, and the cached keys are not used a
   assert.equal((await a.store.load(budget(300))).kind, 'unknown')
 })
 
-test('the return of a DCS that a reader found unreachable is reported as one event', async () => {
+test('when etcd is reachable again after a failed load of the keys, listeners get exactly one "connection" event', async () => {
   const { etcd, a, events } = await setUp()
   etcd.fault = () => ({ kind: 'drop' })
   etcd.endWatches()
@@ -154,7 +154,7 @@ test('the return of a DCS that a reader found unreachable is reported as one eve
   assert.deepEqual(events, ['connection'])
 })
 
-test('3.2 the watch moves when another server comes into use', async () => {
+test('3.2 when the member switches to another etcd server for its requests, its watch moves to another server too', async () => {
   const { etcd, a } = await setUp({ servers: 3 })
   const first = etcd.callsTo('/watch').at(-1)?.server
   etcd.fault = (call) => (call.server === first ? { kind: 'hang' } : null)
@@ -177,7 +177,7 @@ test('6.7 a watch that has gone silent behind a proxy is detected, because the a
   assert.ok(events.includes('leader'))
 })
 
-test('writes of other clusters in the same etcd do not cause a listing in each cycle', async () => {
+test('writes of other PostgreSQL clusters to the same etcd do not make a member list its keys again', async () => {
   const { etcd, a } = await setUp()
   for (let i = 0; i < 5; i += 1) {
     etcd.state.put('/service/other/leader', `x${i}`)
@@ -196,7 +196,7 @@ test('a member gets no event for its own write, even if the watch reports it bef
   assert.deepEqual(events, [])
 })
 
-test('5 an etcd that was restored from a backup is accepted, with its older revisions, lost leases and lower Raft term', async () => {
+test('after etcd was restored from a backup, a member accepts its older revisions, lost leases and lower Raft term', async () => {
   const { etcd, a } = await setUp()
   assert.equal((await a.store.acquire(budget(2000))).kind, 'done')
   await a.store.touchMember({ state: 'running' }, budget(2000))
@@ -214,7 +214,7 @@ test('5 an etcd that was restored from a backup is accepted, with its older revi
   assert.equal((await view(a)).leader?.name, 'a')
 })
 
-test('another cluster of servers under the same addresses is taken as new, whatever its revisions are', async () => {
+test('if an etcd cluster with another cluster ID appears at the same addresses, the member logs that and uses the keys of the new cluster', async () => {
   const { etcd, a } = await setUp()
   etcd.state.put(`${P}leader`, 'b')
   await pause(50)
@@ -229,7 +229,7 @@ test('closing the adapter ends the watch and the calls that are waiting', async 
   const { etcd, a } = await setUp()
   etcd.fault = () => ({ kind: 'hang' })
   etcd.endWatches()
-  // Until the end of the watch is noticed, the copy in memory still answers.
+  // The test waits until the member has noticed the end of the watch. Before that, a load would return the cached keys at once.
   await pause(500)
   const loading = a.store.load(budget(60_000))
   await pause(20)
@@ -253,7 +253,7 @@ test('a listener that throws does not end the watch', async () => {
   assert.equal((await view(a)).leader?.name, 'c')
 })
 
-test('foreign keys below the prefix that are too large to read do not cut a member or a client off from the DCS', async () => {
+test("if another program has put more data below the cluster's prefix than can be read at once, members and clients still read the cluster's own keys", async () => {
   const { etcd, a, events } = await setUp()
   const client = await startedStore({ section: { hosts: etcd.hosts }, timing: TIMING, mode: 'client' })
   opened.push(client.store)

@@ -94,7 +94,7 @@ describe('etcd with authentication', { skip: missing }, () => {
   })
 })
 
-test('a member logs in again after etcd was rebuilt, where its old token gets no answer', {
+test('after etcd was wiped and set up again, a client logs in again, although etcd leaves requests with the old token unanswered', {
   skip: missing,
 }, async (t) => {
   const server = (await startCluster(1, ['--bcrypt-cost', '4']))[0] as EtcdProcess
@@ -146,13 +146,13 @@ describe('etcd with TLS', { skip: hasEtcd() ? false : 'etcd is not installed' },
     assert.ok(loaded.kind === 'done' && loaded.value.leader?.name === 'a')
   })
 
-  test('3.1 a combined file serves as certificate and key', async () => {
+  test('3.1 the setting "cert" may name one file that contains both the client certificate and its key', async () => {
     const { key: _, ...rest } = section()
     const { store } = open({ ...rest, cert: files.client.both }, 'b')
     assert.deepEqual(await store.start(budget(5000).signal), { kind: 'ready' })
   })
 
-  test('the start keeps waiting, and gives the reason, if the server has another CA or the client has no certificate', async () => {
+  test("startup keeps waiting, and gives the reason, if the server's certificate is from another CA or the client has no certificate", async () => {
     const stranger = open({ ...section(), cacert: files.stranger.cert })
     const outcome = await startUntilLogged(stranger, /waiting on etcd/)
     assert.ok(outcome.kind === 'stopped')

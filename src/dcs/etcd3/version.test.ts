@@ -28,7 +28,7 @@ test('if an etcd cluster has not agreed on its version yet, the version of the a
   assert.deepEqual(dialect('3.5.9', 'not_decided'), { apiPrefix: '/v3', watches: true, authenticates: true })
 })
 
-test('an answer that is no version document is not taken for the version of an etcd server', () => {
+test('an answer without a valid etcdserver field is reported as an unreadable version', () => {
   for (const body of ['', '[]', '{}', 'etcd 3.4', '{"etcdserver":3}', '{"etcdserver":"x"}']) {
     assert.equal(readVersion(body).kind, 'unreadable', body)
   }

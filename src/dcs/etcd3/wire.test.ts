@@ -39,7 +39,7 @@ test('3.2 keys and values are UTF-8 in base64; missing fields are empty', () => 
   for (const odd of [undefined, null, 'x', [], {}, { value: 'eA==' }]) assert.equal(readKeyValue(odd as Json), null)
 })
 
-test('3.2 a header is parsed, and its missing or malformed fields count as unknown', () => {
+test('3.2 the header of an etcd answer is parsed, and its missing or malformed fields are treated as unknown', () => {
   assert.deepEqual(readHeader({ header: { cluster_id: '887', revision: '7', raft_term: '2' } }), {
     clusterId: '887',
     revision: '7',
@@ -50,7 +50,7 @@ test('3.2 a header is parsed, and its missing or malformed fields count as unkno
   }
 })
 
-test('3.2 of a streaming answer the first document counts; a newline or trailers after it do not', () => {
+test('3.2 only the first JSON document of a streaming answer is parsed, and a newline or trailers after it are ignored', () => {
   assert.deepEqual(firstDocument('{"result":{"ID":"1"}}\n'), { result: { ID: '1' } })
   assert.deepEqual(firstDocument('{"error":"x","code":5}Grpc-Trailer-Content-Type: application/grpc\r\n'), {
     error: 'x',
@@ -61,7 +61,7 @@ test('3.2 of a streaming answer the first document counts; a newline or trailers
   assert.equal(firstDocument('{"header":{"revision":"5"'), undefined)
 })
 
-test('3.2 property: documents come out whole however the stream is cut', () => {
+test('3.2 property: the JSON documents of a stream are parsed correctly wherever the stream is split into chunks', () => {
   const documents = fc.array(fc.dictionary(fc.string(), fc.jsonValue()), { maxLength: 5 })
   fc.assert(
     fc.property(documents, fc.constantFrom('', '\n', ' \r\n '), fc.array(fc.nat(40)), (list, separator, cuts) => {

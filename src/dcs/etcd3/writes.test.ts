@@ -90,7 +90,7 @@ test('a compare-and-set whose answer was lost is refused if another client has w
   assert.equal(outcome.kind, 'refused')
 })
 
-test('1.8 a failed compare-and-set shows that the cached keys are outdated, so they are listed again before the next load', async () => {
+test('1.8 after a failed compare-and-set the cached keys are treated as outdated, and are listed again before the next load', async () => {
   const { etcd, a } = await setUp()
   await a.store.writeConfig({ ttl: 30 }, null, budget(2000))
   const before = (await view(a)).config?.version ?? null
@@ -101,7 +101,7 @@ test('1.8 a failed compare-and-set shows that the cached keys are outdated, so t
   assert.equal((await view(a)).config?.document['ttl'], 99)
 })
 
-test('a write that the server rejects counts as refused, but as unknown if an earlier attempt may have got through', async () => {
+test('a write that etcd rejects is reported as refused, but its outcome is unknown if an earlier attempt may have been applied', async () => {
   const { etcd, a } = await setUp()
   const denied: Fault = { kind: 'status', status: 400, body: '{"error":"etcdserver: request is too large","code":3}' }
   etcd.fault = (call) => (call.path.endsWith('/kv/put') ? denied : null)
@@ -119,7 +119,7 @@ test('a write that the server rejects counts as refused, but as unknown if an ea
   assert.equal((await a.store.writeInitialize('x', { createOnly: false }, budget(3000))).kind, 'unknown')
 })
 
-test('4 a client reads the latest state directly, holds no lease and opens no watch', async () => {
+test('in client mode, as in matriarchctl, the adapter reads the latest state directly, holds no lease and opens no watch', async () => {
   const { etcd, a } = await setUp('client')
   etcd.state.put('/service/batman/leader', 'pg1')
   assert.equal((await view(a)).leader?.name, 'pg1')

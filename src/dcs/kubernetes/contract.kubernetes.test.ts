@@ -77,7 +77,7 @@ describe('kubernetes', { skip }, () => {
   })
 
   for (const useEndpoints of [false, true])
-    test(`after a revocation only the new leader gets clients: ${useEndpoints ? 'Endpoints' : 'labels'}`, async () => {
+    test(`after a member has revoked the lock of a lost leader and taken over, clients are routed only to that member, by ${useEndpoints ? 'Endpoints' : 'labels'}`, async () => {
       const scope = useEndpoints ? 'led-endpoints' : 'led-labels'
       const [lost, next] = [`${scope}-0`, `${scope}-1`]
       for (const name of [lost, next]) await server.createPod(name, podOf(scope))
@@ -109,7 +109,7 @@ describe('kubernetes', { skip }, () => {
       }
     })
 
-  test('after a pod was deleted by force, a new pod of the same name gets the lock only when it has expired', async () => {
+  test("after the leader's pod was deleted by force, a new pod of the same name gets the lock only when the old pod's lock has expired", async () => {
     await server.createPod('same-0', podOf('same'))
     const old = await member('same-0', 'same')
     const lease = await old.acquire(budget(3000))
@@ -177,7 +177,8 @@ describe('kubernetes', { skip }, () => {
       assert.equal((await a.writeConfig({ ttl: 31 }, null, budget(500))).kind, 'unknown')
       await server.start()
       assert.equal(await account.isAccepted(first), false)
-      // The retries stand for an agent's next cycles. They end before the minute after which the token would be read again in any case.
+      // The retries imitate an agent's next cycles. They end within 30 s, so the routine rereading of the token file after a minute cannot make the
+      // test pass.
       const retries = budget(30_000)
       let written = await a.writeConfig({ ttl: 32 }, null, retries)
       while (written.kind === 'unknown' && !retries.signal.aborted) {
@@ -203,7 +204,7 @@ describe('kubernetes', { skip }, () => {
       const namespace = `${useEndpoints ? 'e' : 'c'}-${scope}`.slice(0, 60).replace(/-$/, '')
       await server.ask('POST', '/api/v1/namespaces', { metadata: { name: namespace } })
       const labels = { application: 'patroni', 'cluster-name': scope.slice(0, 60).replace(/-$/, '') }
-      // A restarted agent finds its pod.
+      // If the pod exists already, the test is restarting an agent, which keeps its pod.
       if (!pods.has(`${namespace}/${member}`)) await server.createPod(member, labels, { namespace })
       pods.add(`${namespace}/${member}`)
       const parsed = parseKubernetesOptions({

@@ -61,7 +61,7 @@ function value<T>(outcome: StoreOutcome<T>): T {
   return outcome.kind === 'done' ? outcome.value : assert.fail(`${outcome.kind}: ${outcome.reason}`)
 }
 
-/** Makes the next `count` writes of the leader object meet this fault. @returns when each of them arrived */
+/** Makes the next `count` writes of the leader object fail with `fault`. @returns the times at which those writes arrived */
 function onWrites(count: number, fault: Fault): readonly number[] {
   const arrivals: number[] = []
   server.fault = ({ method, path }) => {
@@ -73,7 +73,7 @@ function onWrites(count: number, fault: Fault): readonly number[] {
   return arrivals
 }
 
-test('an acquisition whose first answer was lost succeeds, and its lease counts from before the first attempt', async () => {
+test('an acquisition of the lock whose first answer was lost succeeds, and its lease is counted from before the first attempt', async () => {
   const a = await open('a')
   for (const work of ['created', 'renewed'] as const) {
     const view = value(await a.load(budget(2000)))
@@ -98,7 +98,7 @@ test('a renewal that was carried out, but answered with an error, is recognized 
   }
 })
 
-test('a server that asks for a retry after some time is left alone for that long', async () => {
+test('if the API server answers 429 with Retry-After, a renewal waits that long before its retry', async () => {
   const a = await open('a')
   value(await a.acquire(budget(2000)))
   const view = value(await a.load(budget(2000)))
@@ -141,7 +141,7 @@ test('a member that takes the lock checks the keys that decided the election, an
   assert.deepEqual(server.requests, [`POST ${DEFAULT}/configmaps`, `GET ${DEFAULT}/configmaps/demo-sync`])
 })
 
-test('the leader keeps its lock whatever error or garbage a server answers with', async () => {
+test('the leader keeps its lock when the API server answers with errors or malformed responses', async () => {
   const relay = await HttpRelay.start({ port: server.port })
   try {
     await keepsItsLock(
@@ -154,7 +154,7 @@ test('the leader keeps its lock whatever error or garbage a server answers with'
   }
 })
 
-test('a status that is too large for the object of the lock does not keep the lock from being renewed', async () => {
+test('if the cluster status is too large for the annotations of the leader object, the lock is still renewed, and one warning is logged', async () => {
   const a = await open('a')
   value(await a.acquire(budget(2000)))
   const slots = Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`slot_${i}`, lsn(i)]))
@@ -182,7 +182,7 @@ test('an acquisition that was decided while the lock was free is refused once an
   assert.equal(server.annotations(LEADER)?.['leader'], 'b')
 })
 
-test("an operator's change of a label of the leader object does not cost the leader its lock", async () => {
+test('the leader can still renew its lock after a user has changed a label of the leader object', async () => {
   const a = await open('a')
   value(await a.acquire(budget(2000)))
   const view = value(await a.load(budget(2000)))
@@ -228,7 +228,7 @@ test('an agent that replaces Patroni in a pod inherits the lock that Patroni too
   assert.equal(server.annotations(LEADER)?.['acquireTime'], taken)
 })
 
-test('an object that lost its labels is found by its name and gets them again', async () => {
+test("if the leader object lacks the cluster's labels, an acquisition of the lock finds it by name and restores them, so that other members see it", async () => {
   const a = await open('a')
   server.patch(LEADER, { metadata: { labels: { made: 'by somebody' }, annotations: {} } })
   value(await a.acquire(budget(2000)))
@@ -236,7 +236,7 @@ test('an object that lost its labels is found by its name and gets them again', 
   assert.equal(value(await b.load(budget(2000))).leader?.name, 'a')
 })
 
-test('changes arrive again after a watch has ended', async () => {
+test('after the API server has ended a watch, the member still learns of later changes', async () => {
   const [a, b] = [await open('a'), await open('b')]
   value(await b.load(budget(2000)))
   server.endWatches()
@@ -261,7 +261,7 @@ test('a watch from a resourceVersion that the server has forgotten begins again 
   assert.ok(refused > 0)
 })
 
-test('7.3 a pod that is being deleted is no member any more, unless it leads', async () => {
+test('7.3 a terminating pod is no longer listed as a member, unless it holds the leader lock', async () => {
   const [a, b] = [await open('a'), await open('b')]
   value(await a.acquire(budget(2000)))
   for (const store of [a, b]) value(await store.touchMember({ state: 'running', role: 'replica' }, budget(2000)))
@@ -275,7 +275,7 @@ test('7.3 a pod that is being deleted is no member any more, unless it leads', a
   assert.deepEqual(await members(), ['a'])
 })
 
-test('the failsafe record and the address of the last leader outlast its lock and its terminating pod', async () => {
+test("the failsafe key and the address of the last leader stay in the DCS after that leader's pod has begun to terminate and its lock has expired", async () => {
   const a = await open('a')
   a.configure({ ...TIMING, ttlMs: 1000 })
   const leader = { name: 'a', connUrl: 'postgres://10.0.0.1:5432/postgres', apiUrl: 'http://10.0.0.1:8008/patroni' }
@@ -321,7 +321,7 @@ test('a client outside any pod reads the keys that Patroni wrote, and can reques
   assert.deepEqual(server.annotations(`${DEFAULT}/configmaps/demo-failover`), { leader: 'p', member: 'q' })
 })
 
-test('a member that was killed during its bootstrap does not block the next one', async () => {
+test('when a member restarts after it was killed during its bootstrap, its empty initialize key is removed, so that another member can bootstrap', async () => {
   const a = await open('a')
   value(await a.writeInitialize('', { createOnly: true }, budget(2000)))
   const b = await open('b')

@@ -11,7 +11,7 @@ import { createKubernetes, parseKubernetesOptions } from './index.ts'
 
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 2000 }
 
-test('stores 8 a member sees only the keys of its Citus group, and a client that names no group reads all groups', async () => {
+test('members of different Citus groups each get the lock of their own group, and a client that names no group reads all groups', async () => {
   const server = new FakeKubernetes()
   await server.start()
   const folder = mkdtempSync(join(tmpdir(), 'kubernetes-groups-'))

@@ -47,7 +47,7 @@ test('3.7 a key that is written as annotations is read back with the same conten
   }
 })
 
-test("7.2 a lock in a member's name belongs to it only if its very pod took the lock", () => {
+test("7.2 a lock in a member's name belongs to that member only if the pod with the same UID acquired it", () => {
   const old = { name: 'demo-0', uid: 'old' }
   const taken = changed({}, lockChanges({}, old, 30_000, 0))
   assert.deepEqual(taken, {
@@ -70,7 +70,7 @@ test("7.2 a lock in a member's name belongs to it only if its very pod took the 
   assert.ok(!isHeldBy({ annotations: { ...taken, acquireTime: '2026' } }, old))
 })
 
-test('3.7 the labels of a pod follow its role and the lock', () => {
+test("3.7 the labels of a pod depend on its member's state and role, and on whether it holds the leader lock", () => {
   const options = {
     label: 'role',
     leader: 'master',

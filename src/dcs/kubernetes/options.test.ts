@@ -5,7 +5,7 @@ import { parseKubernetesOptions } from './options.ts'
 
 const LABELS = { application: 'patroni' }
 
-test('3.7 a section with labels alone has the defaults of every setting', () => {
+test('3.7 if the kubernetes section sets only labels, every other setting gets its default', () => {
   const parsed = parseKubernetesOptions({ labels: LABELS })
   assert.ok(parsed.kind === 'options')
   assert.deepEqual(parsed.options, {
@@ -37,7 +37,7 @@ test('3.7 booleans, numbers and lists may be given as text, and the variables th
     pod_ip: '10.0.0.1',
     ports: [{ name: 'postgresql', port: '5432' }, { port: 6432 }],
     retriable_http_codes: '429, 502',
-    // What Kubernetes itself puts into the environment of every pod.
+    // These settings come from variables such as KUBERNETES_SERVICE_HOST, which Kubernetes sets in every pod.
     service_host: '10.0.0.1',
     port: 'tcp://10.0.0.1:443',
   })

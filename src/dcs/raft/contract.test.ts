@@ -20,7 +20,7 @@ const PORTS = await freePorts(4)
 const [NOBODY = '', ...ADDRESSES] = PORTS.map((port) => `127.0.0.1:${port}`)
 const PASSWORD = 'only for tests'
 
-/** An adapter that does not own the Raft node on which it runs. */
+/** Returns a backend that uses `node` without starting or closing it, so that several members of a test can share the node. */
 function shared(node: RaftNode): Backend {
   return { start: async () => ({ kind: 'ready' }), access: node, local: localKeys(node), close: async () => {} }
 }
@@ -89,7 +89,7 @@ describe('raft', () => {
     return createRaft(options, identity('ctl', 'ctl', 'client'), given)
   }
 
-  test('raft: a client reads the latest state and writes through any member, and takes no lock', async () => {
+  test('raft: a client reads the latest state and writes through any Raft member, but cannot acquire the leader lock', async () => {
     const patient = { ...identity('ctl', 'a', 'member'), timing: { ...TIMING, ttlMs: 60_000 } }
     const a = on(nodes[0] as RaftNode, patient)
     await a.start(budget(5000).signal)
@@ -120,7 +120,7 @@ describe('raft', () => {
     await nobody.close()
   })
 
-  test('raft: a client logs why it waits, and a cancelled retry does not replace that reason', async (t) => {
+  test('raft: a client that cannot connect logs the connection error, and still reports that error if it is cancelled during a retry', async (t) => {
     const [log, caller] = [new LogBook(), new AbortController()]
     const deadline: typeof systemClock.deadline = (...limit) => {
       if (log.has('The Raft group is not available yet')) caller.abort()

@@ -34,7 +34,7 @@ test('3.8 a typical section is parsed', () => {
   })
 })
 
-test('3.8 the defaults are the current directory and no password; without a password or TLS only the address of self_addr is bound', () => {
+test('3.8 data_dir defaults to the current directory; a node listens only on self_addr, unless a password, TLS or bind_addr is set', () => {
   assert.deepEqual(options({ self_addr: 'h:1', partner_addrs: 'a:1, b:2' }), {
     selfAddress: 'h:1',
     bind: { host: 'h', port: 1 },

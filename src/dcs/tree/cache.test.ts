@@ -19,7 +19,7 @@ function list(cache: Cache, keys: readonly Change[], revision: number): Change[]
   return news
 }
 
-test('1.8 a watch event counts only when it is newer than what is known', () => {
+test('1.8 a watch event is applied only if its revision is newer than that of the cached key', () => {
   const cache = new Cache()
   list(cache, [put('leader', 'a', 5)], 5)
   assert.equal(cache.apply(put('leader', 'old', 4)), undefined)
@@ -49,7 +49,7 @@ test('a listing removes the cached keys that it lacks, except a key that this ag
   assert.equal(cache.get('failover')?.text, 'f')
 })
 
-test('after a restore from a backup, older revisions replace newer ones', () => {
+test('after the DCS was restored from a backup, a listing with older revisions replaces the cached keys', () => {
   const cache = new Cache()
   list(cache, [put('leader', 'a', 90), put('sync', 's', 80)], 100)
   const news = list(cache, [put('leader', 'b', 10)], 20)
@@ -60,7 +60,7 @@ test('after a restore from a backup, older revisions replace newer ones', () => 
   assert.notEqual(cache.apply(put('leader', 'c', 21)), undefined)
 })
 
-test('the listing of a restored DCS is accepted even if its revision has already passed the last known one', () => {
+test('the listing of a restored DCS replaces a newer cached key, even if the revision of the DCS has already passed the last one seen', () => {
   const cache = new Cache()
   list(cache, [put('leader', 'a', 90)], 100)
   list(cache, [put('leader', 'b', 60)], 150)
@@ -79,7 +79,7 @@ test('`keys` returns the same object until a key changes', () => {
   assert.equal(cache.keys.get('leader')?.text, 'b')
 })
 
-test('property: events and answers in any order lead to the state of the highest revision', () => {
+test('property: however watch events and answers to writes are interleaved, each cached key ends with the value of its highest revision', () => {
   const keys = ['leader', 'sync', 'failover'] as const
   const changes = fc.array(fc.tuple(fc.constantFrom(...keys), fc.boolean()), { minLength: 1, maxLength: 12 })
   fc.assert(
@@ -105,7 +105,7 @@ test('property: events and answers in any order lead to the state of the highest
   )
 })
 
-test('1.8 only the changes that matter to a cycle cause an event', () => {
+test("1.8 a change of a key causes an event only if the agent's cycle needs to react to it", () => {
   const table: readonly [key: string, before: string | null, after: string | null, event: string | null][] = [
     ['leader', 'a', 'b', 'leader'],
     ['leader', 'a', null, 'leader'],

@@ -79,7 +79,7 @@ function setUp(): { readonly tree: OneKeyTree; readonly dcs: TreeDcs; readonly l
   return { tree, dcs, leader }
 }
 
-test('a lock whose election rested on outdated keys is released before it is used', async () => {
+test('if the sync key has changed since a member decided the election, the member releases the lock that it just got, and its acquisition is refused', async () => {
   const { tree, dcs, leader } = setUp()
   const sync = tree.put('sync', '{"leader":"b"}')
   tree.put('sync', '{"leader":"c"}')
@@ -88,7 +88,7 @@ test('a lock whose election rested on outdated keys is released before it is use
   assert.equal(await leader(), null)
 })
 
-test('a lock is not used until the check of its election is answered, and is released if that check fails', async () => {
+test('a member does not use a new lock until it can confirm that the sync key is unchanged since the election, and releases the lock if that key has changed', async () => {
   for (const changes of [false, true]) {
     const { tree, dcs, leader } = setUp()
     const sync = tree.put('sync', '{"leader":"b"}')
@@ -102,7 +102,7 @@ test('a lock is not used until the check of its election is answered, and is rel
   }
 })
 
-test("a former leader's write is refused once its successor has written the key", async () => {
+test("a former leader's write of the failsafe key is refused once the new leader has written that key", async () => {
   const { tree, dcs } = setUp()
   tree.put('leader', 'a', 'mine')
   assert.equal((await dcs.writeFailsafe({ a: 'http://a' }, budget(1000))).kind, 'done')

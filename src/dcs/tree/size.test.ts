@@ -10,7 +10,7 @@ const keys = (megabytes: number) =>
     ['history', { text: 'x'.repeat(megabytes * 1024 * 1024), version: version('2'), session: null }],
   ])
 
-test('a warning names the largest key, once, when the keys reach half of the size that can be read at once', () => {
+test("when the cluster's keys together reach half of the size that can be read at once, one warning is logged, which names the largest key", () => {
   const log = new LogBook()
   const watch = new SizeWatch(log)
   watch.look(keys(2))

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
 import { waitForStore } from './waiting.ts'
 
-test('an attempt that the caller cancels does not hide why the DCS could not be used', async () => {
+test('if the caller cancels the wait for the DCS during a retry, the outcome still gives the error of the previous attempt', async () => {
   const caller = new AbortController()
   const reasons = ['self-signed certificate', 'cancelled']
   const clock = { ...systemClock, sleep: async () => {} }

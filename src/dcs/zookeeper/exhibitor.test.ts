@@ -41,7 +41,7 @@ test('a hung Exhibitor instance does not keep the server list of another instanc
   assert.equal(await shown(), `${B},${C}`)
 })
 
-test('a removed instance with an old list is outvoted, and the last list survives an outage', async (t) => {
+test('the server list of most Exhibitor instances wins over the outdated list of a removed instance, and the last list is kept while no instance answers', async (t) => {
   const bodies = { [A]: listing(A, B), [B]: listing(B, C), [C]: listing(C, B) }
   const { shown, until, follow, requests } = await instances(t, [A], bodies)
   assert.equal(await shown(), `${A},${B}`)
@@ -55,7 +55,7 @@ test('a removed instance with an old list is outvoted, and the last list survive
   assert.equal(await shown(), C)
 })
 
-test('a bad answer is refused with its reason', async (t) => {
+test('an invalid answer from Exhibitor is rejected, and the error says what is wrong with it', async (t) => {
   const bodies = { [A]: '' }
   const { shown } = await instances(t, [A], bodies)
   for (const [body, reason] of [

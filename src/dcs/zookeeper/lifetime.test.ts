@@ -5,7 +5,7 @@ import { Lifetime } from './lifetime.ts'
 
 const at = (ms: number): Instant => ms as Instant
 
-test('5.1 a lease begins with the last request that the ZooKeeper leader has certainly heard of', () => {
+test('5.1 the session timeout is counted from the last request of which the ZooKeeper leader has certainly heard', () => {
   const lifetime = new Lifetime(20_000, at(0))
   assert.equal(lifetime.lease(at(100)).lastsMs, 19_900, 'the session was made by the leader itself')
   for (let sentAt = 1000; sentAt <= 9000; sentAt += 1000) lifetime.answered(at(sentAt), at(sentAt + 10))

@@ -25,7 +25,7 @@ test('3.5 servers are a list or a text, with or without a port, and may have a c
   }
 })
 
-test('3.5 an ACL principal without a scheme is the subject of a certificate; without ACLs anybody may do anything', () => {
+test('3.5 an ACL principal without a scheme gets the scheme x509; without set_acls, every client has all permissions', () => {
   assert.deepEqual(options({ hosts: 'a' }).acl, [{ permissions: 31, scheme: 'world', id: 'anyone' }])
   const acls = { 'CN=pg1': ['all'], 'digest:u:hash=': ['READ', 'Write'], 'sasl:pg': 'CREATE' }
   assert.deepEqual(options({ hosts: 'a', set_acls: acls }).acl, [
@@ -35,7 +35,7 @@ test('3.5 an ACL principal without a scheme is the subject of a certificate; wit
   ])
 })
 
-test('3.5 use_ssl decides on TLS, also when given as text, and certificates are verified unless verify is off', () => {
+test('3.5 use_ssl turns TLS on or off, also when given as text, and certificates are verified unless verify is off', () => {
   assert.equal(options({ hosts: 'a', use_ssl: 'false', cacert: '/ca' }).tls, null)
   const files = { cacert: '/ca', cert: null, key: null, keyPassword: null }
   assert.deepEqual(options({ hosts: 'a', use_ssl: true, cacert: '/ca' }).tls, { files, verify: true })

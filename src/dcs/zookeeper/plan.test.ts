@@ -9,7 +9,7 @@ const node = (text: string, owner = 0n): Node => ({ text, stat: { createdBy: 1n,
 const shared = (text: string): NewValue => ({ text, onSession: false })
 const own = (text: string): NewValue => ({ text, onSession: true })
 
-/** The steps of a write as texts. The writing agent has session 7. */
+/** Returns the ZooKeeper operations that a write of `key` needs, as text. The writing agent has session 7. */
 function steps(key: string, to: NewValue | null, found: Record<string, Node>, when: readonly Condition[] = []): string {
   const terms = { path: (name: string) => `/${name}`, session: 7n, acl: [] }
   return stepsFor({ key, to }, when, new Map(Object.entries(found)), terms)
@@ -35,7 +35,7 @@ test('with strictVersion, a write of the leader key also raises the version of t
   assert.deepEqual(strict(null), ['check initialize 3', 'delete leader 3'])
 })
 
-test('a key is set, created anew or only checked, depending on the owner and the text of its znode', () => {
+test('a write sets, recreates or only checks a znode, depending on the session that owns the znode and on its content', () => {
   const asRead: Condition = { kind: 'version', key: 'config', version: version('9') }
   const table = [
     ['a new one', steps('config', shared('x'), {}), 'create /config lasting'],
@@ -61,7 +61,7 @@ test('a key is set, created anew or only checked, depending on the owner and the
   for (const [what, actual, expected] of table) assert.equal(actual, expected, what)
 })
 
-test('the keys that decided an election are checked in the same step, even if they are missing', () => {
+test('the write of the leader key checks the keys that decided the election in the same transaction, including that a missing key is still missing', () => {
   const when: Condition[] = [
     { kind: 'absent', key: 'leader' },
     { kind: 'version', key: 'status', version: version('9') },
@@ -71,6 +71,6 @@ test('the keys that decided an election are checked in the same step, even if th
     steps('leader', own('a'), { status: node('s') }, when),
     'check /status 3, create /sync lasting, delete /sync -1, create /leader ephemeral',
   )
-  // An emptied key counts as missing, and its version is checked.
+  // A key whose znode contains only `{}` is treated as missing, so the transaction checks the version of that znode.
   assert.match(steps('leader', own('a'), { status: node('s'), sync: node('{}') }, when), /check \/sync 3/)
 })

@@ -108,7 +108,7 @@ async function until(holds: () => boolean): Promise<void> {
   assert.ok(holds())
 }
 
-test('a change that comes while another is read is not missed', async (t) => {
+test('a change of one znode is not missed if it happens while another znode is being read', async (t) => {
   const server = new PretendedServer()
   server.nodes.set('/s/c/config', { text: '{}', at: 50 })
   const mirror = await follower(t, server)
@@ -124,7 +124,7 @@ test('a change that comes while another is read is not missed', async (t) => {
   assert.equal(mirror.cache.get('members/a'), null)
 })
 
-test('a server without persistent watches is followed with one-time watches', async (t) => {
+test('if the ZooKeeper server has no persistent watches, the member follows changes with one-time watches', async (t) => {
   const server = new PretendedServer()
   server.hasLastingWatch = false
   server.nodes.set('/s/c/config', { text: '{}', at: 50 })
