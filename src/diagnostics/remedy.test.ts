@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { remedyText } from './remedy.ts'
 
-test("PostgreSQL's well-known errors of a first start come with their own remedy", () => {
+test('each well-known error from the first start of PostgreSQL gets a specific remedy, such as the setting to change', () => {
   for (const [error, remedy] of [
     ['data directory "/data" has invalid permissions', /mode 700/],
     ['could not create lock file "/run/pg/.s.PGSQL.5432.lock": No such file or directory', /unix_socket_directories/],
@@ -21,7 +21,7 @@ test("PostgreSQL's well-known errors of a first start come with their own remedy
   )
 })
 
-test("another error, or a well-known one in another problem, gets the manual's remedy", () => {
+test('an unknown error text, or a known one under another problem code, gets the general remedy for the problem code', () => {
   assert.equal(remedyText('cannot_start', 'PANIC: could not locate a valid checkpoint'), remedyText('cannot_start'))
   assert.equal(remedyText('backup_fails', 'password authentication failed'), remedyText('backup_fails'))
 })

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 
 const COMPILERS = { x64: 'x86_64-linux-gnu-gcc', arm64: 'aarch64-linux-gnu-gcc' }
-/** Red Hat 8 has pages of 64 KiB on arm64. */
+/** The largest memory page size for each architecture. On arm64, Red Hat 8 uses pages of 64 KiB. */
 const LARGEST_PAGE: Readonly<Record<string, bigint>> = { x64: 4096n, arm64: 65536n }
 const PT_LOAD = 1
 
@@ -20,7 +20,7 @@ for (const [arch, compiler] of Object.entries(COMPILERS)) {
     assert.ok(committed.includes(sum.digest('hex')), 'run fence/build.sh with both compilers')
   })
 
-  test(`${name} can be mapped with the largest pages of its architecture`, () => {
+  test(`the ELF segments of ${name} are aligned for the largest page size of its architecture`, () => {
     const page = LARGEST_PAGE[arch] ?? assert.fail(arch)
     const [table, size] = [Number(committed.readBigUInt64LE(32)), committed.readUInt16LE(54)]
     const headers = Array.from({ length: committed.readUInt16LE(56) }, (_, i) => committed.subarray(table + i * size))

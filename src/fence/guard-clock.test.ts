@@ -13,7 +13,7 @@ function folder(t: TestContext): string {
   return directory
 }
 
-test('the guard program is asked for its clock once, and again after a sleep of the host', {
+test('the guard program is run once to read its clock, and again only after the host was suspended', {
   timeout: 30_000,
 }, async (t) => {
   const program = join(folder(t), 'guard')
@@ -34,11 +34,11 @@ test('the guard program is asked for its clock once, and again after a sleep of 
   assert.equal(calls(), 2)
 })
 
-// The test runs in its own mount and time namespaces. The time namespace stands for a host that has slept for an hour.
+// The test runs in its own mount and time namespaces. The time namespace imitates a host that was suspended for an hour.
 const NAMESPACES = ['--mount', '--time', '--boottime', '3600']
 const skip = spawnSync('unshare', [...NAMESPACES, 'true']).status === 0 ? false : 'needs root and time namespaces'
 
-test('the lease guard and the guard of the peer lease keep their deadlines where /proc/uptime is the age of an LXC container', {
+test("the lease guard and the guard of the peer lease keep their deadlines even if /proc/uptime shows the age of an LXC container instead of the host's", {
   skip,
 }, (t) => {
   const uptime = join(folder(t), 'uptime')

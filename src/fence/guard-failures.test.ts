@@ -22,7 +22,7 @@ interface Server {
   readonly startTicks: number
 }
 
-/** The fake server becomes a process of `GUARD_USER` when it gets a line of input. */
+/** Starts a fake server. It switches to `GUARD_USER` when it gets a line of input, and only then can a guard of that user kill it. */
 async function fakeServer(t: TestContext): Promise<Server> {
   const script = `echo up; read -r line; exec setpriv --reuid ${GUARD_USER} sleep 60`
   const child = spawn('sh', ['-c', script], { stdio: ['pipe', 'pipe', 'ignore'] })
@@ -53,7 +53,7 @@ async function startGuard(t: TestContext, kind: 'lease' | 'peer', server: Server
     const record = { pid, startTicks, deadlineMs, generation, sequence: 1, writtenMs: 1, killAfterMs: 0 }
     writeFileSync(file, kind === 'lease' ? printLeaseRecord(record) : printPeerRecord(record), { flag: 'r+' })
   }
-  // The guard of a peer lease sleeps until its deadline, whereas the lease guard reads its file each second.
+  // The guard of a peer lease sleeps until its first deadline, so it must start with an expired one. The lease guard rereads its file each second.
   write(server, kind === 'lease' ? FAR : EXPIRED)
   copyFileSync(PROGRAM, program)
   if (uid !== undefined) for (const path of [folder, file]) chownSync(path, uid, uid)
@@ -66,7 +66,10 @@ async function startGuard(t: TestContext, kind: 'lease' | 'peer', server: Server
 }
 
 for (const kind of ['lease', 'peer'] as const)
-  test(`a ${kind} guard whose kill is refused repeats it`, { skip: skip || needsRoot, timeout }, async (t) => {
+  test(`a ${kind} guard that lacks the permission to kill its server retries until the kill succeeds`, {
+    skip: skip || needsRoot,
+    timeout,
+  }, async (t) => {
     const server = await fakeServer(t)
     const guard = await startGuard(t, kind, server, GUARD_USER)
     guard.write(server, EXPIRED)
@@ -84,7 +87,7 @@ for (const kind of ['lease', 'peer'] as const)
 
 const withoutPrlimit = spawnSync('prlimit', ['--version']).status === 0 ? false : 'prlimit is not installed'
 
-test('a guard that can open no file does not take its server for gone', {
+test('a guard that cannot open any file does not assume that its server has exited, and kills it once files can be opened again', {
   skip: skip || withoutPrlimit,
   timeout,
 }, async (t) => {
@@ -105,7 +108,7 @@ test('a guard that can open no file does not take its server for gone', {
   )
 })
 
-test('a guard whose kill is refused keeps trying, even after a newer guard has taken over the lease file for another server', {
+test('a guard that lacks the permission to kill its server keeps trying, even after a newer guard has taken over the lease file for another server', {
   skip: skip || needsRoot,
   timeout,
 }, async (t) => {

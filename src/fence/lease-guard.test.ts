@@ -29,7 +29,7 @@ const PROGRAM = resolve(`fence/guard-linux-${process.arch}`)
 const skip = LeaseGuard.isAvailable(PROGRAM) ? false : `no lease guard for ${process.platform} ${process.arch}`
 const quiet: Log = { debug() {}, info() {}, warning() {}, error() {}, critical() {} }
 
-/** The postmaster as the agent knows it; `null` when it has exited. */
+/** Returns the process `pid` in the form in which the agent identifies a postmaster, or `null` if it has exited. */
 function postmaster(pid: number): { readonly pid: number; readonly startTicks: number } | null {
   return existsSync(`/proc/${pid}`) ? { pid, startTicks: startTicks(pid) } : null
 }
@@ -39,7 +39,7 @@ function startTicks(pid: number): number {
   return Number(fields[19])
 }
 
-/** Starts a fake server: a shell with two children that SIGTERM does not end. One of them does `work`. */
+/** Starts a fake server: a shell with two children, all of which ignore SIGTERM. One of the children runs the command `work`. */
 async function fakeServer(
   t: TestContext,
   work = 'sleep 60',
@@ -126,7 +126,7 @@ async function untilStruck(file: string): Promise<Strike> {
   }
 }
 
-test('a lease that is renewed keeps the server', { skip }, async (t) => {
+test('the guard does not kill the server while the lease is being renewed', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 2000))
@@ -138,7 +138,9 @@ test('a lease that is renewed keeps the server', { skip }, async (t) => {
   assert.ok(guard.isRunning)
 })
 
-test('a lease that becomes shorter ends the server at its new end, not at the old one', { skip }, async (t) => {
+test('if a renewal shortens the lease, the guard kills the server at the new deadline, not at the old one', {
+  skip,
+}, async (t) => {
   const server = await fakeServer(t)
   const { guard } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 60_000))
@@ -158,7 +160,9 @@ test('a disabled guard never kills the server', { skip }, async (t) => {
   assert.ok(living(server.pid) >= 3)
 })
 
-test('a process id that belongs to another process now is left alone', { skip }, async (t) => {
+test('the guard does not kill a process that has the guarded process id but another start time', {
+  skip,
+}, async (t) => {
   const server = await fakeServer(t)
   const { guard, file } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 2000))
@@ -171,7 +175,7 @@ test('a process id that belongs to another process now is left alone', { skip },
   assert.ok(living(server.pid) >= 3)
 })
 
-test('a guard that dies is noticed at once', { skip }, async (t) => {
+test('the agent notices within a second that its guard process has died', { skip }, async (t) => {
   const server = await fakeServer(t)
   const { guard, file, deaths } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 5000))
@@ -210,7 +214,7 @@ test('the guard of a new agent replaces that of the previous agent', { skip }, a
   assert.ok(second.isRunning)
 })
 
-test('before it disarms the guard, a new agent kills the guarded server only if it does not know that server as its postmaster', {
+test("before it disarms the previous agent's guard, a new agent kills the guarded server, unless it recognizes that server as its own postmaster", {
   skip,
 }, async (t) => {
   const server = await fakeServer(t)
@@ -234,7 +238,9 @@ test('before it disarms the guard, a new agent kills the guarded server only if 
   }
 })
 
-test('the guard stays armed until a kill of the server has succeeded', { skip }, async (t) => {
+test("if a new agent cannot find its postmaster, it leaves the previous agent's guard armed until it has succeeded in killing the guarded server", {
+  skip,
+}, async (t) => {
   const server = await fakeServer(t)
   const { guard, file } = setUp(t, server)
   await guard.activate(later(systemClock.now(), 60_000))
@@ -260,7 +266,7 @@ test('the guard stays armed until a kill of the server has succeeded', { skip },
   assert.equal(deadline(), 0)
 })
 
-test('if another postmaster runs than the guarded one, the agent tries to kill the guarded one, and the guard stays armed when that fails', {
+test("if the agent's postmaster is not the guarded server, the agent tries to kill the guarded server, and leaves the guard armed if that fails", {
   skip,
 }, async (t) => {
   const [server, other] = [await fakeServer(t), await fakeServer(t)]
@@ -308,7 +314,7 @@ test('a guard whose file is damaged stays armed if the kill of its server fails'
   assert.equal(guard.isRunning, false)
 })
 
-test('a guard whose file cannot be found any more is ended, because no agent would renew its lease', {
+test("a new agent ends an earlier guard whose lease file was deleted, because no agent could renew that guard's lease", {
   skip,
 }, async (t) => {
   const server = await fakeServer(t)
@@ -338,7 +344,7 @@ test('a guard that fails to start is not reported as dead, so it is not restarte
   assert.equal(deaths() + missing.deaths(), 0)
 })
 
-test('a guard program that crashes is reported as a problem with its signal, on a standby too, until a guard can be started', {
+test('a guard program that crashes is reported as a problem that names the signal, even on a standby, until a guard starts successfully', {
   skip,
 }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'guard-'))
@@ -381,7 +387,7 @@ test('the guard uses less than 1 MiB of memory', { skip }, async (t) => {
   assert.ok(Number(rss) < 1024, `${rss} kB resident`)
 })
 
-test('a record reads back as it was written, and a damaged one is refused', () => {
+test('a lease record is parsed as it was written, and a damaged record is rejected', () => {
   const record = {
     generation: 3,
     deadlineMs: 123456789,
@@ -396,7 +402,7 @@ test('a record reads back as it was written, and a damaged one is refused', () =
   assert.equal(parseLeaseRecord(bytes), null)
 })
 
-test('a lease file that another user could have written neither keeps a server alive nor gets one killed', {
+test('the guard and the agent reject a lease file that is writable by other users, a symbolic link or a pipe, and the server is not killed', {
   skip,
 }, async (t) => {
   const server = await fakeServer(t)
@@ -462,7 +468,7 @@ test('without /dev/shm and /tmp the lease file lies in the data directory, in a 
   assert.match(await place.path(), /\/pg_stat_tmp\/matriarch-\d+\/.*\.lease$/)
 })
 
-test("if another user takes the name of the lease file's folder, the guard still runs and the conflict is reported", {
+test("if another user has already created a folder with the name of the lease file's folder, the guard still runs and the conflict is reported", {
   skip: skip || needsRoot,
 }, async (t) => {
   const shared = mkdtempSync(join(tmpdir(), 'guard-shm-'))
@@ -485,7 +491,7 @@ test("if another user takes the name of the lease file's folder, the guard still
   })
 })
 
-test('a lease file that guards a server or records a kill outlasts its agent, and an idle one is removed', async (t) => {
+test('the cleanup of the lease file keeps the file if it has an active deadline or records a kill, and removes it otherwise', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'guard-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'own', 'lease')

@@ -79,7 +79,7 @@ test(
   },
 )
 
-test('isWatching(true) looks up the postmaster only once the guarded process id is gone', options, async (t) => {
+test('isWatching(true) does not look up the postmaster as long as the guarded process exists', options, async (t) => {
   const { directory, server, exited } = await setUp(t)
   let [asked, running]: [number, Rig['server'] | null] = [0, server]
   const postmaster = (): typeof running => {
@@ -99,7 +99,7 @@ test('isWatching(true) looks up the postmaster only once the guarded process id 
   await guard.unbind()
 })
 
-test('the next agent inherits a suspended server, and resumes it', options, async (t) => {
+test('a restarted agent takes over the guard of a suspended server, and can resume that server', options, async (t) => {
   const { newGuard, untilBoth, directory } = await setUp(t)
   const [first, next] = [newGuard(), newGuard()]
   assert.equal(await next.inherit(), null)
@@ -113,7 +113,7 @@ test('the next agent inherits a suspended server, and resumes it', options, asyn
 })
 
 test(
-  'the next agent inherits the latest voters and timeout of the peer lease, even if their JSON is shorter than what it replaced',
+  "a restarted agent reads the latest voters and timeout of the peer lease from the guard's file, even if their JSON overwrote a longer one",
   options,
   async (t) => {
     const { newGuard, untilBoth } = await setUp(t)
@@ -129,7 +129,7 @@ test(
 )
 
 test(
-  'a file that ends after the record, as release 5.0 writes it, is inherited without the voters and timeout of the peer lease',
+  'a restarted agent takes over a guard file in the format of release 5.0, which lacks the voters and timeout of the peer lease',
   options,
   async (t) => {
     const { newGuard, untilBoth, directory } = await setUp(t)
@@ -145,7 +145,7 @@ test(
 )
 
 test(
-  'a suspended server is killed when the agent orders that, or else when it has been suspended for the allowed time',
+  "a suspended server is killed at the agent's request, or else when it has been suspended for the allowed time",
   options,
   async (t) => {
     for (const isOrdered of [true, false]) {

@@ -39,7 +39,7 @@ function recorded(): Log & { readonly lines: string[] } {
   }
 }
 
-/** A device that writes down what it is told. */
+/** Returns a fake watchdog device that records the calls made to it. */
 function fakeDevice(changes: { timeout?: (wanted: number) => number; canBeDisabled?: boolean; busy?: boolean } = {}): {
   readonly open: OpenWatchdog
   readonly told: string[]
@@ -89,7 +89,7 @@ function folder(t: TestContext): string {
   return path
 }
 
-test('the timeout is ttl less the safety margin, or half the ttl for a margin of -1; the slack is the timeout less loop_wait', () => {
+test('the watchdog timeout is ttl minus safety_margin, or half of ttl if safety_margin is -1; a cycle may be late by that timeout minus loop_wait', () => {
   const cases: readonly (readonly [ttl: number, margin: number, loopWait: number, timeout: number, slack: number])[] = [
     [30, 5, 10, 25, 15],
     [30, -1, 10, 15, 5],
@@ -115,7 +115,7 @@ test('a watchdog is opened, told its timeout, fed at each renewal, and closed', 
   ])
 })
 
-test('an unusable watchdog is logged once and left closed, and fails the activation only in the mode required', async () => {
+test('an unusable watchdog is logged once and left closed, and its activation fails only if the mode is "required"', async () => {
   const cases: readonly (readonly [Partial<WatchdogSettings>, Parameters<typeof fakeDevice>[0], RegExp])[] = [
     [{ ttl: 20, safetyMargin: 15 }, {}, /its timeout of 5 seconds .* is less than loop_wait 10/],
     [{}, { busy: true }, /EBUSY/],
@@ -138,14 +138,14 @@ test('an unusable watchdog is logged once and left closed, and fails the activat
   }
 })
 
-test('with the mode off no device is touched', async () => {
+test('if the mode is "off", no device is opened', async () => {
   const { watchdog, told } = setUp({ mode: 'off' })
   assert.equal(await watchdog.activate(), true)
   assert.equal(watchdog.isRunning, false)
   assert.deepEqual(told, [])
 })
 
-test('another ttl, device or driver is applied at the next keepalive, and the mode off at once', async () => {
+test('a change of ttl or of the device takes effect at the next keepalive, but a change of the mode to "off" closes the device at once', async () => {
   const { watchdog, told, change, log } = setUp()
   await watchdog.activate()
   change({ ttl: 40 })
@@ -198,7 +198,7 @@ test('closing a device that cannot be switched off warns that the host will rese
   assert.equal(log.lines.filter((line) => line.startsWith('WARNING')).length, 1)
 })
 
-test('a watchdog that is not required always counts as healthy; a required one needs a timeout of at least loop_wait and a writable device', () => {
+test('a watchdog that is not required is always reported as healthy; a required one needs a timeout of at least loop_wait and a writable device', () => {
   const healthy = (changes: Partial<WatchdogSettings>): boolean => setUp(changes).watchdog.isHealthy
   assert.equal(healthy({ device: '/nowhere' }), true)
   assert.equal(healthy({ mode: 'required' }), true)
@@ -207,7 +207,7 @@ test('a watchdog that is not required always counts as healthy; a required one n
   assert.equal(healthy({ mode: 'off', device: '/nowhere' }), true)
 })
 
-test('on a platform without watchdogs, the mode required is never healthy and the mode automatic runs without one', async () => {
+test('on a platform without watchdogs, the mode "required" is never healthy, and the mode "automatic" runs without a watchdog', async () => {
   const log = recorded()
   const on = (mode: WatchdogSettings['mode']): Watchdog =>
     new Watchdog({ now, settings: () => ({ ...SETTINGS, mode }), driver: () => null, log, isWritable: () => true })
@@ -217,7 +217,7 @@ test('on a platform without watchdogs, the mode required is never healthy and th
   assert.equal(await on('automatic').activate(), true)
 })
 
-test('the testing driver writes timeouts, keepalives and the magic close to a FIFO, and needs its reader', async (t) => {
+test('the testing driver writes timeouts, keepalives and the magic close to a FIFO, and fails to open a FIFO that has no reader', async (t) => {
   const fifo = join(folder(t), 'fifo')
   execFileSync('mkfifo', [fifo])
   await assert.rejects(openTestingWatchdog(fifo), /ENXIO/)
@@ -265,7 +265,7 @@ test('a Linux device that refuses a call is closed again with the magic close', 
   assert.equal(readFileSync(path, 'latin1'), 'V')
 })
 
-test('without ioctl, a device whose timeout sysfs does not show is not used, and is closed', async (t) => {
+test('if ioctl is unavailable and sysfs does not show the timeout of the device, the activation fails and the device is closed', async (t) => {
   const path = join(folder(t), 'device')
   writeFileSync(path, '')
   const log = recorded()
@@ -295,14 +295,14 @@ test('ioctl reaches the kernel, which fills the buffer, and its errors have name
   assert.throws(() => ioctl(both, 0xc0045706, Buffer.alloc(4)), /ENOTTY/)
 })
 
-/** An agent that has just started, on a host whose device may still count down. */
+/** Returns the watchdog of an agent that has just started, on a host where the previous agent may have left the device armed. */
 function restarted(changes: Partial<WatchdogSettings>, isLeftArmed: () => Promise<boolean>, device = fakeDevice()) {
   const log = recorded()
   const settings = () => ({ ...SETTINGS, ...changes })
   return { watchdog: new Watchdog({ now, settings, driver: () => device.open, log, isLeftArmed }), log, ...device }
 }
 
-test('a watchdog that a killed agent left armed is disarmed once by the next agent, if that does not lead', async () => {
+test('a watchdog that a killed agent left armed is disarmed once by the next agent, if that agent is not the leader', async () => {
   const { watchdog, told } = restarted({}, async () => true)
   await watchdog.disable()
   await watchdog.disable()
@@ -322,7 +322,7 @@ test('a device is not opened to disarm it if no earlier agent left it armed, or 
   assert.deepEqual(told, ['open /dev/watchdog', 'timeout 25', 'close'])
 })
 
-test('a device that another program holds stays armed, and the log says why', async () => {
+test('if a device that was left armed cannot be disarmed because another program has it open, the log says so', async () => {
   const { watchdog, log } = restarted({}, async () => true, fakeDevice({ busy: true }))
   await watchdog.disable()
   assert.match(log.lines.join(), /^WARNING .*is armed, and this agent cannot disarm it: EBUSY/)
@@ -352,7 +352,7 @@ function fakeGuard(): { readonly guard: Fence; readonly told: string[] } {
   }
 }
 
-test('the lease guard is armed beside a watchdog, is replaced when it dies, and stays when the watchdog is lost', async () => {
+test('the lease guard is armed in addition to a watchdog, is restarted when it dies, and stays armed when the watchdog becomes unusable', async () => {
   const { guard, told } = fakeGuard()
   const { watchdog, change } = setUp()
   const fence = new FenceLayers(watchdog, guard)
@@ -371,7 +371,7 @@ test('the lease guard is armed beside a watchdog, is replaced when it dies, and 
   assert.equal(fence.isRunning, false)
 })
 
-test('the watchdog stays armed beside a server that the agent can neither find nor kill', async () => {
+test('the watchdog stays armed as long as the agent can neither find the guarded server nor kill it', async () => {
   const { watchdog } = setUp()
   let isKilled = false
   const fence = new FenceLayers(watchdog, { ...noFence, endLostServer: async () => isKilled })
@@ -416,7 +416,7 @@ test('after a slow DCS answer the watchdog fires before the lease ends, and the 
   assert.deepEqual(told, ['alive', 'timeout 25', 'alive'])
 })
 
-test('the fence reports when the watchdog or the lease guard fires first, using the timeout that the device has confirmed', async () => {
+test("the fence's firesAt is the earlier of the deadlines of the watchdog and the lease guard, using the timeout that the device has confirmed", async () => {
   let time = 0 as Instant
   const { open } = fakeDevice({ timeout: () => 16 })
   const device = new Watchdog({ settings: () => SETTINGS, driver: () => open, log: recorded(), now: () => time })

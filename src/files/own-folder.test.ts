@@ -49,13 +49,13 @@ test("another user's folder is not private", { skip: needsRoot }, async () => {
   assert.equal(await isPrivateFolder(path), false)
 })
 
-test('a second call finds the same place for a file', async () => {
+test("ownPlace returns a path in a folder named after the user's ID, and the same path on a second call", async () => {
   const place = await ownPlace(shared, 'a')
   assert.deepEqual(place, { path: join(shared, `matriarch-${process.geteuid?.()}`, 'a'), obstacle: null })
   assert.deepEqual(await ownPlace(shared, 'a'), place)
 })
 
-test('if another user takes the name of the folder, a folder with a random suffix is used and found again later', {
+test('if another user has already created a folder of that name, ownPlace uses a folder with a random suffix, and finds it again later', {
   skip: needsRoot,
 }, async () => {
   const usual = join(shared, 'matriarch-65533')

@@ -30,7 +30,7 @@ test('a new file replaces a symbolic or hard link, and the target of the link st
   assert.deepEqual((await readdir(shared)).sort(), ['link', 'new', 'precious', 'second'])
 })
 
-test('nothing is written to a file of another user that cannot be replaced', {
+test("if the path is another user's file that cannot be replaced, putFile fails and writes nothing into that file", {
   skip: needsRoot,
 }, async () => {
   const path = join(shared, 'pgpass')

@@ -5,28 +5,28 @@ import type { Instant } from '../cluster/time.ts'
 import type { Clock } from '../ports/clock.ts'
 import { divide, isCancelled, leastTryMs, Pauses } from './budget.ts'
 
-test('each endpoint gets an equal share of the time, and a single endpoint leaves time for two more attempts', () => {
+test('the timeout of a request is divided equally among the endpoints, and into three attempts if there are only one or two endpoints', () => {
   assert.deepEqual(divide(12_000, 1, 1000), { endpoints: 1, perTryMs: 4000, connectMs: 2000 })
   assert.deepEqual(divide(12_000, 2, 1000), { endpoints: 2, perTryMs: 4000, connectMs: 2000 })
   assert.deepEqual(divide(17_500, 7, 1000), { endpoints: 7, perTryMs: 2500, connectMs: 1500 })
 })
 
-test('where time is short there are fewer attempts, not shorter ones', () => {
+test('if the timeout is short, there are fewer attempts instead of attempts below the minimum length', () => {
   assert.deepEqual(divide(4000, 7, 1000), { endpoints: 4, perTryMs: 1000, connectMs: 1000 })
   assert.deepEqual(divide(1600, 1, 1000), { endpoints: 1, perTryMs: 1600, connectMs: 1200 })
 })
 
-test('1.6 no attempt is made when less than a second is left', () => {
+test('1.6 no attempt is made if the time left is less than the minimum length of an attempt', () => {
   assert.equal(divide(900, 1, 1000), null)
   assert.equal(divide(0, 3, 1000), null)
 })
 
-test('a budget gives the same number of attempts when preparing the request has used a little of it', () => {
+test('the number of attempts does not drop if preparing the request has used a few milliseconds of the timeout', () => {
   assert.equal(divide(2990, 3, 1000)?.endpoints, 3)
   assert.equal(divide(2990, 1, 1000)?.perTryMs, 2990 / 3)
 })
 
-test('a retry time below 3 s still leaves room for attempts', () => {
+test('a retry_timeout of only 1 s still allows three attempts, because their minimum length shrinks with it', () => {
   const least = leastTryMs(1000)
   assert.equal(divide(1000, 1, least)?.perTryMs, least)
   assert.equal(divide(1000, 3, least)?.endpoints, 3)
@@ -59,7 +59,7 @@ test('1.6 pauses double from 0.1 s to 1 s, and jitter makes them up to twice as 
   assert.equal(new Pauses({ next: () => 0.5 }).next(), 150)
 })
 
-test('a timer that fires just before its deadline is a timeout, not a cancellation', () => {
+test('an abort signal that fires at most 3 ms before the deadline is treated as a timeout, not as a cancellation', () => {
   const budget = { deadline: 1000 as Instant, signal: AbortSignal.abort() }
   const at = (now: number): boolean => isCancelled({ now: () => now } as Clock, budget)
   assert.deepEqual([at(900), at(998.2), at(1001)], [true, false, false])

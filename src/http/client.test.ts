@@ -48,7 +48,7 @@ async function tcp(handle: (socket: net.Socket) => void): Promise<string> {
   return `http://127.0.0.1:${(made.address() as AddressInfo).port}`
 }
 
-test('every status is a response, with its headers and its body', async () => {
+test('an error status such as 503 is returned as an ordinary response, with its headers and its body', async () => {
   const url = await server((request, response) => {
     response.writeHead(503, { lsn: '5', 'set-cookie': ['a', 'b'] }).end(`${request.method} ${request.url} ü`)
   })
@@ -58,7 +58,7 @@ test('every status is a response, with its headers and its body', async () => {
   assert.equal(answer.headers['set-cookie'], 'a, b')
 })
 
-test('every request has the user agent and its length, but credentials go only with writes and with reads that ask for them', async () => {
+test('requests carry User-Agent and Content-Length, but credentials are sent only with writes and with reads that set needsCredentials', async () => {
   const seen: http.IncomingHttpHeaders[] = []
   const url = await server((request, response) => {
     seen.push(request.headers)
@@ -77,7 +77,7 @@ test('every request has the user agent and its length, but credentials go only w
   assert.equal(seen[1]?.['content-length'], '0')
 })
 
-test('connections are kept and used again', async () => {
+test('consecutive requests reuse one connection', async () => {
   const ports = new Set<number | undefined>()
   const url = await server((request, response) => {
     ports.add(request.socket.remotePort)
@@ -88,7 +88,7 @@ test('connections are kept and used again', async () => {
   assert.equal(ports.size, 1)
 })
 
-test('a request that the server accepts and never answers times out, and counts as possibly carried out', {
+test('a request that the server accepts and never answers times out, and is reported as sent, because it may have been carried out', {
   timeout: 60_000,
 }, async () => {
   const manual = new ManualClock()
@@ -100,7 +100,7 @@ test('a request that the server accepts and never answers times out, and counts 
   assert.deepEqual([answer.reason, answer.sent], ['timed out', true])
 })
 
-test('the deadline holds for the body as well', async () => {
+test('a request times out at its deadline even if the body is still arriving', async () => {
   const url = await server((_request, response) => {
     response.writeHead(200)
     const timer = setInterval(() => response.write('x'), 20)
@@ -110,7 +110,7 @@ test('the deadline holds for the body as well', async () => {
   assert.ok(answer.kind === 'failed' && answer.reason === 'timed out' && answer.sent)
 })
 
-test('a request whose connection is refused counts as not sent', async () => {
+test('a request whose connection is refused is reported as not sent', async () => {
   const url = await server(() => {})
   cleanups.splice(0).forEach((cleanup) => cleanup())
   const answer = await client().request({ method: 'POST', url, body: '{}' }, limits())
@@ -140,14 +140,14 @@ test('an abort ends the request at once, and is reported as cancelled rather tha
   assert.ok(dead.kind === 'failed' && !dead.sent)
 })
 
-test('a body beyond the limit fails the request', async () => {
+test('a request fails if the body of its response exceeds the size limit', async () => {
   const url = await server((_request, response) => response.end('x'.repeat(5000)))
   const answer = await client().request({ method: 'GET', url }, limits(5000, { maxBodyBytes: 1000 }))
   assert.ok(answer.kind === 'failed')
   assert.equal(answer.reason, 'the answer is longer than 1000 bytes')
 })
 
-test('a body that ends too early fails the request', async () => {
+test('a request fails if the body of its response ends too early', async () => {
   const url = await tcp((socket) => {
     socket.once('data', () => socket.end('HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"half":'))
   })
@@ -214,7 +214,7 @@ test('a stream yields its chunks as they arrive, and never splits a character', 
   assert.equal(text, '{"ü":"€"}\n')
 })
 
-test('the deadline of a stream covers only its headers, and after them only the signal ends it', async () => {
+test('the deadline of a stream applies only until its headers arrive; after that, only the abort signal ends the stream', async () => {
   let closed = false
   const url = await server((_request, response) => {
     response.write('begun')
@@ -239,7 +239,7 @@ test('the deadline of a stream covers only its headers, and after them only the 
   assert.ok(none.kind === 'failed' && none.reason === 'timed out')
 })
 
-test('leaving a stream early closes its connection', async () => {
+test('if the caller stops reading a stream before its end, the connection is closed', async () => {
   let closed = false
   const url = await server((_request, response) => {
     const timer = setInterval(() => response.write('x'), 5)

@@ -4,7 +4,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { HttpClient } from './client.ts'
 import { Gateway } from './gateway.ts'
 
-test('a request that is repeated because a kept connection broke may have been carried out the first time', async () => {
+test('if a request is repeated because a keep-alive connection broke, its answer is marked as doubtful, since the first attempt may have been carried out', async () => {
   const answers = [
     { kind: 'failed', reason: 'read ECONNRESET', sent: true, stale: true },
     { kind: 'response', status: 200, headers: {}, body: 'false' },
@@ -24,7 +24,7 @@ test('a request that is repeated because a kept connection broke may have been c
   assert.deepEqual([answer.kind, answer.doubtful], ['answer', true])
 })
 
-test('an attempt that the caller cancels does not hide why the one before it failed', async () => {
+test('if the caller cancels a call during a retry, the outcome still gives the error of the previous attempt', async () => {
   const caller = new AbortController()
   const reasons = ['self-signed certificate', 'cancelled']
   const request = async (): Promise<object> => {

@@ -46,7 +46,7 @@ const echo: http.RequestListener = (request, response) => {
 }
 const ECHO = `200 POST /beat Basic ${Buffer.from('a:ü').toString('base64')} `
 
-test('an answer is read only when it is whole, wherever it is cut', () => {
+test('an answer is parsed only once it is complete, wherever the stream is split', () => {
   for (const [text, status, body, isReusable] of [
     [ok('abc'), 200, 'abc', true],
     [`HTTP/1.1 100 Continue\r\n\r\n${ok('abc')}`, 200, 'abc', true],
@@ -124,7 +124,7 @@ test('a late or unsolicited answer is never taken for the answer to the next req
   assert.match(await post('ftp://127.0.0.1'), /not an HTTP URL/)
 })
 
-test('a new request fails an overdue one, an answer after the deadline is ignored, and no abort listener is left behind', async (t) => {
+test('a request past its deadline times out when the next request is made or when its late answer arrives, and no abort listener is left behind', async (t) => {
   let now = 0 as Instant
   let react = (_socket: Socket): unknown => null
   const server = net.createServer((socket) => socket.on('data', () => react(socket)))
@@ -147,7 +147,7 @@ test('a new request fails an overdue one, an answer after the deadline is ignore
   assert.deepEqual([sockets.length, getEventListeners(signal, 'abort').length], [3, 0])
 })
 
-test('the client verifies the server, and presents the certificate that its files hold now', async (t) => {
+test("the client verifies the server's certificate, and a new connection presents the client certificate that is configured at that time", async (t) => {
   const certificates = makeCertificates()
   t.after(() => certificates.remove())
   const { ca, server, client, stranger } = certificates

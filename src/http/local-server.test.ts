@@ -16,7 +16,7 @@ function statusOf(url: string, headers: Record<string, string>): Promise<number>
   })
 }
 
-test('the server answers only requests from its own page, under the secret path', async (t) => {
+test('the local server answers only requests that come from its own web page and use its secret URL path', async (t) => {
   const end = new AbortController()
   t.after(() => end.abort())
   const asked: string[] = []

@@ -20,7 +20,7 @@ function setUp() {
   return { time, answers, asked, cache, names }
 }
 
-test('3.1 an answer is cached for 600 s, and a failure for 30 s', async () => {
+test('3.1 a successful DNS lookup is cached for 600 s, and a failed one for 30 s', async () => {
   const { time, answers, asked, names } = setUp()
   answers.push(['10.0.0.1'])
   assert.deepEqual(await names('a'), ['10.0.0.1'])
@@ -37,7 +37,7 @@ test('3.1 an answer is cached for 600 s, and a failure for 30 s', async () => {
   assert.deepEqual(await names('b'), ['10.0.0.2'])
 })
 
-test('3.1 a stale answer is served during its refresh, and also after the refresh fails', async () => {
+test('3.1 outdated cached addresses are still returned while they are being looked up again, and also after that lookup fails', async () => {
   const { time, answers, asked, names } = setUp()
   answers.push(['10.0.0.1'])
   await names('a')
@@ -53,7 +53,7 @@ test('3.1 a stale answer is served during its refresh, and also after the refres
   assert.equal(asked.length, 3)
 })
 
-test('an expired name is asked for again', async () => {
+test('after expire() was called for a name, its next use starts a new DNS lookup', async () => {
   const { answers, cache, names } = setUp()
   answers.push(['10.0.0.1'], ['10.0.0.2'])
   await names('a')
@@ -63,7 +63,7 @@ test('an expired name is asked for again', async () => {
   assert.deepEqual(await names('a'), ['10.0.0.2'])
 })
 
-test('the lookup for sockets returns one address or all, of the requested family', async () => {
+test('the lookup function for sockets returns one address or all addresses, as requested, and only of the requested IP family', async () => {
   const { answers, cache } = setUp()
   answers.push(['10.0.0.1', 'fe80::1'])
   const ask = (options: { all?: boolean; family?: number }) =>

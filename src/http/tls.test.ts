@@ -62,7 +62,7 @@ test('without verification any certificate is accepted', async () => {
   assert.equal(await ask(urls.misnamed, {}, 'none'), 'secure')
 })
 
-test('a client certificate comes from two files, from one, or with an encrypted key', async () => {
+test('a client certificate works with its key in a separate file, in the same file, or encrypted with a password', async () => {
   const { ca, client, lockedKey } = certificates
   assert.equal(await ask(urls.strict, { cacert: ca, cert: client.cert, key: client.key }, 'full'), 'secure')
   assert.equal(await ask(urls.strict, { cacert: ca, cert: client.both }, 'full'), 'secure')
@@ -75,11 +75,11 @@ test('a client certificate comes from two files, from one, or with an encrypted 
 })
 
 test("a server is trusted if cacert is the certificate that signed the server's certificate", async () => {
-  // This stands for a self-signed certificate of the REST server that is configured as the CA.
+  // This also covers a REST server whose self-signed certificate is configured as the CA.
   assert.equal(await ask(urls.good, { cacert: certificates.ca }, 'full'), 'secure')
 })
 
-test('a file that cannot be read is named, with the cause', async () => {
+test('the error for a TLS file that cannot be read names the file and the cause', async () => {
   assert.equal(await ask(urls.good, { cacert: '/no/such/ca' }, 'full'), 'cannot read /no/such/ca: ENOENT')
   assert.match(
     await ask(urls.good, { cacert: certificates.ca, cert: certificates.server.key }, 'full'),
@@ -87,7 +87,7 @@ test('a file that cannot be read is named, with the cause', async () => {
   )
 })
 
-test('each new connection uses the current files, or the former ones while certificate and key do not match', async (t) => {
+test('each new connection uses the current certificate and key files, but the previous pair as long as the current two do not match', async (t) => {
   const { ca, stranger, client: renewed } = certificates
   const files = { ...NO_TLS_FILES, cacert: ca, cert: `${ca}.live-cert`, key: `${ca}.live-key` }
   const client = createHttpClient({ tls: () => loadTls(files, 'full'), userAgent: 't' }, clock)

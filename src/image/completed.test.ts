@@ -12,7 +12,7 @@ function options(initdb: readonly Json[], env: Environment = {}, major = '17'): 
   ]
 }
 
-test("the user's initdb options add to the image's locale and checksums only with ADD_IMAGE_DEFAULTS", () => {
+test("the image's default locale and checksums are added to the user's initdb options only if ADD_IMAGE_DEFAULTS is set", () => {
   const own = { 'auth-local': 'trust' }
   assert.deepEqual(options([own], { INITDB_LOCALE: 'de_DE' }), {
     initdb: [{ encoding: 'UTF8' }, { locale: 'de_DE.UTF-8' }, 'data-checksums', own],
@@ -20,7 +20,7 @@ test("the user's initdb options add to the image's locale and checksums only wit
   assert.deepEqual(options([own], { ADD_IMAGE_DEFAULTS: '' }), { initdb: [own] })
 })
 
-test("the user's locale wins, and checksums can be switched off", () => {
+test("a locale in the user's initdb options overrides the image's, and data-checksums: false switches checksums off", () => {
   const off = { 'data-checksums': 'false' }
   assert.deepEqual(options([{ locale: 'C' }, off]), { initdb: [{ locale: 'C' }] })
   assert.deepEqual(options([off], { LC_ALL: 'de_DE.UTF-8' }, '18'), { initdb: ['no-data-checksums'] })

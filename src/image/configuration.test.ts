@@ -50,7 +50,7 @@ function problems(env: Environment, facts: Partial<ImageFacts> = {}): readonly s
 const at = (document: JsonObject, path: string): Json | undefined =>
   path.split('.').reduce<Json | undefined>((inner, key) => (isObject(inner) ? inner[key] : undefined), document)
 
-test('a few variables make a configuration in which the agent knows every key', () => {
+test('a minimal set of environment variables produces a configuration without unknown or misplaced keys', () => {
   const { document, notes } = made({ PATH: '/bin', HOSTNAME: 'x', DB_PORT_5432_TCP: 'tcp://192.0.2.1:5432' })
   const first = at(document, 'bootstrap.dcs')
   assert.ok(isObject(first))
@@ -66,13 +66,13 @@ test('a few variables make a configuration in which the agent knows every key', 
   assert.equal(at(document, 'bootstrap.dcs.postgresql.parameters.max_connections'), 266)
 })
 
-test('PGWAL names the directory for the WAL', () => {
+test('the variable PGWAL sets the directory for the WAL', () => {
   const { document } = made({ PGWAL: '/home/postgres/pgwal' })
   assert.equal(at(document, 'postgresql.wal_dir'), '/home/postgres/pgwal')
   assert.deepEqual(unknownKeys(document), [])
 })
 
-test('the output plugins that the image ships are allowed', () => {
+test('the output plugins that the image ships are listed in output_plugin_libraries, if this PostgreSQL has that parameter', () => {
   const allowed = (libraries: readonly string[], restrictingPlugins = ['17']): Json | undefined =>
     at(
       made({}, { libraries: { 17: libraries }, restrictingPlugins }).document,
@@ -109,7 +109,7 @@ test('each invalid variable is reported with what was expected, and no secret is
   assert.doesNotMatch(said.join('\n'), /secret/)
 })
 
-test('SPILO_CONFIGURATION is merged: mappings by key, lists as a whole, and null leaves what is there', () => {
+test('SPILO_CONFIGURATION is merged into the defaults: mappings key by key, a list replaces the default list, and null keeps the default', () => {
   const { document } = made({
     SPILO_CONFIGURATION: `
 bootstrap: {initdb: [data-checksums], dcs: {ttl: 20, loop_wait: null}}
@@ -139,7 +139,7 @@ test('data on the volume decide the version of PostgreSQL, whatever PGVERSION sa
   assert.match(problems({}, { dataMajor: '12' }).join(), /the data are of PostgreSQL 12, and this image has 17, 16, 15/)
 })
 
-test("in Kubernetes the pods get the labels that Spilo's Services select, and Kubernetes' own variables are no settings", () => {
+test("in Kubernetes the pods get the labels that Spilo's Services select, and the KUBERNETES_ variables that every pod has do not become settings", () => {
   const env = {
     ETCD3_HOSTS: '',
     DCS_ENABLE_KUBERNETES_API: 'true',
@@ -191,7 +191,7 @@ test('the DCS is chosen by its address variable, and without one the member runs
   })
 })
 
-test('without WAL-G in the image, its variables configure pgBackRest, and a note says what becomes of older backups', () => {
+test('if the image lacks WAL-G, the WAL-G variables configure pgBackRest, and a note says that older WAL-G backups cannot be restored', () => {
   const { document, files, notes } = made({
     WAL_S3_BUCKET: 'backups-eu-central-1',
     WAL_BUCKET_SCOPE_SUFFIX: '/4711',
@@ -281,7 +281,7 @@ test('a clone of a running cluster and a clone from backups each get their own b
 
 const WALG = { hasWalG: true }
 
-test("WAL-G goes on with the archive at Spilo's location", () => {
+test('WAL-G archives to the same S3 location as Spilo does with the same variables', () => {
   const setting = (name: string, env: Environment): string | undefined =>
     made({ WAL_S3_BUCKET: 'b', ...env }, WALG)
       .files.get(`/run/etc/wal-e.d/env/${name}`)
@@ -316,7 +316,7 @@ test("WAL-G goes on with the archive at Spilo's location", () => {
   assert.doesNotMatch(files.get('/run/postgres.yml') ?? '', /hidden/)
 })
 
-test('a standby cluster can follow an archive alone', () => {
+test('STANDBY_WALE_S3_PREFIX alone configures a standby cluster that follows the archive without streaming', () => {
   const { document, files } = made({ STANDBY_WALE_S3_PREFIX: 's3://b/old' }, WALG)
   assert.deepEqual(at(document, 'bootstrap.dcs.standby_cluster'), {
     restore_command: 'envdir /run/etc/wal-e.d/env-standby /scripts/restore_command.sh "%f" "%p"',
@@ -352,7 +352,7 @@ test('a variable that would inject a command, a pg_hba rule or a configuration l
   assert.match(problems({ BACKUP_TOOL: 'wal-g' }).join(), /built without WAL-G/)
 })
 
-test('BACKUP_SCHEDULE is due when cron would run it', () => {
+test('a backup is next due at the time at which cron would run the expression in BACKUP_SCHEDULE', () => {
   for (const [schedule, next] of [
     ['30 */6 * * *', '2026-12-25T12:30Z'],
     ['0 */5 * * *', '2026-12-25T10:00Z'],
@@ -369,7 +369,7 @@ test('BACKUP_SCHEDULE is due when cron would run it', () => {
 const PAM = { HUMAN_ROLE: 'people', PAM_MODULE: 'pam_oauth2.so', PAM_OAUTH2: 'https://id.example/?token= uid' }
 const OAUTH = { HUMAN_ROLE: 'people', OAUTH_VALIDATOR: 'validator', OAUTH_ISSUER: 'https://id.example' }
 
-test('people log in by an OAuth validator from PostgreSQL 18 on, and by PAM before', () => {
+test('if both are configured, members of HUMAN_ROLE log in with the OAuth validator from PostgreSQL 18 on, and with PAM in earlier versions', () => {
   const login = (env: Environment, major: string): readonly unknown[] => {
     const { document } = made(env, { majors: [major] })
     const rules = at(document, 'postgresql.pg_hba')
@@ -386,13 +386,13 @@ test('people log in by an OAuth validator from PostgreSQL 18 on, and by PAM befo
 
 const PAM_MODULE = 'pam_tokeninfo.so'
 
-test('PAM_OAUTH2 alone does not disable logins by password, and the log names the module to set', () => {
+test('PAM_OAUTH2 without PAM_MODULE changes nothing, so logins by password still work, and the log says which PAM_MODULE to set', () => {
   const { document, notes } = made({ ...PAM, PAM_MODULE: '' })
   assert.deepEqual(document, made({ HUMAN_ROLE: PAM.HUMAN_ROLE }).document)
   assert.match(notes.join(), /no effect in this image: PAM_OAUTH2; .* set PAM_MODULE=pam_tokeninfo.so$/)
 })
 
-test("the image's PAM module takes Spilo's PAM_OAUTH2 and Spilo's role", () => {
+test("the image's PAM module accepts PAM_OAUTH2 in Spilo's format, and applies to Spilo's default role zalandos", () => {
   const PAM_OAUTH2 = 'https://id.example/info?token=\n  uid realm=/employees [team=a b]\n'
   const { document, files, notes } = made({ PAM_MODULE, PAM_OAUTH2, PAM_OAUTH2_CA_FILE: '/tls/ca.crt' })
   assert.match(JSON.stringify(at(document, 'postgresql.pg_hba')), /^\["hostssl all \+zalandos all pam"/)
@@ -405,7 +405,7 @@ test("the image's PAM module takes Spilo's PAM_OAUTH2 and Spilo's role", () => {
   assert.deepEqual(notes, [])
 })
 
-test('with a wrong PAM_OAUTH2 the server starts, refuses every token and says why', () => {
+test('an invalid PAM_OAUTH2 does not prevent the start, but makes PAM refuse every login, and the reason is logged', () => {
   for (const PAM_OAUTH2 of [
     '',
     'http://id.example/?token= uid',
@@ -434,7 +434,7 @@ test('a login variable cannot inject a line into the PAM configuration or pg_hba
   assert.match(problems({ ...OAUTH, OAUTH_VALIDATOR: 'a,b' }).join(), /^OAUTH_VALIDATOR: expected one library/)
 })
 
-test('a login module that cannot be loaded is reported if this major version uses it, and its pg_hba rule stays', () => {
+test('a PAM module or OAuth validator that cannot be loaded is reported only if this major version uses it, and its pg_hba rule stays in place', () => {
   const told = (major: string, facts: Partial<ImageFacts>): readonly unknown[] => {
     const { document, files, notes } = made({ ...PAM, ...OAUTH }, { majors: [major], ...facts })
     assert.match(JSON.stringify(at(document, 'postgresql.pg_hba')), /^\["hostssl all \+people all (pam|oauth)/)
@@ -445,7 +445,7 @@ test('a login module that cannot be loaded is reported if this major version use
   assert.deepEqual(told('18', { validatorErrors: { 18: 'no library' } }), ['no library', 'no library'])
 })
 
-test("the agent learns that the repository's former cluster has ended only from BACKUP_ENDED_WRITER of the current container", async (t) => {
+test("a valid BACKUP_ENDED_WRITER tells the agent that the repository's previous writer has ended, and is forgotten when a container starts without it", async (t) => {
   const run = mkdtempSync(join(tmpdir(), 'ended-writer-'))
   t.after(() => rmSync(run, { recursive: true }))
   await markAsCopy(run, 3)
@@ -460,7 +460,7 @@ test("the agent learns that the repository's former cluster has ended only from 
   assert.equal(await afterStart({}), undefined)
 })
 
-test('CRONTAB is written for the runner, and an invalid one is reported but does not stop the database', () => {
+test('with ENABLE_CRONTAB, CRONTAB is written to /run/crontab.yml; an invalid CRONTAB is reported but does not stop the database', () => {
   const CRONTAB = '["0 3 * * * vacuumdb --all"]'
   const given = (env: Environment): unknown => [made(env).files.get('/run/crontab.yml'), ...made(env).notes]
   const read = (env: Environment): unknown => given({ ENABLE_CRONTAB: 'true', ...env })

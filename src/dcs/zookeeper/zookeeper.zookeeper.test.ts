@@ -86,7 +86,7 @@ describe('zookeeper, three servers', { skip }, () => {
     assert.fail(`never came true: ${what}`)
   }
 
-  test('5.1 the lock lasts as long as the server grants, however long the ttl is, and the log says so', async () => {
+  test('5.1 if ZooKeeper grants a session timeout shorter than ttl, the lock lasts only that long, and the log says so', async () => {
     const log = new LogBook()
     const a = await open('granted', 'a', { log, timing: { ...TIMING, ttlMs: 60_000 } })
     const taken = await a.acquire(budget(3000))
@@ -94,7 +94,7 @@ describe('zookeeper, three servers', { skip }, () => {
     assert.ok(log.has('ZooKeeper keeps a session for 8 s, not for the ttl of 60 s'), log.lines.join('\n'))
   })
 
-  test('5.1 a server that hangs, or is gone, costs neither the session nor the lock', async () => {
+  test('5.1 the leader keeps its session and its lock while each of the ZooKeeper servers hangs in turn', async () => {
     const a = await open('moves', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const { leader } = await view(a)
@@ -109,7 +109,7 @@ describe('zookeeper, three servers', { skip }, () => {
     await until('a sees the tree again', async () => (await view(a)).leader?.session === leader?.session)
   })
 
-  test('the leader keeps its lock whatever error or garbage a server answers with', async () => {
+  test('the leader keeps its lock when ZooKeeper answers with errors or malformed responses', async () => {
     const place = { host: '127.0.0.1', port: servers[0]?.port ?? 0 }
     const relay = new TcpRelay({ ...place, port: 0 }, place)
     await relay.open()
@@ -140,7 +140,7 @@ describe('zookeeper, three servers', { skip }, () => {
     const before = await view(a)
     await first().delete('/service/stolen/leader')
     await until('b gets the lock', async () => (await b.acquire(budget(1000))).kind === 'done')
-    // The deleted leader znode and the new one both have version 0.
+    // The deleted leader znode and the new one both have version 0, so a check of the version alone would let these requests through.
     assert.equal((await a.renew(before, budget(3000))).kind, 'refused')
     const status = { lastLsn: lsn(5), slots: null, retainSlots: [] }
     assert.equal((await a.writeStatus(status, budget(3000))).kind, 'refused')
@@ -172,7 +172,7 @@ describe('zookeeper, three servers', { skip }, () => {
     assert.ok(!log.has('watch ended'))
   })
 
-  test('1.7 a new ttl means a new session, to which the keys move without a gap', async () => {
+  test('1.7 after a change of ttl, the leader key moves to a new session, and other members never see the lock free', async () => {
     const [a, b] = [await open('ttl', 'a'), await open('ttl', 'b')]
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     await until('b sees the lock', async () => (await view(b)).leader !== null)
@@ -187,7 +187,7 @@ describe('zookeeper, three servers', { skip }, () => {
     assert.deepEqual(heard, [], 'the lock was there all the time')
   })
 
-  test('without a majority nobody writes, and the session is still there when the others are back', async () => {
+  test('without a majority of the ZooKeeper servers, writes have an unknown outcome; when the majority is back, the leader renews its lock', async () => {
     const a = await open('majority', 'a')
     assert.equal((await a.acquire(budget(3000))).kind, 'done')
     const before = await view(a)
@@ -228,7 +228,7 @@ describe('zookeeper, three servers', { skip }, () => {
     assert.ok(bare.kind === 'stopped' && bare.reason.includes('ZooKeeper 127.0.0.1'), JSON.stringify(bare))
   })
 
-  test('3.6 the servers come from Exhibitor, and its last list stays in use when it is gone', async () => {
+  test('3.6 the list of ZooKeeper servers comes from Exhibitor, and the last list stays in use when Exhibitor is gone', async () => {
     const exhibitor = createServer((_, response) =>
       response.end('{"servers":["127.0.0.1"],"port":' + first().port + '}'),
     )

@@ -31,7 +31,7 @@ function takesOver(at: number, from: string, election: { asSynchronous?: true } 
   )
 }
 
-test('commits found a day and another failover later belong to the failover that lost them', () => {
+test('lost commits are attributed to the failover that lost them, even if they are found a day later, after another failover', () => {
   const detail = {
     found_at: 30 * HOUR,
     commits: 2,
@@ -56,7 +56,7 @@ test('commits found a day and another failover later belong to the failover that
   ])
 })
 
-test('commits are called unacknowledged only if the settings at the time and every later election prove it', () => {
+test('diverged commits are reported as never acknowledged only if commits then waited for a standby, and every later election chose a synchronous standby', () => {
   const detail = {
     found_at: 3 * HOUR,
     commits: 1,

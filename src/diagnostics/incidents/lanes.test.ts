@@ -30,11 +30,11 @@ const SUCCESSOR = {
 const events = mergedEvents([SUCCESSOR])
 const hearsay = { events, lockOwner: 'n2', known: { from: 0, until: 200_000 }, replicated: [] }
 
-test('a successor leads from the cycle in which it took the lock, until now', () => {
+test('a new leader is drawn as leading from the cycle in which it acquired the lock until now', () => {
   assert.equal(text(laneUntil(laneOf(SUCCESSOR, events), 230_000, null)), 'follows 0-130, leads 130-230')
 })
 
-test('a former leader never overlaps with its successor, whether it was frozen or restarted', () => {
+test('a former leader is never drawn as leading at the same time as its successor, whether it was frozen or restarted', () => {
   const laneWith = (next: CycleRecord): string =>
     text(laneOf({ member: 'n1', records: [cycles(0, 100, 'leader-with-lock'), next] }, events))
   assert.equal(laneWith(cycles(140, 200, 'following-leader')), 'leads 0-100, busy 100-140, follows 140-200')
@@ -42,7 +42,7 @@ test('a former leader never overlaps with its successor, whether it was frozen o
   assert.equal(laneWith(restarted), 'leads 0-100, down 100-110, follows 110-200')
 })
 
-test('a replica that crashed is not drawn as down for the minute that its journal may lack', () => {
+test('a replica that crashed is drawn as down only from a minute after its journal ends, because the journal may lack its last minute', () => {
   const laneWith = (startedAt: number, ...between: CycleRecord[]): string => {
     const started = cycles(startedAt, 300, 'following-leader', { kind: 'did', what: 'start agent' })
     return text(laneOf({ member: 'n3', records: [cycles(0, 100, 'following-leader'), ...between, started] }, events))
@@ -63,7 +63,7 @@ test('a leader that crashed is drawn as the leader until its successor takes ove
   assert.equal(laneWith(50), 'leads 0-110, down 110-170, follows 170-200')
 })
 
-test('the roles of a lost member over time are inferred from what the others saw', () => {
+test('the roles over time of a member whose journal cannot be read are inferred from what the other members saw', () => {
   assert.equal(text(laneUntil(inferredLane('n1', hearsay), 200_000, 100_000)), 'leads 0-100, down 100-200')
   const unchanged = { ...hearsay, events: [], lockOwner: 'n1' }
   assert.equal(text(laneUntil(inferredLane('n1', unchanged), 200_000, 195_000)), 'leads 0-195, down 195-200')
@@ -74,7 +74,7 @@ test('the roles of a lost member over time are inferred from what the others saw
   )
 })
 
-test('the axis has a few round local times at every zoom, and an incident is shown from before the loss', () => {
+test('the time axis has 3 to 9 ticks at round local times at every zoom level, and the view of an incident begins more than ttl before it', () => {
   const offsetMs = 5.5 * 3_600_000
   for (let length = 30_000; length < 3 * 86_400_000; length *= 1.3) {
     const ticks = ticksIn({ from: 1234, until: 1234 + length }, offsetMs)

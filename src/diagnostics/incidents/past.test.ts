@@ -44,7 +44,7 @@ const N2: MemberJournal = {
   ],
 }
 
-test('a failover names the cause, as a guess where no journal knows it, the rule, who was considered and how long each step took', () => {
+test('the report on a failover gives the likely cause, the rule that promoted the new leader, the state of the other members and the duration of each step', () => {
   const [story, ...more] = told(N2).filter(({ kind }) => kind !== 'start')
   assert.deepEqual([story?.kind, story?.leaders, more.length], ['failover', { before: 'n1', after: 'n2' }, 0])
   const text = storyText(story as Story)
@@ -108,13 +108,13 @@ test('a switchover and a later failover are separate incidents, even if the jour
   )
 })
 
-test('the demotion of a whole cluster has its reason', () => {
+test('the demotion of a primary because its cluster was configured as a standby cluster is reported with that reason', () => {
   const demoted = step(0, 'did', 'demote', { mode: 'demote-cluster' })
   const [story] = told({ member: 'n1', records: [cycle(0, 'not-primary-in-standby-cluster', 'cannot', demoted)] })
   assert.match(storyText(story as Story), /Why: The cluster was configured as a standby cluster/)
 })
 
-test('a demotion without a successor, a restart and a refusal are separate incidents', () => {
+test('a demotion without a successor, a later restart and a refused switchover are reported as three separate incidents', () => {
   const n1: MemberJournal = {
     member: 'n1',
     records: [
@@ -151,7 +151,7 @@ test('a demotion without a successor, a restart and a refusal are separate incid
 
 const GOT = { answer: 'done', tookMs: 10 }
 const NOT_RUNNING = { role: 'primary', state: 'running', holdsLock: true }
-/** The agent that was started after the lease guard had killed the primary. */
+/** The journal of the agent of n1, which was started after the lease guard had killed the primary on n1. */
 const STRUCK_N1: MemberJournal = {
   member: 'n1',
   records: [
@@ -166,7 +166,7 @@ const STRUCK_N1: MemberJournal = {
   ],
 }
 
-test("a member counts as the former leader even if its journal lacks the acquisition, and its lease guard's kill is the reason", () => {
+test('a member whose lease guard killed PostgreSQL is reported as the former leader, with that kill as the reason, even if its journal does not show that it led', () => {
   const n3: MemberJournal = {
     member: 'n3',
     records: [
@@ -179,7 +179,7 @@ test("a member counts as the former leader even if its journal lacks the acquisi
   assert.match(storyText(story as Story), /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard/m)
 })
 
-test('a kill by the lease guard, which the next agent reports, is shown at its real time and is the reason', () => {
+test('a kill by the lease guard, which the agent records only after its restart, is shown at the time of the kill and as the reason for the failover', () => {
   const [, story] = told(STRUCK_N1, N2)
   const text = storyText(story as Story)
   assert.match(text, /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard killed PostgreSQL/m)
@@ -228,7 +228,7 @@ test('a switchover names the client that requested it, whichever member received
   assert.match(text(restarted(through('10.0.0.1', 'POST /restart')), n1Passes), /Asked by: admin at 192\.0\.2\.9/)
 })
 
-test('a server that died and came back neither belongs to the failover before nor to the switchover after', () => {
+test('a crash of the primary between a failover and a switchover is reported as a separate incident', () => {
   const n2: MemberJournal = {
     member: 'n2',
     records: [
@@ -263,13 +263,13 @@ test('a server that died and came back neither belongs to the failover before no
   )
 })
 
-test('a standby leader whose server is down is not called the primary', () => {
+test('the report on a standby leader whose PostgreSQL is down calls it the standby leader, not the primary', () => {
   const down = step(70_000, 'saw', 'PostgreSQL is not running', { ...NOT_RUNNING, role: 'standby_leader' })
   const [story] = told({ member: 'n2', records: [cycle(70_100, 'start-in-place', 'starting', down)] })
   assert.match(storyText(story as Story), /^ {2}Why: PostgreSQL of the standby leader n2 was not running\.$/m)
 })
 
-test('what a former leader found when it came back is no reason for the failover', () => {
+test('the stopped server and diverged WAL that a former leader finds on its return are not given as the reason for the failover', () => {
   const n1: MemberJournal = {
     member: 'n1',
     records: [
@@ -329,7 +329,7 @@ test("the loss of a leader without a successor is an incident of its own, with e
   )
 })
 
-test('a dismissed request is an incident of its own, also soon after the start of an agent', () => {
+test('a dismissed request for a failover or switchover is reported as a separate incident, even soon after the start of the agent', () => {
   const n1: MemberJournal = {
     member: 'n1',
     records: [
@@ -410,7 +410,7 @@ test('no failover is reported when an agent starts and sees the current leader',
   )
 })
 
-test('a DCS outage stays the main incident when an agent starts after it, and the two are not merged', () => {
+test("a demotion in a DCS outage stays the main incident when another member's agent starts soon afterwards, and the two are not merged", () => {
   const db3: MemberJournal = {
     member: 'db3',
     records: [
@@ -451,7 +451,7 @@ test('a DCS outage stays the main incident when an agent starts after it, and th
   assert.match(storyText(main), /Why: db3 got no answer from the DCS, .* \(1 of 3 voters answers\)\./)
 })
 
-test('an unknown step of a newer agent is shown unchanged', () => {
+test('a journal entry of an unknown type, as from a newer agent, is shown in its own words', () => {
   const n1: MemberJournal = {
     member: 'n1',
     records: [
@@ -468,7 +468,7 @@ test('an unknown step of a newer agent is shown unchanged', () => {
   assert.match(storyText(told(n1)[0] as Story), /n1 {2}did sing a song \(verses 3\)\n.*n1 {2}saw constructor$/m)
 })
 
-test('the demotion of a primary that kept its key through a DCS outage lasts until it is a primary again', () => {
+test('if a primary is demoted in a DCS outage and promoted again afterwards, that is one incident, which lasts until the promotion', () => {
   const db1: MemberJournal = {
     member: 'db1',
     records: [
@@ -546,7 +546,7 @@ test('the start of a member, its bootstrap and its demotion are separate inciden
   assert.equal(lastThatMatters(stories)?.kind, 'demotion')
 })
 
-test('no failover is reported when a running primary takes the lock again in another DCS', () => {
+test('no failover is reported when a running primary acquires the lock a second time, as after a move to another DCS', () => {
   const taken = (at: number) =>
     cycle(at + 20, 'acquired-lock', 'acquired', step(at, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 }))
   const story = told({
@@ -556,7 +556,7 @@ test('no failover is reported when a running primary takes the lock again in ano
   assert.match(storyText(story as Story), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
 })
 
-test('no failover is reported when a running server is adopted', () => {
+test('no failover is reported when an agent acquires the free lock for a PostgreSQL that already runs as a primary', () => {
   const text = 'acquired session lock as a leader'
   const entry = step(100, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 })
   const [story] = told({ member: 'n1', records: [cycle(120, 'acquired-lock', text, entry)] })
@@ -584,7 +584,7 @@ test('commits that an earlier restore has undone are not attributed to a later f
   )
 })
 
-test('an upgrade or a restore is reported in place of the failover that it looks like, and hides no real failover or crash', () => {
+test('a promotion that is part of an in-place upgrade is not reported as a failover, but a real failover or crash near an upgrade or a restore still is', () => {
   const kinds = (member: string, entry: TimedEntry): readonly string[] =>
     told(N2, { member, records: [cycle(entry.at - T0, 'no-action', '', entry)] }).map(({ kind }) => kind)
   const back = step(60_025, 'did', 'upgrade in place', { phase: 'returned', from: 15, to: 17 })
@@ -608,7 +608,7 @@ const following = (at: number): CycleRecord => cycle(at, 'following-leader', 'no
 const booted = (at: number, holdsLock = false): CycleRecord =>
   cycle(at + 2000, 'start-secondary', 'starting', step(at, 'did', 'start agent'), stopped(at + 1000, holdsLock))
 
-test('a power cut of all members is the last incident, with the time without a primary', () => {
+test('a power cut of all members is reported as one outage, with an upper bound for the time without a primary', () => {
   const n1 = { member: 'n1', records: [leading(100_000), booted(140_000, true), leading(150_000)] }
   const n2 = { member: 'n2', records: [following(99_000), booted(141_000), following(151_000)] }
   assert.deepEqual(
@@ -635,7 +635,7 @@ test('a power cut of all members is the last incident, with the time without a p
   )
 })
 
-test('no outage is concluded where another member has led in a journal that is missing or has lost its end', () => {
+test('a gap in the journals is not reported as an outage if another member may have led meanwhile, and its journal is missing or cut short', () => {
   const kinds = (...journals: MemberJournal[]): readonly string[] => told(...journals).map(({ kind }) => kind)
   const rebooted = { member: 'n2', records: [leading(100_000), booted(120_000), following(125_000), booted(300_000)] }
   const erased = { member: 'n1', records: [following(99_000), booted(301_000, true), leading(310_000)] }
@@ -646,7 +646,7 @@ test('no outage is concluded where another member has led in a journal that is m
   assert.doesNotMatch(alone, /The leader n2|No agent ran|No journal shows a primary/)
 })
 
-test('the DCS says who led before a restart, and no outage is concluded until it has answered', () => {
+test("the gap before a leader's restart is reported as an outage only once the DCS has confirmed that this member led last", () => {
   const read = (at: number, member: string): TimedEntry => step(at, 'saw', 'last leader', { member, hasKey: false })
   const restarted = (...steps: TimedEntry[]): MemberJournal => {
     const first = cycle(302_000, 'start-secondary', '', step(300_000, 'did', 'start agent'), ...steps, stopped(301_000))
@@ -672,13 +672,13 @@ test('an outage names the member that led last, not an earlier leader whose jour
   assert.match(headline(outlived, n2), /Up to 1 min 50 s: without a primary/)
 })
 
-test("if only a member that missed reads of the DCS saw the leader's loss, the time is an upper bound and the DCS names the leader", () => {
+test('if the only journal is from a member that had not read the DCS for a while, the leader\'s loss is reported as "before" a time, with the last leader that the DCS names', () => {
   const read = step(200_000, 'saw', 'last leader', { member: 'n2', hasKey: false })
   const back = cycle(200_100, 'follow-not-healthiest', '', read, step(200_000, 'saw', 'leader', LOST('n1')))
   assert.match(headline({ member: 'n3', records: [following(0), back] }), /^Leader lost, no failover before .*: n2\n/)
 })
 
-test('what the former leader met as a replica is no cause of a failover, if its journal has lost its time as the leader', () => {
+test("a fault in the former leader's journal is treated as the start of a failover only if that member was the leader at the time of the fault", () => {
   for (const fault of [step(9000, 'saw', 'store unreachable'), step(9000, 'did', 'stop PostgreSQL for shutdown')]) {
     const startAfter = (rule: string): number | undefined =>
       told({ member: 'n1', records: [cycle(5000, rule, 'no action'), cycle(9000, 'unended', '', fault)] }, N2).find(
@@ -688,7 +688,7 @@ test('what the former leader met as a replica is no cause of a failover, if its 
   }
 })
 
-test('a bootstrap whose end the journal has lost is not the cause of a later failover', () => {
+test('a bootstrap whose end is missing from the journal does not keep a later failover from being reported as a failover', () => {
   const read = step(80_100, 'saw', 'last leader', { member: 'n2', hasKey: false })
   const records = [
     cycle(1000, 'bootstrap', '', step(1000, 'did', 'win initialize')),
@@ -704,7 +704,7 @@ test('a bootstrap whose end the journal has lost is not the cause of a later fai
   assert.match(headline({ member: 'n1', records }), /^Failover at .*: n2 -> n1\n/)
 })
 
-test('a reset of the primary alone is a crash, and agents that are restarted beside running servers are no outage', () => {
+test("a reboot of only the primary's host is reported as a stopped primary, and an agent's restart beside a running server only as a start", () => {
   const n1 = { member: 'n1', records: [leading(100_000), booted(110_000, true), leading(115_000)] }
   assert.match(
     headline(n1, { member: 'n2', records: [booted(0), following(5000)] }),
@@ -717,7 +717,7 @@ test('a reset of the primary alone is a crash, and agents that are restarted bes
   )
 })
 
-test('a rewind that ends minutes after the failover is no new crash, and a later crash is one', () => {
+test('a former leader whose server is stopped for a rewind until minutes after the failover is not reported as crashed, but its later crash is reported', () => {
   const rewound = cycle(400_000, 'start-secondary', 'starting', stopped(399_000))
   for (const bootAt of [110_000, 200_000]) {
     const records = [booted(bootAt), rewound, following(405_000)]
@@ -727,7 +727,7 @@ test('a rewind that ends minutes after the failover is no new crash, and a later
   }
 })
 
-test('a release of the lock is the reason even if the successor took the lock before the release was journalled', () => {
+test("the old leader's release of the lock is given as the reason for a failover, even if it was journalled after the successor had acquired the lock", () => {
   const released = step(60_050, 'did', 'delete leader key', { outcome: 'done' })
   const text = headline(N2, {
     member: 'n1',
@@ -743,7 +743,7 @@ test('a release of the lock is the reason even if the successor took the lock be
   )
 })
 
-test('a clean shutdown of the primary is no failover, whether its journal can be read or not', () => {
+test("a clean shutdown of the primary is reported as a handover, not as a failover, whether or not the primary's journal can be read", () => {
   const steps = [
     step(60_050, 'did', 'delete leader key', { outcome: 'done' }),
     step(61_000, 'did', 'stop PostgreSQL for shutdown', { outcome: 'stopped', releasedEarly: true }),
@@ -759,7 +759,7 @@ test('a clean shutdown of the primary is no failover, whether its journal can be
   assert.doesNotMatch(own + hearsay, /Up to/)
 })
 
-test("a demotion after pg_ctl promote names that cause, also right after a failover; any other demotion quotes the agent's log line", () => {
+test("the demotion of a replica that had become a primary without the lock is attributed to pg_ctl promote; that of a former leader quotes the agent's log line", () => {
   const demoted = (): CycleRecord =>
     cycle(
       90_100,
@@ -777,7 +777,7 @@ test("a demotion after pg_ctl promote names that cause, also right after a failo
   )
 })
 
-test('a full Raft disk is named as the reason, and a problem that costs no role is not', () => {
+test("the reason for a demotion includes the member's full Raft disk, but not an unrelated problem such as a failed backup", () => {
   const problems = { codes: ['backup_fails', 'raft_storage'], texts: ['a backup failed', 'no space for the Raft log'] }
   const silent = [
     step(45_000, 'saw', 'store unreachable', { reason: 'raft: the leader changes' }),
@@ -793,7 +793,7 @@ test('a full Raft disk is named as the reason, and a problem that costs no role 
   )
 })
 
-test('a failover names the rule of the promotion, not that of a cycle in which the promotion was postponed', () => {
+test('the report on a failover names the rule that promoted the new leader, not the rule of an earlier cycle that postponed the promotion', () => {
   const taken = [step(60_000, 'saw', 'leader', LOST('n1')), step(60_020, 'asked', 'acquire lock', GOT)]
   const records = [
     cycle(60_100, 'promotion-postponed-votes', 'wait', ...taken),
@@ -814,7 +814,7 @@ test('a fast failover is recognized as such even without the journal of the vote
   assert.doesNotMatch(text, /waiting for the lease/)
 })
 
-test('the crash of a backend is an incident, although the server has run in every cycle', () => {
+test('the crash of a backend is reported as an incident, although the agent found PostgreSQL running in every cycle', () => {
   const crashed = cycle(60_000, 'leader-with-lock', 'no action', step(59_000, 'saw', 'backend crashed'))
   assert.match(
     headline({ member: 'n1', records: [leading(50_000), crashed, leading(70_000)] }),

@@ -42,20 +42,20 @@ test('stalls that began together and have ended are one incident, with the lengt
   )
 })
 
-test('a failover for a stall begins with the fault, and does not blame the lease', () => {
+test('a failover because of a stall is dated from the start of the stall, and its reason is the stall, not an expired lease', () => {
   assert.deepEqual(told(HANGS, [121, 'n1', 'decided', 'fail over stalled primary', {}], ...TAKEOVER), [
     'failover from 100: n1: disk stalled (a write hangs). n1 decided to fail over from its stalled PostgreSQL.',
   ])
 })
 
-test('a stall that had ended is not the cause of a later failover, and a released lock has not expired', () => {
+test('a stall that has ended is not given as the cause of a later failover, whose reason is that the leader released the lock', () => {
   assert.deepEqual(
     told(HANGS, [110, 'n1', 'saw', 'stall ended', { cause: 'disk_stalled', forMs: 10_000 }], ...TAKEOVER),
     ['stall from 100: n1: disk stalled for 10.0 s (a write hangs).', 'failover from 121: n1 released the leader lock.'],
   )
 })
 
-test('an unfinished switchover is reported as the reason for the demotion', () => {
+test('if a switchover has begun but has no new leader, the accepted switchover is reported as the reason for the demotion', () => {
   assert.deepEqual(
     told(
       [10, 'n1', 'did', 'accept request', { action: 'switchover', candidate: 'n2' }],
@@ -65,7 +65,7 @@ test('an unfinished switchover is reported as the reason for the demotion', () =
   )
 })
 
-test('the report on a shutdown says what delayed it', () => {
+test('the report on a restart says what the shutdown of PostgreSQL last had to wait for', () => {
   const waits = (what: string): Step => [
     11,
     'n1',
@@ -82,7 +82,7 @@ test('a stall is not reported as the cause of a failover if the host was lost be
   assert.match(told(HANGS, ...TAKEOVER.slice(2)).at(-1) ?? '', /^failover from 122: n1 did not renew its lease/)
 })
 
-test('a DCS stall that the primary outlasted is reported as an incident', () => {
+test('a time in which the DCS did not answer is reported as an incident, even if the primary was not demoted', () => {
   assert.deepEqual(told([10, 'n2', 'saw', 'store unreachable', {}], [11, 'n1', 'saw', 'store unreachable', {}]), [
     'stall from 10: n1 and n2 got no answer from the DCS.',
   ])

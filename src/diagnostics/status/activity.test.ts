@@ -26,17 +26,17 @@ const session = (pid: number, blockedBy: readonly number[] = [], changes: Partia
 const order = (...sessions: readonly Session[]): readonly string[] =>
   waitingOrder(sessions).map(({ item: { pid }, depth, below }) => `${'>'.repeat(depth)}${pid}:${below}`)
 
-test('waiting sessions follow their blocker, and the session that blocks the most comes first', () => {
+test('waiting sessions are listed beneath the session that blocks them, and the session that blocks the most comes first', () => {
   assert.deepEqual(order(session(1), session(3, [2]), session(4, [3, 2]), session(2)), ['2:2', '>3:1', '>>4:0', '1:0'])
 })
 
-test('busy sessions follow the blockers, and a little CPU reorders nothing', () => {
+test('after the blocking sessions, the others are sorted by CPU use, but a session that uses only 1% of a CPU is not moved up', () => {
   const using = (pid: number, cpu: number): Session => session(pid, [], { cpu })
   const all = order(using(1, 0), using(2, 0.01), using(3, 0.05), using(4, 0.9), session(5), session(6, [5]))
   assert.deepEqual(all, ['5:1', '>6:0', '4:0', '3:0', '1:0', '2:0'])
 })
 
-test('sessions that wait for each other, for themselves or for an unlisted session appear once', () => {
+test('sessions that wait for each other, for themselves or for an unlisted session are each listed exactly once', () => {
   assert.deepEqual(order(session(1, [2]), session(2, [1])), ['1:1', '>2:0'])
   assert.deepEqual(order(session(1, [1]), session(2, [99])), ['1:0', '2:0'])
 })

@@ -29,7 +29,7 @@ interface Scene {
   readonly keys?: Readonly<Record<string, JsonObject>>
 }
 
-/** n1 leads. The state is passed through its JSON form. */
+/** Returns the cluster state for a scene in which n1 leads, after a round trip through JSON. */
 function seen({ servers = ['n1', 'n2'], voters = servers, silent = [], ...scene }: Scene): ClusterState {
   const documentOf = (name: string): JsonObject => ({
     state: 'running',
@@ -87,7 +87,7 @@ const THREE = ['n1', 'n2', 'n3']
 const WITH_WITNESS = { voters: ['n1', 'n2', 'w'] }
 const problems = (scene: Scene): readonly string[] => seen(scene).problems.map(({ text }) => text)
 
-test('each member and witness has a forecast, and the witness is listed', () => {
+test('there is a forecast for the loss of each member and of the witness, and the witness is listed in the state', () => {
   const state = seen(WITH_WITNESS)
   assert.deepEqual(state.forecasts, [
     { host: 'n1', leaders: ['n2'], writes: 'continue', because: null, lostBytes: 100 },
@@ -98,7 +98,7 @@ test('each member and witness has a forecast, and the witness is listed', () => 
   assert.deepEqual(otherLosses(state), ['If n2 or w:2380 were lost now: writes continue.'])
 })
 
-test('a single point of failure is a warning in a cluster that was configured with three voters, but not in one that is meant to be smaller', () => {
+test('a single point of failure causes a warning if three voters are configured or expect_redundancy is on, but not in a cluster that is meant to be smaller', () => {
   const isWarned = (scene: Scene): boolean => problems(scene).some((text) => text.includes('can stop all writes'))
   assert.deepEqual([problems({}), problems({ servers: ['n1'] })], [[], []])
   assert.match(seen({}).ifLeaderIsLost ?? '', /no failover, because the Raft group would lose its quorum/)
@@ -109,7 +109,7 @@ test('a single point of failure is a warning in a cluster that was configured wi
   assert.ok(isWarned({ servers: ['n1'], voters: ['n1', 'v', 'w'], config: { expect_redundancy: false } }))
 })
 
-test('the takeover of a standby that runs Patroni is unknown, and never ruled out', () => {
+test('whether a standby that runs Patroni could take over is reported as unknown, never as impossible', () => {
   const unknown = 'runs Patroni or a release before 5.1'
   const fit = seen({ ...WITH_WITNESS, candidate: { unknown } })
   assert.deepEqual(fit.members.map(takeoverCell), ['', `unknown: ${unknown}`])
@@ -120,24 +120,24 @@ test('the takeover of a standby that runs Patroni is unknown, and never ruled ou
   ])
 })
 
-test('the takeover of a standby whose agent does not answer is unknown until its key expires', () => {
+test('whether a standby could take over is reported as unknown if its agent does not answer but its member key has not expired', () => {
   const state = seen({ ...WITH_WITNESS, silent: ['n2'] })
   assert.deepEqual(state.members.map(takeoverCell), ['', 'unknown: its agent does not answer'])
   assert.equal(state.ifLeaderIsLost, 'If n1 were lost now: unknown, because n2 does not answer.')
 })
 
-test('a host that member add has announced is reported as unfinished until it is in the Raft group', () => {
+test('member add is reported as unfinished for a host that is in joining_hosts but not yet in the Raft group', () => {
   assert.deepEqual(problems({ ...WITH_WITNESS, config: { joining_hosts: ['w', 'typo'] } }), [
     'member add is unfinished: the host typo has not joined the Raft group',
   ])
 })
 
-test('a removed member raises no problem while its key expires', () => {
+test('a silent member that was removed from the Raft group causes no problem, although its member key has not expired yet', () => {
   const state = seen({ ...WITH_WITNESS, servers: ['n1', 'n2', 'n3'], silent: ['n3'] })
   assert.deepEqual([state.problems, state.members.length, state.forecasts[0]?.writes], [[], 2, 'continue'])
 })
 
-test('the loss of the leader is unknown while the sync key, as last read, differs from what the primary enforces', () => {
+test("the outcome of losing the leader is unknown while the sync key, as last read, differs from the primary's synchronous_standby_names", () => {
   const writes = (names: string, voters: readonly string[], quorum = 0): string | undefined =>
     seen({
       servers: THREE,
@@ -152,7 +152,7 @@ test('the loss of the leader is unknown while the sync key, as last read, differ
   assert.equal(writes('ANY 2 (n2,n3)', ['n2', 'n3'], 1), 'unknown')
 })
 
-test('the takeover of a standby that streams but still reports the former timeline is unknown, whatever the election says of it', () => {
+test('whether a standby could take over is unknown while it streams but still reports the previous timeline, whatever the election rules say', () => {
   const withTimeline = (timeline: number, verdict: Prospect['verdict']): ClusterState =>
     seen({ ...WITH_WITNESS, says: { n1: { timeline: 2 }, n2: { timeline } }, candidate: { verdict } })
   for (const verdict of ['fit', 'too-few-votes', 'old-timeline'] as const)
@@ -161,7 +161,7 @@ test('the takeover of a standby that streams but still reports the former timeli
   assert.equal(withTimeline(2, 'too-few-votes').forecasts[0]?.writes, 'stop')
 })
 
-test('a defect of a standby makes it unfit only once the leader has checked that it does not have that defect too', () => {
+test('a standby that lacks a library is reported as unfit only once the leader has checked that it has that library itself', () => {
   const problems = [{ code: 'library_missing', text: 'not installed (1): citext' }]
   const keys = { n1: { version: '5.2.0' }, n2: { problems } }
   const cell = (scene: Scene): string | undefined =>
@@ -189,7 +189,7 @@ test('the outcome of every loss is unknown while the agent of a surviving member
   assert.deepEqual(problems({ servers: THREE, leaderSays: { agent_stopping: true } }), ['its agent is shutting down'])
 })
 
-test('a silent replica makes the outcome of losing another replica unknown only if the leader needs Raft votes or a standby', () => {
+test('with one replica silent, the outcome of losing the other is unknown only if the leader depends on Raft votes or on a synchronous standby', () => {
   const ofN2 = (scene: Scene): string | undefined =>
     seen({ servers: THREE, voters: [], silent: ['n3'], ...scene }).forecasts[1]?.writes
   assert.equal(ofN2({}), 'continue')
@@ -197,20 +197,20 @@ test('a silent replica makes the outcome of losing another replica unknown only 
   assert.equal(ofN2({ config: { synchronous_mode: true, synchronous_mode_strict: true } }), 'unknown')
 })
 
-test('with the built-in Raft in failsafe mode, a loss is unknown until the failsafe key lists the members that answer', () => {
+test('with the built-in Raft in failsafe mode, the outcome of losing a replica is unknown until the failsafe key lists all members that answer', () => {
   const ofN2 = (document: JsonObject): string | undefined =>
     seen({ config: { failsafe_mode: true }, view: { failsafe: { version: version('1'), document } } }).forecasts[1]
       ?.writes
   assert.deepEqual([ofN2({ n1: 'a' }), ofN2({ n1: 'a', n2: 'b' })], ['unknown', 'stop'])
 })
 
-test('the advice for a silent member names the unit of the agent that it runs', () => {
+test('the advice for a silent member names the systemd unit patroni or matriarch, depending on the version in its member key', () => {
   const command = (version: string): string | null | undefined =>
     seen({ servers: THREE, silent: ['n3'], keys: { n3: { version } } }).problems[0]?.command
   assert.deepEqual([command('4.1.0'), command('5.1.0')], ['systemctl status patroni', 'systemctl status matriarch'])
 })
 
-test('a takeover is unknown if the member, or a voter that it needs, does not reach the DCS', () => {
+test('whether a member could take over is unknown if that member, or a voter that its election needs, does not reach the DCS', () => {
   const cells = (mode: string | boolean, quorum: number): readonly string[] =>
     seen({
       servers: [...THREE, 'n4'],
@@ -226,7 +226,7 @@ test('a takeover is unknown if the member, or a voter that it needs, does not re
   assert.deepEqual(cells(false, 2), ['yes', 'yes', own])
 })
 
-test('a takeover is unknown if the postmaster is suspended or the disk is full', () => {
+test('whether a member could take over is unknown if its postmaster is suspended or its disk is full', () => {
   const cell = (n2: JsonObject): string | undefined =>
     seen({ servers: THREE, says: { n2 } }).members.map(takeoverCell)[1]
   assert.equal(cell({}), 'yes')
@@ -250,7 +250,7 @@ function withThird(n3: JsonObject, config: JsonObject = STRICT, more: Scene = {}
   })
 }
 
-test('in strict mode a delayed replica counts as a synchronous standby for the present leader, but not for the leader after a failover', () => {
+test('in strict mode, the forecast says that writes stop with the loss of the leader if its successor would have only a delayed replica as its standby', () => {
   const delayed = { dashboard: { commit_settings: { apply_delay_ms: 7_200_000 } } }
   const writes = (state: ClusterState) => state.forecasts?.map((one) => one.writes)
   assert.deepEqual(writes(withThird({})), ['continue', 'continue', 'continue'])
@@ -262,13 +262,13 @@ test('in strict mode a delayed replica counts as a synchronous standby for the p
   assert.equal(writes(withThird(delayed, { synchronous_mode: true }))?.[0], 'continue')
 })
 
-test('the time of a failover includes the replay backlog of a standby that commits need', () => {
+test("the forecast of a failover includes the time to replay the backlog of a standby for which the new leader's commits would wait", () => {
   const behind = { xlog: { received_location: 300_000_000, replayed_location: 0 } }
   assert.match(withThird(behind).ifLeaderIsLost ?? '', /30 s, plus an unknown time to replay 300 MB on n3;/)
   assert.doesNotMatch(withThird(behind, {}).ifLeaderIsLost ?? '', /replay/)
 })
 
-test('a port that a failover needs and a standby cannot reach is a warning, and the forecast is unknown', () => {
+test('if a standby cannot reach a port that it would need in a failover, that is reported as a problem, and the outcome of losing the leader is unknown', () => {
   const cutOff = (port: string) => ({ dashboard: { unreached_ports: [{ member: 'n2', port }] } })
   const because = 'n3 cannot reach the PostgreSQL port of n2'
   const state = withThird(cutOff('postgres'))

@@ -20,14 +20,14 @@ function problem(member: string | null, text: string, more: Partial<Problem> = {
 const shown = (...problems: Problem[]): unknown =>
   itemsOf(problems).map(({ members, headline, details }) => [members.join(), headline, ...details])
 
-test('the headline is the first statement, and the error is shown beneath it', () => {
+test('the headline of a problem is its text up to the first colon, semicolon or full stop, and the rest is shown beneath it', () => {
   assert.deepEqual(shown(problem('n1', 'PostgreSQL does not start: FATAL: no space. Retrying')), [
     ['n1', 'PostgreSQL does not start', 'FATAL: no space. Retrying'],
   ])
   assert.deepEqual(shown(problem(null, 'no member could take over now')), [['', 'no member could take over now']])
 })
 
-test('a parenthesis ends the headline only if the statement does not go on after it', () => {
+test("a parenthesis at the end of a problem's text moves beneath the headline, but one in the middle of a sentence stays in the headline", () => {
   assert.deepEqual(
     shown(problem('n1', 'the disk of its WAL (pg_wal) is full: make room'), problem('n2', 'is silent (timed out)')),
     [
@@ -37,7 +37,7 @@ test('a parenthesis ends the headline only if the statement does not go on after
   )
 })
 
-test('a long text without a statement is cut in the headline, and goes on beneath it', () => {
+test('a long problem text without punctuation is truncated in the headline, and continues beneath it', () => {
   for (const text of ['word '.repeat(60).trim(), 'x'.repeat(300)]) {
     const [item] = itemsOf([problem('n1', text)])
     assert.ok(item && item.headline.length <= 102)
@@ -61,7 +61,7 @@ test('details that differ between the members are shown for each member', () => 
   ])
 })
 
-test('problems stay separate items if their advice or severity differs, or if one member has both', () => {
+test('problems stay separate items if their advice or severity differs, or if they belong to the same member', () => {
   const first = problem('n1', 'slot: a')
   const others = [{ member: 'n2', todo: 'Wait.' }, { member: 'n2', severity: 'note' }, { text: 'slot: b' }] as const
   for (const other of others)

@@ -18,7 +18,7 @@ const strictWith = (shown: JsonObject): Scene => ({
   members: { n1: leader({}, { commit_settings: shown }) },
 })
 
-test('fast failover: status gives the reason why it is not armed, and never advises resuming a suspended primary', () => {
+test('status gives the reason why fast failover is not armed, and warns against resuming a suspended primary by hand', () => {
   const { problems } = stateOf(
     factsOf({
       config: { fast_failover: true },
@@ -30,7 +30,7 @@ test('fast failover: status gives the reason why it is not armed, and never advi
   assert.match(problems.find(({ text }) => text.includes('suspended'))?.todo ?? '', /Do not resume it by hand/)
 })
 
-test('no takeover is promised without the DCS, and no single winner is named among equal candidates', () => {
+test('the forecast is unknown if the standbys do not reach the DCS, and names both standbys if either could take over', () => {
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
     stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
@@ -39,7 +39,7 @@ test('no takeover is promised without the DCS, and no single winner is named amo
   assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
 
-test('status says that no commit is lost only if the settings in force ensure it', () => {
+test('the forecast says "no commit is lost" only if synchronous_commit, synchronous_standby_names and fsync on the servers ensure that', () => {
   const safe = { fsync: true, synchronous_standby_names: 'n2', local_commit_sources: [] }
   const state = (ofLeader: JsonObject, ofStandby: JsonObject | null = {}) => {
     const n1 = leader({}, { commit_settings: { ...safe, ...ofLeader } })
@@ -58,7 +58,7 @@ test('status says that no commit is lost only if the settings in force ensure it
   assert.match(state({}, null).ifLeaderIsLost ?? '', /unknown, because n2 does not report/)
 })
 
-test('in quorum mode status names a voter that runs Patroni or an older release', () => {
+test('in quorum mode the forecast warns that commits may be lost if a voter runs a release before 5.1, and names that voter', () => {
   const keys = {
     sync: { leader: 'n1', sync_standby: 'n2,n3', quorum: 1 },
     'members/n2': { version: '5.1.0' },
@@ -68,7 +68,7 @@ test('in quorum mode status names a voter that runs Patroni or an older release'
   assert.match(ifLeaderIsLost ?? '', /commits may be lost .* a release before 5\.1 votes on n3\./)
 })
 
-test('a leader that has demoted itself is a replica, whatever the DCS showed last', () => {
+test('a leader that has demoted itself is shown as a replica, even if the DCS named it as the leader when it was last read', () => {
   const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
   assert.equal(members[0]?.role, 'replica')
 })
@@ -80,7 +80,7 @@ const stalled = (cause: string, failover: Json = null, confirmed = true): JsonOb
   progress: { stalls: [{ cause, for_ms: 12_000, confirmed, detail: 'the evidence' }], failover },
 })
 
-/** For each rule: a scene in which it decides, and the verdict that it gives. */
+/** For each verdict rule, by its name: a scene in which that rule applies, and the verdict that it gives. */
 const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'two members are primaries': [
     { members: { n3: leader({}, { holds_lock: false }) } },
@@ -205,7 +205,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
 }
 
 describe('the verdict on whether clients can write', () => {
-  test('each rule has a case', () => {
+  test('every verdict rule is covered by a test case', () => {
     assert.deepEqual(
       VERDICT_RULES.map(({ name }) => name),
       Object.keys(CASES),
@@ -213,7 +213,7 @@ describe('the verdict on whether clients can write', () => {
   })
 
   for (const [name, [scene, said]] of Object.entries(CASES))
-    test(name, () => {
+    test(`the rule "${name}" gives the verdict: ${said}`, () => {
       const facts = factsOf(scene)
       const rule = VERDICT_RULES.find((one) => one.judge(facts) !== null)
       const { code, sentence } = stateOf(facts).verdict
@@ -229,7 +229,7 @@ describe('the verdict on whether clients can write', () => {
     )
   })
 
-  test('the smallest safe timeout is named only after ten minutes of heartbeats', () => {
+  test('the smallest safe fast_failover_timeout is shown only after heartbeats have been observed for ten minutes', () => {
     const textAfter = (seconds: number): string => {
       const silences = { observed_seconds: seconds, longest_seconds: [0.31], smallest_safe_timeout: 0.7 }
       return (
@@ -246,7 +246,7 @@ describe('the verdict on whether clients can write', () => {
     assert.match(textAfter(600), /smallest safe timeout 0\.7 s$/)
   })
 
-  test("the state of fast failover comes from the leader's answer, not from the key and the setting that were read earlier", () => {
+  test("the expected failover time uses the fast failover state from the leader's answer, not the older state in its member key or the configuration", () => {
     const armed = { armed: true, voters: ['n2', 'n3'], short_timeout: true }
     const delay = (own: JsonObject, key: JsonObject = armed): string | undefined => {
       const config = { synchronous_mode: true, fast_failover: true, fast_failover_timeout: 0.5 }
@@ -266,7 +266,7 @@ describe('the verdict on whether clients can write', () => {
     assert.equal(delay({}), 'after about 1 s', 'an older leader has only its key')
   })
 
-  test('if fast failover is armed with the default in place of a shorter configured timeout, status says so, with the reason', () => {
+  test('if fast failover is armed with the default timeout instead of a shorter configured one, status says so, with the reason', () => {
     const fallback = { timeout: 1.5, reason: 'the guard is slow' }
     const facts = factsOf({
       config: { fast_failover: true, fast_failover_timeout: 1 },
@@ -280,7 +280,7 @@ describe('the verdict on whether clients can write', () => {
     assert.match(fastFailoverNotArmed(facts)?.text ?? '', /armed with a timeout of 1\.5 s for now: the guard is slow/)
   })
 
-  test('commits are said to wait only if the server shows its standby names', () => {
+  test('in strict mode without a standby, the verdict is "writable" if synchronous_standby_names is empty, and unknown if the leader does not report that setting', () => {
     const codeOf = (shown: JsonObject): string => stateOf(factsOf(strictWith(shown))).verdict.code
     assert.deepEqual([codeOf({ fsync: true, synchronous_standby_names: '' }), codeOf({})], ['writable', 'not-known'])
   })
@@ -294,7 +294,7 @@ describe('the verdict on whether clients can write', () => {
     })
   })
 
-  test('a member that was cut off while the lock was free does not say that there is no primary', () => {
+  test('a member that has been cut off from the DCS and the other members since it saw the lock free gives an unknown verdict, not "no primary"', () => {
     const facts = factsOf({
       members: { n1: null, n2: replica({ replication_state: '' }), n3: null },
       keys: NOBODY,
@@ -303,13 +303,13 @@ describe('the verdict on whether clients can write', () => {
     assert.equal(stateOf(facts).verdict.code, 'not-known')
   })
 
-  test('a leader whose agent was killed is writable for as long as its server says that it is a primary', () => {
+  test("if the leader's agent does not answer but its PostgreSQL says that it is a primary, the verdict is writable", () => {
     const { verdict } = stateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'primary' } }))
     assert.equal(verdict.code, 'writable')
     assert.match(verdict.sentence, /its agent does not answer: its PostgreSQL does\. Its lock ends within 25 s/)
   })
 
-  test('a leader that one member cannot reach may still be writable for clients elsewhere', () => {
+  test("if neither the leader's agent nor its PostgreSQL answers the reporting member, the verdict is unknown, because clients may still reach them", () => {
     const { verdict } = stateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'unknown' } }))
     assert.equal(verdict.code, 'not-known')
     assert.match(
@@ -318,7 +318,7 @@ describe('the verdict on whether clients can write', () => {
     )
   })
 
-  test('the leader key decides who leads if the agent does not report it', () => {
+  test("if the leader's answer does not say whether it holds the lock, the leader key is used instead, and the verdict is writable", () => {
     const { dashboard: _, ...other } = leader()
     assert.equal(stateOf(factsOf({ members: { n1: other } })).verdict.code, 'writable')
   })
@@ -335,16 +335,16 @@ describe('the list of problems', () => {
   test('a healthy cluster has no problem', () => assert.deepEqual(told({}), []))
 
   const cases: readonly (readonly [what: string, scene: Scene, said: readonly string[]])[] = [
-    ['a silent member', { members: { n3: null } }, ['error n3: has not answered for 5 s (timed out)']],
+    ['a member that does not answer', { members: { n3: null } }, ['error n3: has not answered for 5 s (timed out)']],
     [
-      'a store that is away',
+      'a DCS that does not answer',
       { facts: { storeHeardMsAgo: 40_000 } },
       ['error -: n2 has heard nothing from the DCS for 40 s'],
     ],
-    ['no successor', { fit: [] }, ['error -: no member could take over now']],
-    ['a pause', { config: { pause: true } }, ['warning -: automatic failover is off: the cluster is paused']],
+    ['a leader from which no member could take over', { fit: [] }, ['error -: no member could take over now']],
+    ['a paused cluster', { config: { pause: true } }, ['warning -: automatic failover is off: the cluster is paused']],
     [
-      'what the member says itself',
+      'a fault that a member reports about itself',
       { members: { n1: leader({ problems: [{ code: 'disk_full', text: 'the disk is full' }] }) } },
       ['error n1: the disk is full'],
     ],
@@ -354,12 +354,12 @@ describe('the list of problems', () => {
       ['error n3: PostgreSQL is not running: start failed'],
     ],
     [
-      'a standby without a stream',
+      'a standby that does not stream',
       { members: { n3: replica({ replication_state: 'in archive recovery' }) } },
       ['warning n3: it is not streaming from the leader'],
     ],
     [
-      'a standby without a stream, because the leader is down',
+      'a leader that is down, but not the standby that therefore does not stream',
       { members: { n1: leader({ state: 'start failed', xlog: null }), n3: replica({ replication_state: '' }) } },
       ['error n1: PostgreSQL is not running: start failed'],
     ],
@@ -369,7 +369,7 @@ describe('the list of problems', () => {
       ['warning n3: it is 5.0 MB behind: more than maximum_lag_on_failover'],
     ],
     [
-      'slots',
+      'a slot that has lost WAL and an inactive slot that retains much WAL, but not an active slot',
       {
         members: {
           n1: leader(
@@ -387,19 +387,19 @@ describe('the list of problems', () => {
       ['error n1: slot b has lost WAL that it needs', 'warning n1: slot a is inactive and holds 20 GB of WAL'],
     ],
     [
-      'a disk that fills up',
+      'a disk that is nearly full',
       { members: { n1: leader({}, { disks: [{ of: 'wal', free_bytes: 3e9, total_bytes: 1e11 }] }) } },
       ['warning n1: the disk of its WAL has 3.0 GB free of 100 GB'],
     ],
     [
-      'a disk that will be full tomorrow',
+      'a disk that will be full within a day',
       {
         members: { n1: leader({}, { disks: [{ of: 'data', free_bytes: 7e10, total_bytes: 1e11, full_in_ms: 32e6 }] }) },
       },
       ['warning n1: the disk of its data has 70 GB free of 100 GB, and is full in 9 h at this rate'],
     ],
     [
-      'a pending restart, with its setting',
+      'a pending restart, with the setting that needs it',
       {
         members: {
           n2: replica({ pending_restart_reason: { max_connections: { old_value: '100', new_value: '200' } } }),
@@ -408,7 +408,7 @@ describe('the list of problems', () => {
       ['note n2: a restart of PostgreSQL is pending for max_connections: 100 -> 200'],
     ],
     [
-      'another member that has lost the store',
+      'another member that does not reach the DCS',
       { members: { n1: leader({}, { store_heard_ms_ago: 15_000 }) } },
       ['error n1: it has heard nothing from the DCS for 15 s'],
     ],
@@ -418,27 +418,27 @@ describe('the list of problems', () => {
       ['error n3: its PostgreSQL does not answer its agent'],
     ],
     [
-      'clocks that differ',
+      'a member whose clock is off',
       { members: { n2: replica({}, { now: NOW - 60_000 }) } },
       ['warning n2: its clock is 60 s off'],
     ],
   ]
-  for (const [what, scene, said] of cases) test(what, () => assert.deepEqual(told(scene), said))
+  for (const [what, scene, said] of cases) test(`includes ${what}`, () => assert.deepEqual(told(scene), said))
 })
 
 describe('the diagnosis of a sick cluster', () => {
-  test('every bad verdict comes with an error or a warning', () => {
+  test('every verdict that writes fail, wait or are in doubt comes with an error or a warning', () => {
     for (const [name, [scene, said]] of Object.entries(CASES))
       if (!/^(writable|follows):/.test(said)) assert.match(told(scene).join(), /^(error|warning)/, name)
   })
 
-  test('a member that is still starting is mentioned', () => {
+  test('a member that is still starting gets a note, not a warning', () => {
     assert.deepEqual(told({ members: { n3: replica({ state: 'starting', xlog: null }) } }), [
       'note n3: not ready: starting',
     ])
   })
 
-  test('the cause is named in place of its symptoms', () => {
+  test('a stall of the leader is listed alone, without its symptoms such as a standby that does not stream', () => {
     const full = leader({ state: 'unknown', xlog: null, ...stalled('connections_full') })
     assert.deepEqual(told({ members: { n1: full } }), ['error n1: connection slots full for 12 s: the evidence'])
     assert.deepEqual(
@@ -449,18 +449,18 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
-  test('the wait of commits is counted from the fault, not from the first poll', () => {
+  test('the time for which commits have waited is counted from the start of the stall, not from when a status request first saw it', () => {
     const n1 = leader(stalled('commits_wait'), { stuck_ms: 600, stuck_on: 'standby' })
     assert.match(stateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
   })
 
-  test('no new copy is advised while it is the leader that cannot be reached', () => {
+  test("a replica's advice to reinitialize it is left out while the leader itself is silent or its port is unreachable", () => {
     const n2 = replica({ problems: [{ code: 'cannot_reach_leader', text: 'reinit' }] })
     const advises = (n1: JsonObject | null): boolean => told({ members: { n1, n2 } }).includes('error n2: reinit')
     assert.deepEqual([leader(), null, leader(stalled('unreachable'))].map(advises), [true, false, false])
   })
 
-  test('a member with a hung disk blames neither the DCS nor the network', () => {
+  test('for a member whose disk hangs and which therefore does not reach the DCS, the advice is about its storage, not about the DCS or the network', () => {
     const { problems } = stateOf(factsOf({ members: { n2: replica(stalled('disk_stalled'), { store_silent: true }) } }))
     assert.deepEqual(
       problems.map(({ todo }) => todo.split(' ', 3).join(' ')),
@@ -468,7 +468,7 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
-  test('silent standbys alone do not prove that the port is unreachable', () => {
+  test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict stays writable and only the silence is reported', () => {
     const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
     assert.deepEqual(
       [verdict.code, problems[0]?.text],
@@ -476,7 +476,7 @@ describe('the diagnosis of a sick cluster', () => {
     )
   })
 
-  test('a blocked failover is explained, and the command names a replica that is not stalled', () => {
+  test('if a stalled leader is not failed over automatically, status says why, and suggests a manual failover to a replica that is not stalled', () => {
     const members = {
       n1: leader(stalled('disk_stalled', { blocked_by: 'disabled' })),
       n2: replica(stalled('replay_stuck')),
@@ -486,19 +486,19 @@ describe('the diagnosis of a sick cluster', () => {
     assert.equal(problems[0]?.command, 'matriarchctl failover orders --candidate n3')
   })
 
-  test('strict synchronous mode with a standby is writable', () => {
+  test('in strict mode the verdict is writable if a synchronous standby is connected', () => {
     const members = { n1: leader({ replication: [{ sync_state: 'async' }, { sync_state: 'sync' }] }) }
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
     assert.equal(stateOf(factsOf({ members, config })).verdict.code, 'writable')
   })
 
-  test('no takeover is announced while the DCS is away', () => {
+  test('if no member reaches the DCS, the verdict says that no member can take the lock, and announces no takeover', () => {
     const cutOff = replica({}, { store_silent: true })
     const { verdict } = stateOf(factsOf({ members: { n1: cutOff, n2: cutOff, n3: cutOff } }))
     assert.equal(verdict.sentence, 'No member can take or renew the lock until the DCS answers again.')
   })
 
-  test('a member that cannot take the lock in the DCS is no successor', () => {
+  test('a member is not shown as able to take over if it reports dcs_outdated, and no member is if one reports dcs_write_fails', () => {
     const able = (code: string): readonly string[] =>
       stateOf(factsOf({ members: { n2: replica({ problems: [{ code, text: 'x' }] }) } })).members.flatMap(
         ({ name, takeover }) => (takeover?.can ? [name] : []),
@@ -506,7 +506,7 @@ describe('the diagnosis of a sick cluster', () => {
     assert.deepEqual([able('dcs_outdated'), able('dcs_write_fails')], [['n3'], []])
   })
 
-  test('a member that lacks a logical slot could take over, but is listed last and gets a warning', () => {
+  test('a member that lacks a logical slot is shown as able to take over, with a warning, but the forecast prefers a member that has the slot', () => {
     const keys = {
       status: { optime: WAL, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } },
       'members/n2': { logical_slots: {} },
@@ -530,7 +530,7 @@ describe('the diagnosis of a sick cluster', () => {
     assert.match(state.ifLeaderIsLost ?? '', /now: n3 takes over/)
   })
 
-  test('diverged commits are a warning about the consumers of logical slots too', () => {
+  test('if the cluster has logical slots, the report of diverged commits also warns about the consumers of those slots', () => {
     const found = { found_at: NOW, timeline: 3, commits: 2, directory: '/d', discarded_by: 'pg_rewind' }
     const members = { n2: replica({}, { diverged_wal: [found] }) }
     const status = { optime: WAL, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } }
@@ -539,7 +539,7 @@ describe('the diagnosis of a sick cluster', () => {
     assert.deepEqual([warns({ status }), warns({})], [true, false])
   })
 
-  test('a member whose agent answers is not said to be silent', () => {
+  test('a member whose agent answers but whose PostgreSQL is down is described as having no running PostgreSQL, not as unreachable', () => {
     const members = { n3: replica({ state: 'start failed', xlog: null }) }
     const state = stateOf(factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }))
     assert.equal(state.members[2]?.takeover?.words, 'has no running PostgreSQL')
@@ -584,7 +584,7 @@ test('a rolling restart is advised for a minor update, but no restart is advised
   assert.doesNotMatch(commands(replica({ problems: [{ code: 'parameters_reverted', text: 'FATAL' }] })), /restart/)
 })
 
-test('a name stays one word in the commands that a person copies', () => {
+test('names with shell or SQL metacharacters are quoted in the commands that status suggests', () => {
   const name = 'x; $(reboot)'
   const pending = { pending_restart_reason: { port: {} }, scheduled_restart: { schedule: 'soon' } }
   const members = { [name]: replica(pending, { slots: [{ name: "a'); --", wal_status: 'lost' }] }) }
@@ -599,7 +599,7 @@ test('a name stays one word in the commands that a person copies', () => {
   assert.ok(commands.includes("slot('a''); --')"))
 })
 
-test('a silent DCS is reported before loop_wait is over, for the answering member and for another', () => {
+test('a member that reports the DCS as silent has that listed at once, whether it is the member that was asked for the status or another', () => {
   const silent = replica({}, { store_heard_ms_ago: 3_000, store_silent: true })
   const told = (scene: Scene) => stateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
   assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the DCS for 3 s']])
@@ -622,7 +622,7 @@ test('a member that has exited on a system ID mismatch shows that problem, also 
   }
 })
 
-test('a member with the log of another Raft group is one problem of the cluster, however many report it', () => {
+test('the problem raft_outsider is listed once for the whole cluster, however many members report it', () => {
   const problems = [{ code: 'raft_outsider', text: 'stays out' }]
   const state = stateOf(factsOf({ members: { n1: leader({ problems }), n2: replica({ problems }) } }))
   assert.deepEqual(
@@ -632,7 +632,7 @@ test('a member with the log of another Raft group is one problem of the cluster,
   assert.equal(state.ifLeaderIsLost, null)
 })
 
-test('a member that has joined the Raft group is no longer reported as an outsider', () => {
+test('the problem raft_outsider is dropped once every address that it names belongs to a member of the cluster', () => {
   const said = (address: string): number => {
     const facts = factsOf({
       members: { n2: replica({ problems: [{ code: 'raft_outsider', text: `${address}: stays out` }] }) },
@@ -643,7 +643,7 @@ test('a member that has joined the Raft group is no longer reported as an outsid
   assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380, n4:2380')], [0, 1, 1])
 })
 
-test('bootstrap is advised only for a host that is gone for good, and not while a member has data', () => {
+test('while a bootstrap waits, matriarchctl bootstrap is advised only for the case that an absent host is gone for good, and not at all if a member has data', () => {
   const todo = (text: string): string | undefined =>
     stateOf(factsOf({ members: { n1: replica({ problems: [{ code: 'bootstrap_waits', text }] }) } })).problems.find(
       ({ code }) => code === 'bootstrap_waits',
@@ -655,7 +655,7 @@ test('bootstrap is advised only for a host that is gone for good, and not while 
   assert.equal(todo('n3 has data'), '')
 })
 
-test('a member outside the Raft group is not called absent by agents that have not noticed it yet', () => {
+test('once one agent reports a member as outside the Raft group, the reports of other agents that this member is absent are dropped', () => {
   const n1 = replica({ problems: [{ code: 'bootstrap_waits', text: 'n3 is absent' }] })
   const texts = (problems: Json): readonly string[] =>
     stateOf(factsOf({ members: { n1, n2: replica({ problems }) } })).problems.map(({ text }) => text)
@@ -707,9 +707,10 @@ describe('one fault is listed once', () => {
       'error n3: archive_fails',
     ],
   ]
-  for (const [n3, said] of cases) test(said, () => assert.deepEqual(told({ members: { n3 } }), [said]))
+  for (const [n3, said] of cases)
+    test(`the only item is "${said}"`, () => assert.deepEqual(told({ members: { n3 } }), [said]))
 
-  test('a broken archive that has filled several disks is one first item, and other faults stay apart', () => {
+  test('a broken archive and the full disks that it has caused form the first item, and an unrelated fault is a separate item', () => {
     const full = { disks: [retaining('the archiver', 0)] }
     const members = {
       n1: leader(reports('archive_fails', 'wal_not_archived', 'disk_full', 'wal_retained'), full),
@@ -733,14 +734,14 @@ describe('one fault is listed once', () => {
     assert.deepEqual(others.map(outline), [['n3 cannot_start', 'n3 not_running']])
   })
 
-  test('a cause is as severe as its worst consequence, and both reach a client', () => {
+  test('a root cause gets the severity of its worst consequence, and causes and consequences survive a round trip through JSON', () => {
     const state = stateOf(factsOf({ members: { n2: replica(behind), n3: replica(behind) }, fit: [] }))
     assert.deepEqual(outline(state.problems[0]), ['n2 no_stream', '- no_successor', '- single_copy', 'n2 lagging'])
     assert.equal(state.problems[0]?.severity, 'error')
     assert.deepEqual(readState(JSON.parse(JSON.stringify(state)))?.problems, state.problems)
   })
 
-  test('a consequence is at the top level of the problems, for scripts and doctor, even if the agent lists it only beneath its cause', () => {
+  test("a consequence is also listed as a problem of its own, for scripts and doctor, even if the agent's answer has it only beneath its cause", () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
     const state = stateOf(factsOf({ members: { n1, n2: null }, config }))
@@ -752,7 +753,7 @@ describe('one fault is listed once', () => {
     assert.deepEqual(readState(JSON.parse(nested))?.problems, state.problems)
   })
 
-  test('commits that wait for a lost standby keep their own remedy, which fits the platform', () => {
+  test('commits that wait for a lost standby are listed beneath that standby with a remedy of their own, and the commands differ between systemd and Kubernetes', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
     const commands = (isOnKubernetes: boolean): unknown => {
@@ -767,7 +768,7 @@ describe('one fault is listed once', () => {
     assert.deepEqual(commands(true), ['kubectl describe pod n2', null])
   })
 
-  test('a standby whose data directory cannot be read comes before the commits that wait for it', () => {
+  test('a standby whose data directory is unusable is listed as the cause, with the commits that wait for it as the consequence', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const n2 = replica({ state: 'stopped', role: 'uninitialized', xlog: null, ...reports('data_unusable') })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
@@ -775,19 +776,19 @@ describe('one fault is listed once', () => {
     assert.deepEqual(outline(problems[0]), ['n2 data_unusable', 'n1 no_standby'])
   })
 
-  test('half-rewound data that cannot be moved have their command, also where a long path cuts the text', () => {
+  test("half-rewound data that cannot be moved aside get the command matriarchctl reinit, even if a long path truncates the problem's text", () => {
     const text = `PostgreSQL cannot be started: /data is half rewound, and cannot be moved aside: EBUSY ${'/x'.repeat(200)}`
     const n3 = replica({ state: 'stopped', xlog: null, problems: [{ code: 'cannot_start', text }] })
     const [first, ...others] = rootCauses(stateOf(factsOf({ members: { n3 } })).problems)
     assert.deepEqual([first?.command, others], ['matriarchctl reinit orders n3', []])
   })
 
-  test('a member that cannot write its Raft log does not blame the DCS when it is the one that is asked', () => {
+  test('if the member that is asked for the status cannot write its Raft log, only that is listed, and not that the DCS does not answer', () => {
     const members = { n2: replica(reports('raft_storage'), withoutRaftLog) }
     assert.deepEqual(told({ members, facts: { storeHeardMsAgo: 55_000 } }), ['error n2: raft_storage'])
   })
 
-  test('a bad value in the dynamic configuration is not listed for each member', () => {
+  test('an invalid dynamic configuration that all members report is listed once, for the cluster', () => {
     const bad = reports('dynamic_configuration')
     assert.deepEqual(told({ members: { n1: leader(bad), n2: replica(bad), n3: replica(bad) } }), [
       'error -: dynamic_configuration',
@@ -803,13 +804,13 @@ describe('one fault is listed once', () => {
   })
 })
 
-test('a replica that its agent is starting, or that waits for its first copy, is not broken', () => {
+test('a replica that its agent is starting, or that waits for its first copy, gets only a note, not an error', () => {
   const stopped = { state: 'stopped', xlog: null }
   const members = { n2: replica(stopped, { action: 'starting' }), n3: replica({ ...stopped, role: 'uninitialized' }) }
   assert.deepEqual(told({ members }), ['note n2: not ready: starting', 'note n3: not ready: it has no data yet'])
 })
 
-test('a paused cluster without a primary is told to start its last leader or to finish its restore, not to resume', () => {
+test('in a paused cluster without a primary, status advises starting the last leader instead of resuming, and neither while a manual recovery runs', () => {
   const commands = (members: NonNullable<Scene['members']>): readonly string[] => {
     const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
     const keys = { ...NOBODY, status: { optime: WAL, last_leader: last } }
@@ -824,7 +825,7 @@ test('a paused cluster without a primary is told to start its last leader or to 
   assert.deepEqual(commands({ n1: stopped, n3: closed }), ['resume'])
 })
 
-test('in a pause the advice says that the agent does not start a stopped server, and advice without a reason has no empty sentence', () => {
+test('in a pause the advice for a stopped server says that the agent will not start it; the advice for a missing successor has no empty sentence', () => {
   const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
   assert.equal(
     stateOf(factsOf(scene)).problems[0]?.todo,
@@ -834,7 +835,7 @@ test('in a pause the advice says that the agent does not start a stopped server,
 })
 
 describe('the built-in Raft', () => {
-  /** Builds a state in which the keys of silent members have expired. `voters` says for each name whether it is connected. */
+  /** Builds a state in which the keys of silent members have expired. `voters` maps the name of each Raft voter to whether it is connected. */
   function withGroup(scene: Scene, voters: Readonly<Record<string, boolean>>): ReturnType<typeof stateOf> {
     const facts = factsOf(scene)
     const group = Object.entries(voters).map(([name, isConnected]) => ({
@@ -850,21 +851,21 @@ describe('the built-in Raft', () => {
     })
   }
 
-  test('a lost quorum is named, and no removal is advised, because none would work', () => {
+  test('a lost quorum is the first problem, and raft remove is not advised, because it would fail without a quorum', () => {
     const scene = { members: { n1: null, n3: null }, facts: { storeHeardMsAgo: 40_000 } }
     const { problems } = withGroup(scene, { n1: false, n2: true, n3: true })
     assert.equal(problems[0]?.text, 'the Raft group has lost its quorum: n2 reaches 1 of 3 voters, and 2 are needed')
     assert.doesNotMatch(JSON.stringify(problems), /raft remove|Restore access/)
   })
 
-  test('a dead voter is listed once, with advice on removing it, and no failover is promised without a quorum', () => {
+  test('a dead voter is listed once, with advice on removing it, and the forecast says that the loss of the leader would also lose the quorum', () => {
     const { problems, ifLeaderIsLost } = withGroup({ members: { n3: null } }, { n1: true, n2: true, n3: false })
     assert.equal(problems.length, 1)
     assert.match(problems[0]?.todo ?? '', /gone for good, .*: matriarchctl raft remove n3:2380$/)
     assert.equal(ifLeaderIsLost, 'If n1 were lost now: no failover, because the Raft group would lose its quorum.')
   })
 
-  test('where pg_hba lists the hosts, as after matriarch init, the advice is member remove', () => {
+  test('if pg_hba lists the hosts, as after matriarch init, the advice for a dead voter is member remove instead of raft remove', () => {
     const rules = ['n1', 'n2', 'n3'].map((host) => `hostssl replication replicator ${host}/32 scram-sha-256`)
     const keys = { config: { postgresql: { pg_hba: rules } } }
     const dead = withGroup({ members: { n3: null }, keys }, { n1: true, n2: true, n3: false })
@@ -877,7 +878,7 @@ describe('the built-in Raft', () => {
     assert.match(withGroup({}, voters).problems[0]?.todo ?? '', /matriarchctl raft remove witness:2380$/)
   })
 
-  test('the reason of a problem is read from its field, and from the words of an agent that sends none', () => {
+  test('a problem\'s code is read from its field "reason", or inferred from its text if an older agent sends no such field', () => {
     const reasons = (...problems: JsonObject[]): unknown[] | undefined =>
       readState({ ...JSON.parse(JSON.stringify(withGroup({}, { n1: true, n2: true }))), problems })?.problems.map(
         ({ reason }) => reason,
@@ -896,7 +897,7 @@ describe('the built-in Raft', () => {
     )
   })
 
-  test('two voters are a warning and leave no successor, but a switchover is still offered', () => {
+  test('a Raft group of two voters gets a warning, and its standby is shown as unable to take over, but a switchover to it is still offered', () => {
     const state = withGroup({}, { n1: true, n2: true })
     assert.deepEqual(
       state.problems.map(({ severity, text }) => `${severity}: ${text}`),
@@ -911,14 +912,14 @@ describe('the built-in Raft', () => {
     assert.deepEqual(withGroup({}, { n1: true, n2: true, witness: true }).problems, [])
   })
 
-  test('without a spare voter, the loss of a leader that does not publish its Raft address is unknown', () => {
+  test('in a Raft group without a spare voter, the outcome of losing the leader is unknown if the leader does not publish its Raft address', () => {
     const members = ['n1:2380', 'n2:2380'].map((address) => ({ address, isVoter: true, isConnected: true }))
     const state = stateOf(factsOf({ facts: { raftGroup: { self: 'n2:2380', members } } }))
     assert.match(state.ifLeaderIsLost ?? '', /now: unknown, because the Raft group has no spare voter/)
     assert.equal(state.members[1]?.takeover?.can, true)
   })
 
-  test('an absent voter that is no member is named', () => {
+  test('an unreachable voter that is not a member, such as a witness, is listed with its address', () => {
     const { problems, ifLeaderIsLost } = withGroup({}, { n1: true, n2: true, n3: true, n4: true, witness: false })
     assert.deepEqual(
       problems.map(({ text }) => text),
@@ -928,7 +929,7 @@ describe('the built-in Raft', () => {
   })
 })
 
-test('a cluster of one host lacks a failover although it has no problem, until the user accepts that', () => {
+test('a cluster of one host has no problem, but is marked as lacking a failover unless expect_redundancy is false', () => {
   const alone = (config: JsonObject) => {
     const facts = factsOf({ config, fit: [], facts: { teller: 'n1' } })
     return readState(JSON.parse(JSON.stringify(stateOf({ ...facts, members: facts.members.slice(0, 1) }))))
@@ -939,7 +940,7 @@ test('a cluster of one host lacks a failover although it has no problem, until t
   assert.equal(stateOf(factsOf({})).lacksFailover, undefined)
 })
 
-test('strict mode promises no failover to a successor that would have no standby', () => {
+test('in strict mode with two servers, the forecast says that the successor would take no writes, because it would have no standby', () => {
   const n1 = leader({ replication: [{ application_name: 'n2', sync_state: 'sync' }] })
   const withServers = (count: number, strict: boolean) => {
     const config = { synchronous_mode: true, synchronous_mode_strict: strict }
@@ -955,7 +956,7 @@ test('strict mode promises no failover to a successor that would have no standby
   assert.deepEqual([withServers(3, true).problems, withServers(2, false).problems], [[], []])
 })
 
-test('a leader that waits for its standbys is listed with the remedy', () => {
+test('if the leader admits no clients while it waits for its standbys, the advice mentions turning synchronous_mode_strict off', () => {
   const n1 = leader({ problems: [{ code: 'clients_not_admitted', text: 'It waits for n2' }] })
   assert.match(stateOf(factsOf({ members: { n1 } })).problems[0]?.todo ?? '', /set synchronous_mode_strict to false/)
 })
@@ -985,18 +986,18 @@ describe('a standby cluster that gets no WAL', () => {
     ])
   })
 
-  test('has no warning during a swap, unless that is stuck', () => {
+  test('has no warning during a swap, unless it has had no WAL for more than five minutes', () => {
     const swapping = { ...STREAMED, cluster_swap: { id: 'a', role: 'source', peer: 'west', phase: 'prepared' } }
     assert.deepEqual([toldAfter(290_000, swapping), toldAfter(null, swapping)], [[], []])
     assert.match(toldAfter(360_000, swapping).join(), /^warning n1: it is not streaming/)
   })
 
-  test('has a warning without the age if its agent reports none', () => {
+  test('has a warning without the age of its last WAL if its agent does not report that age', () => {
     assert.deepEqual(toldAfter(null), ['warning n1: it is not streaming from the primary cluster at east'])
   })
 })
 
-test('the caveat on a takeover is read from the field reservation, or from the text of an agent that sends no such field', () => {
+test('the caveat in "yes, but ..." about a takeover is read from the field "reservation", or from the text if an agent sends no such field', () => {
   const cell = (takeover: JsonObject): string =>
     takeoverCell(readMember(new Fields({ name: 'n2', takeover })) ?? assert.fail())
   assert.deepEqual(
@@ -1009,7 +1010,7 @@ test('the caveat on a takeover is read from the field reservation, or from the t
   )
 })
 
-test('the crash of a backend is a note, also where all members report it, and hides no other note', () => {
+test("the crash of a backend is a note for each member that reports it, and does not hide that member's other notes", () => {
   const problems = [{ code: 'backend_crashed', text: 'it crashed' }]
   const all = { n1: leader({ problems }), n2: replica({ problems }), n3: replica({ problems, state: 'starting' }) }
   assert.deepEqual(
@@ -1018,7 +1019,7 @@ test('the crash of a backend is a note, also where all members report it, and hi
   )
 })
 
-test('a setting without effect is a note', () => {
+test('a setting that a member reports as ignored is listed as a note', () => {
   const n1 = leader({ ignored_settings: 'jit is dropped' })
   const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
   assert.deepEqual(
@@ -1027,7 +1028,7 @@ test('a setting without effect is a note', () => {
   )
 })
 
-test('a crash loop gets no second item for its last crash', () => {
+test('a crash loop is listed once, without a second item for its last crash', () => {
   const n1 = leader({ problems: [{ code: 'backend_crashed', text: 'it crashed' }], ...stalled('crash_loop') })
   const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
   assert.deepEqual(
@@ -1052,7 +1053,7 @@ describe('without a primary', () => {
     return stateOf(factsOf({ members, keys: { leader: '', status, ...keys }, fit: [] })).problems[0]
   }
 
-  test('the first item says to start the last leader, and then what a failover to the furthest standby loses', () => {
+  test('the first item advises starting the last leader, and then says how much WAL a failover to the most advanced standby would lose', () => {
     const item = first({ n1: null, n2: idle(WAL - 20_000_000), n3: idle(WAL - 13_000_000) })
     assert.equal(item?.text, 'n1 led last, and has at least 13 MB of WAL that n3 lacks')
     assert.match(item?.todo ?? '', /^Start n1 .* at least 13 MB of WAL: matriarchctl failover orders --candidate n3$/)
@@ -1067,12 +1068,12 @@ describe('without a primary', () => {
     assert.match(first({ n1: idle(5), n2: idle(5), n3: null }, keys)?.text ?? '', /^n3 led last/)
   })
 
-  test('the last leader is not taken from a DCS that is older than the data', () => {
+  test("no member is named as the last leader if the DCS is reported to be older than the members' data", () => {
     const n2 = { ...idle(5), problems: [{ code: 'dcs_outdated', text: 'the DCS is older than the data' }] }
     assert.doesNotMatch(first({ n1: null, n2, n3: idle(5) })?.text ?? 'led last', /led last/)
   })
 
-  test('removing the cluster is offered only if no member has data', () => {
+  test('matriarchctl remove is suggested only if every member is known to have an empty data directory', () => {
     assert.match(
       first({ n1: empty, n2: empty, n3: empty })?.todo ?? '',
       /^Check the mounts.*matriarchctl remove orders$/,

@@ -10,7 +10,7 @@ const cluster = (scope: string, code: ClusterSummary['code'], problems: readonly
   problems,
 })
 
-test('the cluster that needs attention most comes first', () => {
+test('the overview lists the cluster that most needs attention first', () => {
   const sorted = worstFirst([
     cluster('well', 'writable'),
     cluster('also-well', 'writable'),

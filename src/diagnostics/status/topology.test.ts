@@ -36,12 +36,12 @@ test('each member is drawn below its upstream, and one that does not stream come
   assert.equal(drawn('d', ...members), 'd(sync e, async b(async c), none a)')
 })
 
-test('a lost leader keeps its place while it has the lock, and without a leader nothing is connected', () => {
+test('a lost leader stays at the root while it has the lock; without a leader, members that do not stream are drawn unconnected', () => {
   assert.equal(drawn('b', streams('a', 'b', null), { name: 'b' }), 'b(streaming a)')
   assert.equal(drawn(null, { name: 'a' }, { name: 'b' }), 'a, b')
 })
 
-test('the source of a standby cluster is the root, and a replication cycle shows each member once', () => {
+test('the remote primary of a standby cluster is drawn as the root, and members that stream from each other in a circle are each drawn once', () => {
   const leader = { ...streams('a', 'db.example:5432', null), isLeader: true }
   assert.equal(drawn('a', leader, streams('b', 'a', 'async')), 'db.example:5432(streaming a(async b))')
   assert.equal(drawn(null, streams('a', 'b', null), streams('b', 'a', null)), 'a(streaming b)')

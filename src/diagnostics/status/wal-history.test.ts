@@ -55,7 +55,7 @@ function note(history: WalHistory, second: number, seen: Partial<Observation>, n
   history.note(observation, { name, members: MEMBERS, loopWaitMs: 10_000, wallMs: second * 1000 })
 }
 
-test('a primary measures its replicas, also one that has stopped streaming, but no other client', () => {
+test('a primary records the lag of its replicas, even of one that has stopped streaming, but not of other replication clients', () => {
   const history = new WalHistory()
   note(history, 0, { primaryLsn: lsn(1000) })
   note(history, 10, { primaryLsn: lsn(3000), walSenders: [sender('n2', 2900), sender('a subscription', 1)] })
@@ -81,7 +81,7 @@ test('a replica records its own lag only while it streams', () => {
   )
 })
 
-test('an outage, a rewind and a repeated observation give no sample', () => {
+test('no sample is recorded across a long gap between observations, when the LSN goes back, or for two observations at the same time', () => {
   const history = new WalHistory()
   for (const [second, position] of [
     [0, 100],
@@ -97,7 +97,7 @@ test('an outage, a rewind and a repeated observation give no sample', () => {
   )
 })
 
-test('three days leave 880 samples, which cover a day and keep the rate and a short peak of the lag', () => {
+test('three days of observations are thinned to 880 samples, which cover the last day and preserve the WAL rate and a short peak of the lag', () => {
   const history = new WalHistory()
   const end = 3 * 86_400
   for (let second = 0; second <= end; second += 10) {
@@ -113,7 +113,7 @@ test('three days leave 880 samples, which cover a day and keep the rate and a sh
   assert.deepEqual(new Set(replicationLag(histories, 'n2').map(({ value }) => value)), new Set([1, 9999]))
 })
 
-test("the plots prefer the primary's samples, and use the replicas' samples for the time of a primary that was lost", () => {
+test("the plots use the primary's samples, and a replica's samples only for times for which no primary has any", () => {
   const sample = (second: number, isPrimary: boolean, bytes: number): WalSample => ({
     at: second * 1000,
     ms: 10_000,

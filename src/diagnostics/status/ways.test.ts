@@ -54,7 +54,7 @@ const ADVICE: Readonly<Record<Incident, string | readonly [number, string]>> = {
 }
 
 for (const [incident, advice] of Object.entries(ADVICE))
-  test(`the remedies that status lists when ${incident}`, () => {
+  test(`status lists the expected remedies, with those that lose no commits first, when ${incident}`, () => {
     const [at, expected] = typeof advice === 'string' ? [0, advice] : advice
     const problems = problemsIn(incident as Incident)
     assert.equal(problems.map(outline)[at], expected, problems.map(outline).join('\n'))
@@ -77,7 +77,7 @@ for (const [incident, advice] of Object.entries(ADVICE))
     )
   })
 
-test('the field command, which scripts may run, loses commits only for no_standby and disk_stalled, as in earlier releases', () => {
+test('a problem\'s field "command", which scripts may run, holds a command that can lose commits only for no_standby and disk_stalled', () => {
   const commands = Object.values(INCIDENTS).flatMap((facts) =>
     stateOf(facts).problems.flatMap(({ reason, command, ways }) =>
       ways.some((way) => way.loses && way.command !== null && way.command === command) ? [reason] : [],
@@ -86,11 +86,11 @@ test('the field command, which scripts may run, loses commits only for no_standb
   assert.deepEqual(new Set(commands), new Set(['no_standby', 'disk_stalled']))
 })
 
-test('no new copy is advised while the leader is silent, not even in the words of the agent', () => {
+test("while the leader is silent, no text advises reinitializing a diverged member, even if that member's own report does", () => {
   assert.doesNotMatch(JSON.stringify(problemsIn('a member has diverged, and the leader is silent')), /reinit/)
 })
 
-test('a remedy that another agent sends counts as losing nothing only if it says so explicitly', () => {
+test('a remedy read from another agent\'s status is treated as losing commits unless it has "loses": null', () => {
   const read = (way: JsonObject): unknown => {
     const problems: Json = [{ text: 'x', ways: [{ text: 'y', ...way }] }]
     const [found] = readState({ at: 1, teller: 'n1', scope: 's', verdict: { sentence: 'z' }, problems })?.problems ?? []
@@ -107,7 +107,7 @@ test('a remedy that another agent sends counts as losing nothing only if it says
   )
 })
 
-test('status says when commits have one copy, but not in a cluster of one server or while commits wait', () => {
+test('status warns when commits exist on only one server, but not in a cluster of one server or while commits wait for a standby', () => {
   const says = (problems: readonly Problem[]): boolean => problems.some(({ reason }) => reason === 'single_copy')
   const healthy = factsOf({ fit: [], facts: { teller: 'n1' } })
   const alone = (retained: readonly string[]): readonly Problem[] => {
@@ -122,7 +122,7 @@ test('status says when commits have one copy, but not in a cluster of one server
   )
 })
 
-test('the loss of a second Raft host is certain to stop writes, whatever else is unsettled', () => {
+test('with one of three Raft hosts off, the forecast says that the loss of a second stops writes, even while a standby is still starting', () => {
   const off = INCIDENTS['one of three Raft hosts is off']
   const starting = factsOf({ members: { n2: replica({ replication_state: null }) } }).members[1] ?? assert.fail()
   const members = off.members.map((one) => (one.name === 'n2' ? { ...one, report: starting.report } : one))
@@ -137,7 +137,7 @@ test('the loss of a second Raft host is certain to stop writes, whatever else is
   )
 })
 
-test('an absent last leader is not called a replica', () => {
+test('a last leader that does not answer is shown with the role "last leader", not "replica"', () => {
   const { members } = stateOf(INCIDENTS['the last leader and a standby are lost'])
   assert.deepEqual(
     members.map(({ role }) => role),
@@ -153,20 +153,20 @@ function firstCommands(scene: Scene): readonly (string | null)[] {
   return first.ways.map(({ command }) => command)
 }
 
-test('a last leader that was stopped in a pause is not called a replica', () => {
+test('a last leader that was stopped in a pause is shown with the role "last leader", not "replica"', () => {
   const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
   const members = { n1: leader(STOPPED, { holds_lock: false }) }
   const facts = factsOf({ members, config: { pause: true }, keys: { status: { optime: 1, last_leader: last } } })
   assert.equal(stateOf({ ...facts, view: { ...facts.view, leader: null } }).members[0]?.role, 'last leader')
 })
 
-test('in a pause a stopped standby has a command that starts it, and a stopped second primary has none', () => {
+test('in a pause, status suggests a command to start a stopped standby, but none to start a stopped second primary', () => {
   const commands = (n3: JsonObject): unknown => firstCommands({ members: { n3 }, config: { pause: true } })
   assert.deepEqual(commands(replica(STOPPED)), ['matriarchctl restart orders n3'])
   assert.deepEqual(commands(leader(STOPPED, { holds_lock: false })), [null])
 })
 
-test('a second primary is stopped by pg_ctl where its agent would leave it running', () => {
+test('the command to stop a second primary includes pg_ctl stop if stopping its agent would leave PostgreSQL running, as in a pause', () => {
   const members = { n3: leader({}, { holds_lock: false }) }
   const both = ['systemctl stop matriarch; sudo -u postgres BIN_DIR/pg_ctl -D DATA_DIR stop -m fast']
   const strayPrimaries = [{ name: 'n3', address: 'n3:5432', isNamesake: false }]
@@ -176,7 +176,7 @@ test('a second primary is stopped by pg_ctl where its agent would leave it runni
   assert.deepEqual(firstCommands({ members, facts: { isOnKubernetes: true } }), [null])
 })
 
-test('the advice for default_transaction_read_only edits the dynamic configuration if that sets it, and otherwise asks the server what does', () => {
+test('if default_transaction_read_only is on, the advice is edit-config if the dynamic configuration sets it, and otherwise a query for where it is set', () => {
   const commands = (text: string, parameters: JsonObject): unknown =>
     firstCommands({
       members: { n1: leader({ problems: [{ code: 'writes_refused', text }] }) },
@@ -200,7 +200,7 @@ test('the forecast is unknown while the leader is being promoted', () => {
   )
 })
 
-test('a standby cluster is not told that fast failover is not armed', () => {
+test('status of a standby cluster does not list "fast failover is not armed" as a problem', () => {
   const reasons = rootCauses(problemsIn('a standby cluster is being copied')).map(({ reason }) => reason)
   assert.deepEqual(reasons, ['no_redundancy', 'not_ready', 'not_ready'])
 })

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fillAtOnce } from './fill-at-once.ts'
 
-test('the data directory gets a whole backup or nothing, and no remains of an earlier attempt', async (t) => {
+test('fetching a backup leaves the data directory either complete or empty, and removes what an earlier attempt left behind', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'matriarch-fill-'))
   t.after(() => rm(root, { recursive: true }))
   const data = join(root, 'data')

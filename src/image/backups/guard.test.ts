@@ -8,7 +8,7 @@ import { tryArchive } from '../../pg-tools/archive-trial.ts'
 import { markAsCopy, markNewCluster, markUpgraded, noteRefusal, readCopyMark } from '../../pg-tools/copy-mark.ts'
 import { guarded } from './guard.ts'
 
-test('the archive guard asks the repository only if the data are a copy, and caches a positive answer for each container and major version', async (t) => {
+test('the archive guard lets a copied database use the archive only if the repository lists it as a writer, and caches that permission per container and major version', async (t) => {
   const run = mkdtempSync(join(tmpdir(), 'guard-'))
   t.after(() => rmSync(run, { recursive: true }))
   const [data, listing] = [join(run, 'data'), join(run, 'listing')]

@@ -5,7 +5,7 @@ import { Frames } from './frames.ts'
 import { JuteReader, JuteWriter, Malformed } from './jute.ts'
 import { readMulti, readStat, readWelcome } from './protocol.ts'
 
-test('property: records arrive whole, however the network cuts them', () => {
+test('property: length-prefixed records are reassembled correctly wherever the network splits the stream', () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40 })), fc.array(fc.integer({ min: 1, max: 30 })), (all, cuts) => {
       const wire = Buffer.concat(all.map((bytes) => new JuteWriter().raw(Buffer.from(bytes)).frame()))
@@ -49,7 +49,7 @@ test('property: arbitrary bytes from a server are either parsed or refused as Ma
   )
 })
 
-test('5.3 a refused transaction shows only in the results of its steps: the failed step has its error code, the others -2 or 0', () => {
+test('5.3 in the answer to a failed multi transaction, the failed step is found by its error code, because the other steps report 0 or -2', () => {
   const failure = (fault: number): Buffer => new JuteWriter().int(-1).bool(false).int(fault).int(fault).bytes()
   const end = new JuteWriter().int(-1).bool(true).int(-1).bytes()
   const outcome = (...faults: number[]) => readMulti(new JuteReader(Buffer.concat([...faults.map(failure), end])))
