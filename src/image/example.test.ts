@@ -13,7 +13,7 @@ function mappingOf(file: string): JsonObject {
   return parsed.value
 }
 
-test('the members of examples/compose.yaml become one cluster', () => {
+test('the services of examples/compose.yaml have valid configurations, and their Raft addresses form one group', () => {
   const { services } = mappingOf('examples/compose.yaml')
   assert.ok(isObject(services))
   const groups = Object.values(services).map((service, i) => {

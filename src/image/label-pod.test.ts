@@ -14,7 +14,7 @@ import type { Environment } from './variables.ts'
 const POD = '/api/v1/namespaces/databases/pods/orders-0'
 const ENDPOINTS = '/api/v1/namespaces/databases/endpoints/orders'
 
-/** Each sleep of this clock returns at once and counts as a minute, so that a test reaches the deadline in a few requests. */
+/** Each sleep of this clock returns at once and advances it by a minute, so that a test reaches the deadline in a few requests. */
 function skippingClock(): Clock {
   let skippedMs = 0
   return {
@@ -62,7 +62,7 @@ test("a pod gets the label that Spilo's Services select, and the cluster's Endpo
     return api.object(POD)?.metadata.labels
   }
   assert.deepEqual(await tell('on_start', 'replica'), { 'spilo-role': 'replica' })
-  // Missing Endpoints are no error.
+  // The Endpoints object does not exist yet, and that must not fail the callback.
   assert.deepEqual(await tell('on_role_change', 'primary'), { 'spilo-role': 'master' })
   api.patch(ENDPOINTS, {})
   assert.deepEqual(await tell('on_role_change', 'primary'), { 'spilo-role': 'master' })
@@ -72,7 +72,7 @@ test("a pod gets the label that Spilo's Services select, and the cluster's Endpo
   assert.equal(await call('on_start', 'replica', { HOSTNAME: 'unknown' }), 'status 404')
 })
 
-test("a demoted member leaves the new primary's address in the Endpoints", async (t) => {
+test("the callback of a demoted member does not overwrite the new primary's address in the Endpoints", async (t) => {
   const { api, call } = await startPod(t)
   const subsets = [{ addresses: [{ ip: '192.0.2.12' }] }]
   api.patch(ENDPOINTS, { subsets })
@@ -90,7 +90,7 @@ test('only a primary or a standby leader writes its address into the Endpoints, 
   assert.deepEqual(takers('on_stop'), [])
 })
 
-test('variables name the labels of the two kinds of leader, and an empty one means the default', () => {
+test('KUBERNETES_LEADER_LABEL_VALUE and KUBERNETES_STANDBY_LEADER_LABEL_VALUE set the role label, and an empty value means the default', () => {
   const label = (role: string, env: Environment): unknown => labellingFor({ action: 'on_start', role }, env).label
   const env = { KUBERNETES_LEADER_LABEL_VALUE: 'writer', KUBERNETES_STANDBY_LEADER_LABEL_VALUE: 'relay' }
   assert.equal(label('primary', env), 'writer')
@@ -98,7 +98,7 @@ test('variables name the labels of the two kinds of leader, and an empty one mea
   assert.equal(label('standby_leader', { ...env, KUBERNETES_STANDBY_LEADER_LABEL_VALUE: '' }), 'master')
 })
 
-test('a refusal is final, an overloaded API server is retried until the deadline, and both leave the Endpoints alone', async (t) => {
+test('labelling the pod is not retried after status 403, is retried until the deadline after 429, and in both cases the Endpoints are not touched', async (t) => {
   const { api, call } = await startPod(t)
   api.fault = () => ({ status: 403 })
   assert.equal(await call('on_start', 'primary'), 'status 403')
@@ -109,7 +109,7 @@ test('a refusal is final, an overloaded API server is retried until the deadline
   assert.ok(api.requests.every((request) => request === `PATCH ${POD}`))
 })
 
-test('a leader that cannot change the Endpoints says why', async (t) => {
+test("if a leader cannot update the Endpoints, the callback reports the cause: the API's status or a missing POD_IP", async (t) => {
   const { api, call } = await startPod(t)
   api.fault = ({ path }) => (path === ENDPOINTS ? { status: 403 } : undefined)
   assert.equal(await call('on_start', 'primary'), 'status 403 (Endpoints orders)')

@@ -16,14 +16,14 @@ test('the error for a missing module names the path where it belongs', () => {
     })
 })
 
-test('the error names a missing library that a module needs, and a file that is no module', (t) => {
+test('the error for a PAM module that cannot be loaded names its missing library, or says that it is not a dynamic executable', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-modules-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const errorOf = (content: string): string => {
     writeFileSync(join(folder, 'module.so'), content, { encoding: 'latin1', mode: 0o755 })
     return pamError(join(folder, 'module.so'))
   }
-  // Any dynamically linked file will do.
+  // Any dynamically linked file can play the module, because the check only resolves its libraries.
   const linked = readFileSync('/bin/sh', 'latin1')
   assert.equal(errorOf(linked), 'none')
   assert.match(errorOf(linked.replace('libc.so.6', 'libx.so.6')), /module.so cannot be loaded: libx.so.6 => not found$/)

@@ -30,7 +30,7 @@ const MEMBER = { SCOPE: 'orders', PGPASSWORD_SUPERUSER: 'one', PGPASSWORD_STANDB
 const SERVICES =
   'STANDBY CLONE PGBACKREST PGBACKREST_EXPORTER STANDBY_PGBACKREST WALG AWS SSH ETCD PATRONI_ETCD3 KUBERNETES_DASHBOARD LOG_PORT_SERVICE_X'
 
-test('no Service of the namespace changes the configuration of a member, whatever its name', () => {
+test("the variables that Kubernetes sets for the Services of a namespace never change a member's configuration, whatever the Services are named", () => {
   for (const own of [MEMBER, { ...MEMBER, WAL_S3_BUCKET: 'backups', AWS_REGION: 'eu-central-1' }]) {
     const alone = imageConfiguration(own, FACTS)
     assert.equal(alone.kind, 'files')
@@ -40,7 +40,7 @@ test('no Service of the namespace changes the configuration of a member, whateve
   }
 })
 
-test("the user's variables stay, even if a Service produces a variable of the same name, and so do the variables of the API server", () => {
+test("removing the variables of Services keeps the user's variables, even those with the same name, and the variables for the API server", () => {
   const own = { ...MEMBER, STANDBY_HOST: 'source', STANDBY_PORT: '5433', SSH_PORT: '22' }
   assert.deepEqual(withoutServiceLinks({ ...linksOf('STANDBY'), ...own }), own)
 })

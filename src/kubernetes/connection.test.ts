@@ -9,7 +9,7 @@ import { systemClock as clock } from '../system/clock.ts'
 import { Connection } from './connection.ts'
 import type { ApiServer } from './credentials.ts'
 
-test('if RBAC does not permit bypass_api_service, requests go to the Service, without a warning', async (t) => {
+test('if bypass_api_service is set but RBAC does not permit it, requests go through the kubernetes Service, and no warning is logged', async (t) => {
   const server = createServer((_request, response) => response.writeHead(403).end()).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`

@@ -24,7 +24,7 @@ function kubeconfig(name: string, user: object, current?: string): string {
 const read = (...paths: readonly string[]) =>
   readApiServer({ cacert: null, context: null }, { KUBECONFIG: paths.join(':') })
 
-test('the files of KUBECONFIG are merged, and their current context wins over the fallback context kind-kind', () => {
+test('the files listed in KUBECONFIG are merged, and the context kind-kind is used only if none of them sets a current context', () => {
   const kind = kubeconfig('kind-kind', { token: 'other' })
   const own = kubeconfig('own', { tokenFile: 'token' }, 'own')
   writeFileSync(join(directory, 'own/token'), 'mine\n')

@@ -12,7 +12,7 @@ const INFO: LogConfig = { ...EARLY_LOG, level: 'INFO', format: '%(levelname)s: %
 
 class Memory implements Sink {
   readonly lines: string[] = []
-  /** While set, writing hangs. */
+  /** While this is set, every write waits for this promise, which imitates a destination that hangs. */
   gate: Promise<void> | null = null
   fails = false
   async write(lines: readonly string[]): Promise<void> {
@@ -38,12 +38,12 @@ async function printed(config: Partial<LogConfig>, tell: (system: Logging) => vo
   return out.lines
 }
 
-test('13.1 the default line has the time of 23 characters and the level at column 24', async () => {
+test('13.1 in the default format a line has the time with milliseconds, the level and the message', async () => {
   const lines = await printed({ format: EARLY_LOG.format }, (system) => system.log('ha').info('no action'))
   assert.deepEqual(lines, ['2026-01-02 03:04:05,067 INFO: no action'])
 })
 
-test('13.1 a template supports flags, widths and the attributes of a record', async () => {
+test("13.1 log.format supports Python's flags and widths, and the attributes of a log record", async () => {
   const table: readonly (readonly [string, string])[] = [
     ['%(levelname)-8s|', 'INFO    |'],
     ['%(levelname)8s|', '    INFO|'],
@@ -66,14 +66,14 @@ test('13.1 the source location is printed when the format asks for it', async ()
   assert.match(lines[0] ?? '', /^\[.*\/log\/logging\.test\.[jt]s:\d+ - told logging\.test\.[jt]s\]: x$/)
 })
 
-test('13.1 a date format replaces the default time and its milliseconds', async () => {
+test('13.1 log.dateformat replaces the default format of the time, including its milliseconds', async () => {
   const lines = await printed({ format: '%(asctime)s %(message)s', dateFormat: '%d/%b/%Y %H:%M:%S %j' }, (system) =>
     system.log('ha').info('x'),
   )
   assert.deepEqual(lines, ['02/Jan/2026 03:04:05 002 x'])
 })
 
-test('13.1 a template without attributes or with an unknown one is refused, and nothing changes', async () => {
+test('13.1 a log.format without any attribute or with an unknown one is refused, and the previous format stays in use', async () => {
   const { system, out } = logging()
   for (const format of ['plain text', '%(nonsense)s', '%s', '%(message)s 100%'])
     assert.equal((await system.reconfigure({ ...INFO, format })).kind, 'broken', format)
@@ -83,7 +83,7 @@ test('13.1 a template without attributes or with an unknown one is refused, and 
   assert.deepEqual(out.lines, ['INFO: still here'])
 })
 
-test('13.1 a list as the plain format gives a warning, and the default is used', async () => {
+test('13.1 with log.type plain, a list as log.format is ignored with a warning, and the default format is used', async () => {
   const { system, out } = logging()
   assert.equal((await system.reconfigure({ ...INFO, format: ['message'] })).kind, 'ok')
   await system.flush()
@@ -113,7 +113,7 @@ test('13.2 a JSON record has plain and renamed attributes, static fields and the
   })
 })
 
-test('13.2 the attributes of a template become the JSON fields, and an invalid item is left out with a warning', async () => {
+test('13.2 with log.type json, the attributes in a format string become the fields, and an invalid item of a format list is left out with a warning', async () => {
   assert.deepEqual(
     await printed({ type: 'json', format: '%(levelname)-8s: %(message)s' }, (system) => system.log('ha').info('x')),
     ['{"levelname":"INFO","message":"x"}'],
@@ -129,7 +129,7 @@ test('13.2 the attributes of a template become the JSON fields, and an invalid i
   ])
 })
 
-test('13.4 an error has a stack trace, but with traceback_level DEBUG it has one only at level DEBUG', async () => {
+test('13.4 an error is logged with its stack trace, but with traceback_level DEBUG the trace appears only if log.level is DEBUG too', async () => {
   const tell = (system: Logging): void => system.log('ha').error('it failed', new Error('boom'))
   assert.match((await printed({}, tell))[0] ?? '', /^ERROR: it failed\nError: boom\n {4}at /)
   assert.deepEqual(await printed({ tracebackLevel: 'DEBUG' }, tell), ["ERROR: it failed, DETAIL: 'boom'"])
@@ -145,7 +145,7 @@ test('13.6 isDebug says whether the debug lines of a component are printed', asy
   assert.deepEqual(asked, [true, true, false])
 })
 
-test('13.6 a level counts for a component and its children; the name of a Python library counts for the matching component', async () => {
+test("13.6 a level in log.loggers applies to that component and its children, and a Python library's name, such as urllib3, applies to the equivalent component", async () => {
   const loggers = { 'patroni.postgresql': 'DEBUG', 'patroni.api': 'ERROR', urllib3: 'CRITICAL', 'patroni.ha': 'NOTSET' }
   const lines = await printed({ loggers }, (system) => {
     for (const name of ['postgresql.config', 'postgresql', 'postgresqlx', 'api', 'request', 'ha', 'dcs.etcd3']) {
@@ -171,7 +171,7 @@ test('13.6 a level counts for a component and its children; the name of a Python
   ])
 })
 
-test('13.5 at level INFO "Lock owner" is printed only if the next line is not "no action"', async () => {
+test('13.5 at level INFO, the "Lock owner" line of a cycle is left out if that cycle ends with "no action"', async () => {
   const story = (system: Logging): void => {
     const ha = system.log('ha')
     ha.info('Lock owner: a; I am a')
@@ -211,7 +211,7 @@ test('13.5 repeated "no action" lines are dropped only with deduplication, and o
   ])
 })
 
-test('13.5 a destination that hangs loses records and never blocks, and the loss is reported afterwards', async () => {
+test('13.5 while the log destination hangs, logging does not block but drops the records beyond the queue, and their number is logged afterwards', async () => {
   const { system, out } = logging({ maxQueueSize: 3 })
   let open = (): void => undefined
   out.gate = new Promise((resolve) => {
@@ -251,7 +251,7 @@ test('13.5 records that cannot be written are counted, and reported after the ne
   assert.equal(system.recordsLost(), 1)
 })
 
-test('13.3 a file is rotated before it would reach its size, with the wanted permissions', async () => {
+test('13.3 the log file is rotated before it would reach file_size, and has the configured mode', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'config-log-'))
   try {
     const { system } = logging()
@@ -289,7 +289,7 @@ test('a symbolic link as the log file is followed only if other users cannot wri
   }
 })
 
-test('13.3 and 16 W15 destinations are switched while running: standard error, a file, another directory, back', async () => {
+test('13.3 a reload switches the log between standard error and files in different directories, and keeps the destination if the new directory is missing', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'config-log-'))
   const other = await mkdtemp(join(tmpdir(), 'config-log-'))
   try {

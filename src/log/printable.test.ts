@@ -9,9 +9,11 @@ const CASES: readonly (readonly [text: string, shown: string])[] = [
   ['pg_controldata:\n  state: in production', 'pg_controldata:\n  state: in production'],
   ['a\u202eb\u2028c', 'a\\u202eb\\u2028c'],
 ]
-for (const [text, shown] of CASES) test(JSON.stringify(text), () => assert.equal(printable(text), shown))
+for (const [text, shown] of CASES)
+  test(`the text ${JSON.stringify(text)} is logged as ${JSON.stringify(shown)}`, () =>
+    assert.equal(printable(text), shown))
 
-test('the middle of a long text is left out', () => {
+test('a very long text is shortened by leaving out its middle', () => {
   const text = `begin${'x'.repeat(900_000)}end`
   const shown = shortened(text)
   assert.ok(shown.length < 8_100)

@@ -39,12 +39,12 @@ async function runChild(stderr: 'pipe' | number): Promise<void> {
   assert.equal(code, 5, 'the process ended by itself')
 }
 
-test('13.5 if the socket at standard error is never read, the agent goes on, reports a full log, and can exit', async () => {
+test('13.5 if standard error is a socket that is never read, logging drops records instead of blocking, and the process can still exit', async () => {
   // Node.js connects its children by socket pairs, and the test never reads from this one.
   await runChild('pipe')
 })
 
-test('13.5 if the pipe at standard error is never read, the agent goes on, reports a full log, and can exit', async () => {
+test('13.5 if standard error is a pipe that is never read, logging drops records instead of blocking, and the process can still exit', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'config-pipe-'))
   try {
     const path = join(directory, 'pipe')

@@ -6,7 +6,7 @@ import { strftime } from './strftime.ts'
 const FORMAT =
   '%Y %y %C %m %d %e %H %I %k %l %M %S %p %A %a %B %b %h %j %u %w %U %W %s %z %F %T %R %D %c %x %X %n%t%% %q'
 
-test('13.1 dates are printed as the C library prints them', (context) => {
+test("13.1 dates are formatted as the C library's strftime formats them", (context) => {
   const moments = [0, 86_399_000, 951_782_400_000, 1_735_689_599_000, 1_767_225_600_000, 1_782_000_000_000]
   const script = `import time,sys\nfor s in sys.argv[1:]: print(repr(time.strftime(${JSON.stringify(FORMAT)}, time.localtime(int(s)))))`
   const run = spawnSync('/usr/bin/python3', ['-c', script, ...moments.map((ms) => String(ms / 1000))], {

@@ -13,7 +13,7 @@ const BEAT: Heartbeat = { run: 'first', serverDownMs: null }
 
 interface Phase {
   readonly seconds: number
-  /** If this is `undefined`, the DCS does not answer. */
+  /** The holder of the leader lock, or `null` if the lock is free. If this is `undefined`, the DCS does not answer. */
   readonly lock?: string | null
   readonly beat?: Heartbeat | 'refused'
   readonly failover?: JsonObject
@@ -25,7 +25,7 @@ const TAKEOVER: readonly Phase[] = [
   { seconds: 1, lock: 'n2' },
 ]
 
-/** Runs an observer through these phases, with a read each second and a heartbeat each 200 ms. */
+/** Runs an observer through these phases, with a read of the DCS each second and a heartbeat each 200 ms. */
 function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Testimony {
   const settings = clusterSettings(dynamic, adjustedTiming(dynamic).timing)
   const recorder = new Recorder('n3', 0 as Instant)
@@ -61,7 +61,7 @@ const LATER = { leader: 'n1', scheduled_at: '2100-01-01T00:00:00+00:00' }
 const CASES: readonly (readonly [title: string, phases: readonly Phase[], expected: unknown, dynamic?: JsonObject])[] =
   [
     [
-      'the time gained for a lost host runs from its last heartbeat to the last read that showed its lock',
+      'for a lost host, the failover time that Matriarch would save is computed from its last heartbeat to the last DCS read that showed its lock',
       LOST,
       ['silent', 22.7],
     ],
@@ -72,19 +72,19 @@ const CASES: readonly (readonly [title: string, phases: readonly Phase[], expect
       { pause: true },
     ],
     [
-      'a gain in failover time is claimed for a crash if primary_start_timeout is 0',
+      'a gain in failover time is claimed for a crash of PostgreSQL if primary_start_timeout is 0',
       CRASH,
       ['server_ended', 7],
       { primary_start_timeout: 0 },
     ],
     [
-      'no gain in failover time is claimed for a crash that took Patroni with it',
+      'no gain in failover time is claimed for a crash of PostgreSQL in which Patroni ended too',
       CRASH,
       ['server_ended', null],
       { primary_start_timeout: 0, loop_wait: 2 },
     ],
     [
-      'no gain in failover time is claimed for a crash after which an agent would restart the server too',
+      'no gain in failover time is claimed for a crash after which Matriarch, like Patroni, would first try to restart PostgreSQL',
       CRASH,
       ['server_ended', null],
     ],
@@ -94,27 +94,27 @@ const CASES: readonly (readonly [title: string, phases: readonly Phase[], expect
       ['requested', null],
     ],
     [
-      'a scheduled switchover that is not due is not taken for the cause of a change of leader',
+      'a switchover that is scheduled for later is not reported as the cause of a change of leader',
       [{ ...CALM, failover: LATER }, ...TAKEOVER],
       ['other', null],
     ],
     [
-      'a crash from which the server has recovered is not taken for the cause of a later change of leader',
+      'a crash from which the server has recovered is not reported as the cause of a later change of leader',
       [...CRASH.slice(0, 2), CALM, ...TAKEOVER],
       ['other', null],
     ],
     [
-      'a stopped observer is not taken for a lost host',
+      "if the leader's observer was stopped and refuses heartbeats, the leader's host is not reported as lost",
       [CALM, { seconds: 25, lock: 'n1', beat: 'refused' }, ...TAKEOVER],
       ['unobserved', null],
     ],
     [
-      'heartbeats that ended long before a change of leader are not taken for a lost host',
+      "if heartbeats ended long before a change of leader, the leader's host is not reported as lost",
       [CALM, { seconds: 600, lock: 'n1' }, ...TAKEOVER],
       ['unobserved', null],
     ],
     [
-      'no cause is given for a change of leader while the DCS was not read',
+      'no cause is given for a change of leader that happened while the observer could not read the DCS',
       [CALM, { seconds: 40, beat: BEAT }, ...TAKEOVER],
       ['unobserved', null],
     ],
@@ -128,7 +128,7 @@ const CASES: readonly (readonly [title: string, phases: readonly Phase[], expect
 for (const [title, phases, expected, dynamic] of CASES)
   test(title, () => assert.deepEqual(gains(report(testimony(phases, dynamic))), [expected]))
 
-test("an observer that still heard the leader refutes another's finding of a lost host", () => {
+test('a host is not reported as lost if one observer lost its heartbeats but another still received them', () => {
   const both = report(testimony(LOST), testimony([{ ...CALM, seconds: 85 }, ...TAKEOVER]))
   assert.deepEqual(gains(both), [['other', null]])
   assert.deepEqual(both.leader_changes[0]?.seen_by, ['n2', 'n3'])
@@ -146,7 +146,7 @@ test('no gain in failover time is claimed if no fast_failover_timeout is safe, o
   assert.deepEqual(gains(report({ ...testimony(LOST), obstacle: 'watchdog.mode is required' })), [['silent', null]])
 })
 
-test("a restart of the leader's observer and a DCS outage count as gaps in the observation, not as silences of the leader", () => {
+test("a restart of the leader's observer and a DCS outage are reported as gaps in the observation, not as silences of the leader", () => {
   const again = { ...BEAT, run: 'second' }
   const phases: Phase[] = [
     CALM,
@@ -159,7 +159,7 @@ test("a restart of the leader's observer and a DCS outage count as gaps in the o
   assert.equal(heartbeat_silences.longest[0]?.seconds, 0.2)
 })
 
-test('without heartbeats or the DCS the report says unknown, and names the missing observer', () => {
+test('without heartbeats or an answer from the DCS, the report gives the safe timeout as unknown, and names the observer that is missing', () => {
   const text = reportText(report(testimony([{ seconds: 60, lock: 'n1' }]), 'timed out'))
   assert.match(text, /n3: MISSING.*timed out[^]*fast_failover_timeout: unknown[^]*unknown: the DCS does not answer/)
 })

@@ -81,7 +81,7 @@ test('an observer refuses every route that would change something on an agent, e
     assert.equal((await fetch(`${url}/${path}`)).status, 404, path)
 })
 
-test('the password and the allowlist guard heartbeats, the checkup and the sessions', async (t) => {
+test("an observer's /heartbeat, /checkup and /activity require the password, and refuse a client that is not in the allowlist", async (t) => {
   const [open, listed] = [await observer(t, {}), await observer(t, {}, ['192.0.2.9'])]
   for (const path of ['heartbeat', 'checkup', 'activity']) {
     assert.equal((await fetch(`${open}/${path}`)).status, 401, path)
@@ -90,7 +90,7 @@ test('the password and the allowlist guard heartbeats, the checkup and the sessi
   assert.equal((await fetch(`${open}/heartbeat`, { headers: BASIC })).status, 200)
 })
 
-test("a member's state comes from its Patroni: its observer does not hide a missing Patroni, and a missing observer does not hide the member", async (t) => {
+test("a member's state comes from its Patroni: it is shown even if the member's observer is down, and a silent Patroni is reported even if the observer answers", async (t) => {
   const details = { ...PRIMARY, dashboard: { holds_lock: false } }
   const sentence = async (answers: Readonly<Record<string, object>>): Promise<string> => {
     const state = await (await fetch(`${await observer(t, answers)}/dashboard/state`)).json()
@@ -101,7 +101,7 @@ test("a member's state comes from its Patroni: its observer does not hide a miss
   assert.match(await sentence({ 9008: details }), /^n1 leads, and its agent does not answer: its PostgreSQL does/)
 })
 
-test('the report takes no measurements from another cluster or program', async (t) => {
+test('the report lists an observer as missing if another program, or the observer of another cluster, answers at its address', async (t) => {
   for (const answer of [PRIMARY, { name: 'n1', scope: 'other', runningMs: 1 }])
     assert.match(await (await fetch(`${await observer(t, { 9008: answer })}/report`)).text(), /n1: MISSING/)
 })

@@ -60,7 +60,7 @@ test('the position of a replica is the larger of what it has received and replay
   })
 })
 
-test('a primary is recognized by the WAL field location or by its role, also by the old role master', () => {
+test('a member is recognized as a primary by the field xlog.location or by its role, including the old role name master', () => {
   const primaries = [
     '{"role":"primary","xlog":{"location":500}}',
     '{"role":"master","xlog":{"received_location":5}}',
@@ -75,7 +75,7 @@ test('a primary is recognized by the WAL field location or by its role, also by 
   assert.ok(promoted.kind === 'reachable' && promoted.inRecovery)
 })
 
-test('a status without a WAL position can show that the server is stopped, and a status with a position can show that failsafe mode is active', () => {
+test('a status without a WAL position is marked as stopped only in states such as stopped or crashed, and a status with a position reports active failsafe mode', () => {
   for (const state of ['stopped', 'crashed', 'creating replica'])
     assert.deepEqual(readPeerStatus('b', `{"state":"${state}"}`), { kind: 'unreachable', name: 'b', stopped: true })
   const demoted = readPeerStatus('b', '{"state":"stopping","role":"demoted"}')
@@ -93,7 +93,7 @@ test('a status without a WAL position can show that the server is stopped, and a
   assert.ok(active.kind === 'reachable' && active.failsafeActive)
 })
 
-test('a member whose answer is malformed or has no position counts as unreachable', () => {
+test('a member whose answer is malformed or has no WAL position is treated as unreachable', () => {
   for (const body of [
     '',
     'null',
@@ -109,7 +109,7 @@ test('a member whose answer is malformed or has no position counts as unreachabl
   }
 })
 
-test('an invalid field of a status counts as absent', () => {
+test('an invalid field of a status is treated as absent', () => {
   const odd =
     '{"role":"king","timeline":"x","tags":[],"watchdog_failed":true,"xlog":{"received_location":"-5","replayed_location":1e99}}'
   assert.deepEqual(readPeerStatus('b', odd), {
@@ -124,8 +124,8 @@ test('an invalid field of a status counts as absent', () => {
   })
 })
 
-test('all members are asked at once, the HTTP status is ignored, and a late member counts as unreachable', async () => {
-  // This server answers only while the requests to both hanging members are open.
+test('all members are asked for their status concurrently, the HTTP status code is ignored, and a member that answers too late is treated as unreachable', async () => {
+  // This server answers only while the requests to both hanging members are open, which shows that the requests are concurrent.
   let waiting = 0
   const good = await server((_request, response) => {
     const timer = setInterval(() => waiting === 2 && !response.headersSent && response.writeHead(503).end(REPLICA), 5)
@@ -159,7 +159,7 @@ test('all members are asked at once, the HTTP status is ignored, and a late memb
   assert.ok(log.has('warning: Request failed to refused: GET http://127.0.0.1:1/patroni (connect ECONNREFUSED'))
 })
 
-test('rest-api.md 14.1 the password is sent with a failsafe request, but not with a status or liveness request', async () => {
+test('the password is sent with a failsafe request, but not with a status or liveness request', async () => {
   const seen: (string | undefined)[] = []
   const url = await server((request, response) => {
     seen.push(request.headers.authorization)
@@ -177,7 +177,7 @@ test('rest-api.md 14.1 the password is sent with a failsafe request, but not wit
   assert.ok(!log.lines.some((line) => line.includes('secret')))
 })
 
-test('a failsafe consent needs status 200 and exactly the body Accepted, and may carry a position', async () => {
+test('a member consents to a failsafe request only with status 200 and exactly the body "Accepted", and its answer can carry its WAL position', async () => {
   const bodies: string[] = []
   const answering = (status: number, body: string, lsnHeader?: string) =>
     server((request, response) => {
@@ -212,7 +212,7 @@ test('a failsafe consent needs status 200 and exactly the body Accepted, and may
   assert.equal(bodies[0], `POST /failsafe ${JSON.stringify(body)}`)
 })
 
-test('rest-api.md 14.2 a lost failsafe request is sent a second time, whereas a member whose status request is lost counts as unreachable', async () => {
+test('a failsafe request whose connection breaks is retried, whereas a broken status request makes the member unreachable', async () => {
   let failsafe = 0
   let status = 0
   const url = await server((request, response) => {
@@ -231,7 +231,7 @@ test('rest-api.md 14.2 a lost failsafe request is sent a second time, whereas a 
   assert.ok(status >= 1 && status <= 2, 'once, and once more if the kept connection was closed')
 })
 
-test('rest-api.md 14.2 a member is alive if it gives any answer at /liveness', async () => {
+test('a member is considered alive if it gives any answer at /liveness', async () => {
   let path: string | undefined
   const url = await server((request, response) => {
     path = request.url
@@ -263,7 +263,7 @@ test('no warning is logged when the caller cancels a request whose answer it no 
   assert.deepEqual(log.lines, [`info: Request failed to late: GET ${hung} (cancelled)`])
 })
 
-test('a member whose server is about to start reports where its WAL ends', () => {
+test('the field wal_on_disk of a stopped or starting member is read as the WAL position from which its server will start', () => {
   const stopped = (more: string) => readPeerStatus('b', `{"state":"stopped","wal_on_disk":${more}}`)
   const unreachable = { kind: 'unreachable', name: 'b' } as const
   const startsFrom = { lsn: 700, timeline: 3 }
@@ -277,7 +277,7 @@ test('a member whose server is about to start reports where its WAL ends', () =>
   })
 })
 
-test('with ctl.cacert a member with a certificate of another authority gets no request', async () => {
+test('if ctl.cacert is set, no request is sent to a member whose certificate is from another CA', async () => {
   const authority = new Authority()
   const member = https.createServer(authority.signed('member'), (_, response) => response.end(REPLICA))
   await new Promise<void>((resolve) => member.listen(0, '127.0.0.1', resolve))
@@ -298,7 +298,7 @@ test('with ctl.cacert a member with a certificate of another authority gets no r
   }
 })
 
-test("a status that carries another member's name counts as unreachable and not as stopped, unless it comes from a primary", () => {
+test("a status that carries another member's name is treated as unreachable, not as stopped, unless it reports a primary", () => {
   const from = (name: string, rest: string) => readPeerStatus('b', `{"patroni":{"name":"${name}"},${rest}}`)
   assert.equal(from('b', '"xlog":{"received_location":5}').kind, 'reachable')
   assert.deepEqual(from('c', '"xlog":{"received_location":5}'), { kind: 'unreachable', name: 'b' })

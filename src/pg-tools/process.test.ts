@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { runProcess } from './process.ts'
 
-test('output that is already in the pipe is read even if the agent stalls for the whole grace period after the exit', async (t) => {
+test("a child's output that is already in the pipe is still read if the agent's event loop is blocked for the whole grace period after the child's exit", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-process-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const [stalled, written] = [join(folder, 'stalled'), join(folder, 'written')]
-  // The event loop stands still until the output is written, and then the grace period is over.
+  // This fake sleep is the grace period. It blocks the event loop until the output is written, and then ends at once.
   const sleep = async () => {
     writeFileSync(stalled, '')
     const giveUpAt = Date.now() + 60_000

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { runTool } from './tool.ts'
 
-test('a backup tool sees no password of the agent', async () => {
+test("the environment of a backup tool contains none of the agent's passwords", async () => {
   process.env['PATRONI_SUPERUSER_PASSWORD'] = 'secret-1'
   process.env['PGPASSWORD'] = 'secret-2'
   try {
@@ -22,7 +22,7 @@ test('a backup tool sees no password of the agent', async () => {
   }
 })
 
-test('a refused login of pgBackRest is reported in place of its message that it finds no primary', async () => {
+test('if pgBackRest cannot log in to PostgreSQL, the login error is reported instead of its "unable to find primary cluster"', async () => {
   const reason = 'connection to server on socket "/run/.s.PGSQL.5432" failed: FATAL: Peer authentication failed'
   const SAID = `WARN: unable to check pg1: [DbConnectError] unable to connect to 'port=5432': ${reason}
 ERROR: [056]: unable to find primary cluster - cannot proceed`
@@ -30,7 +30,7 @@ ERROR: [056]: unable to find primary cluster - cannot proceed`
   assert.deepEqual(await runTool(['sh', '-c', 'echo "$SAID" >&2; exit 56'], options), { kind: 'failed', reason })
 })
 
-test('an error of pgBackRest about a repository keeps its cause, and loses the introduction that only says that the command failed', async () => {
+test('a repository error of pgBackRest is reported with its cause, but without the preamble "command encountered error(s)"', async () => {
   const cause = "repo1: [FileOpenError] unable to open file '/repository/trial' for write: [13] Permission denied"
   const SAID = `ERROR: [104]: archive-push command encountered error(s):\n       ${cause}`
   const options = { limitMs: 60_000, signal: new AbortController().signal, env: { SAID } }
@@ -38,12 +38,12 @@ test('an error of pgBackRest about a repository keeps its cause, and loses the i
   assert.deepEqual(outcome, { kind: 'failed', reason: `ERROR: [104]: ${cause}` })
 })
 
-test('a tool ends with the program that has started it', async (t) => {
+test('a running backup tool gets SIGTERM when the program that started it exits', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-tool-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const file = join(folder, 'state')
   const told = (): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '')
-  // The shell reports its ended `sleep` on standard error, which has no reader by then.
+  // Standard error is discarded, because the shell reports its terminated `sleep` there, when that pipe no longer has a reader.
   const script = `exec 2>/dev/null; trap 'echo ended > ${file}; exit' TERM; echo begun > ${file}; while :; do sleep 0.1; done`
   const program = `
     const { runTool } = await import(${JSON.stringify(new URL('./tool.js', import.meta.url).href)})
@@ -62,7 +62,7 @@ test('a tool ends with the program that has started it', async (t) => {
   await state('ended')
 })
 
-test('a tool is asked not to translate its messages, and keeps its locale', async () => {
+test('a backup tool runs with LANGUAGE=C, so that its messages are not translated, and keeps its LANG', async () => {
   const options = { limitMs: 60_000, signal: new AbortController().signal, env: { LANG: 'de_DE.UTF-8' } }
   const outcome = await runTool(['sh', '-c', 'echo "$LANGUAGE $LANG"'], options)
   assert.deepEqual(outcome, { kind: 'done', output: 'C de_DE.UTF-8\n' })

@@ -17,7 +17,7 @@ test('by default all databases go to the primary, and clients wait for 40 s at m
   ])
 })
 
-test('next_passwords come after the password', () => {
+test('the passwords are tried in this order: password, and then each of next_passwords', () => {
   const credentials = '{username: router, password: a, next_passwords: [b, c]}'
   const read = readRouterConfiguration(
     `clusters: {o: {members: ${MEMBERS}, credentials: ${credentials}, pgbouncer: ${POOLER}}}`,
@@ -47,13 +47,13 @@ const BAD: readonly (readonly [string, RegExp])[] = [
 ]
 
 for (const [source, expected] of BAD)
-  test(`refused with a reason: ${source}`, () => {
+  test(`the configuration "${source}" is refused with a reason`, () => {
     const read = readRouterConfiguration(source)
     assert.ok(read.kind === 'problems')
     assert.match(read.problems.join('\n'), expected)
   })
 
-test('the include file gives PgBouncer the hosts of each database, and its name on the server', () => {
+test('the include file for PgBouncer has an entry for each database, with its hosts and, if it differs, its name on the server', () => {
   const text = includeText(
     { databases: { orders: null, shop: 'orders' }, readers: { orders_ro: 'orders' } },
     { host: '10.0.0.12', port: 5432 },
@@ -68,7 +68,7 @@ test('the include file gives PgBouncer the hosts of each database, and its name 
   ])
 })
 
-test('two routers on one host get different names, so that a stopping primary does not take the answer of one for both', () => {
+test('two routers on one host get different names, so that a stopping primary does not mistake the confirmation of one router for that of both', () => {
   const named = (port: number): string => {
     const pooler = `{sockets: [/run/.s.PGSQL.${port}], include: /etc/${port}.ini}`
     const read = readRouterConfiguration(`clusters: {o: {members: ${MEMBERS}, pgbouncer: ${pooler}}}`)

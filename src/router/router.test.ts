@@ -6,7 +6,7 @@ import { runInNewContext } from 'node:vm'
 import { LogBook, systemClock } from '../../test/support/real.ts'
 import { Router } from './router.ts'
 
-test('the heap of a router does not grow over six hours of decisions', async (t) => {
+test('the heap of a router does not grow over six simulated hours of routing decisions', async (t) => {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
   const end = new AbortController()
@@ -15,7 +15,7 @@ test('the heap of a router does not grow over six hours of decisions', async (t)
   const sleep = async (): Promise<void> => {
     looks += 1
     if (looks % 21_600 !== 5000) return
-    // The test runner tracks promises, and drops its record of one only a turn of the event loop after it was garbage-collected.
+    // Several collections are needed, because the test runner drops its record of a promise only one turn of the event loop after it was collected.
     for (let i = 0; i < 3; i += 1) await nextTurn(collect())
     if (heapBytes.push(process.memoryUsage().heapUsed) === 2) end.abort()
   }

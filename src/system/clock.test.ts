@@ -34,7 +34,7 @@ test('a deadline aborts with a TimeoutError, or with the reason of its parent si
   assert.equal((child.signal.reason as Error).message, 'shutdown')
 })
 
-test('a deadline in the past, or of an aborted parent, is over at once', () => {
+test("a deadline's signal is aborted at once if the deadline is in the past or its parent signal is already aborted", () => {
   assert.ok(clock.deadline(later(clock.now(), -1)).signal.aborted)
   assert.equal(clock.deadline(later(clock.now(), 1000), AbortSignal.abort('why')).signal.reason, 'why')
 })
@@ -51,7 +51,7 @@ test('a deadline whose done() was called leaves no timer and no listener behind'
   assert.equal(getEventListeners(parent.signal, 'abort').length, 0)
 })
 
-test('a deadline beyond what a timer can count does not fire at once', async () => {
+test('a deadline further away than the maximum delay of setTimeout does not fire at once', async () => {
   const time = clock.deadline(later(clock.now(), 2 ** 40))
   await clock.sleep(20, never)
   assert.equal(time.signal.aborted, false)

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 const EXIT = fileURLToPath(new URL('./exit.js', import.meta.url))
 const MIB = 1 << 20
 
-/** A program that writes 1 MiB and ends with 7. */
+/** Starts a program that writes 1 MiB to standard output and exits with code 7. */
 function writer(): ReturnType<typeof spawn> & { readonly stdout: NodeJS.ReadableStream } {
   const program = `import { exitAfterOutput } from ${JSON.stringify(EXIT)}
 process.stdout.write('x'.repeat(${MIB}))
@@ -17,7 +17,7 @@ exitAfterOutput(7)`
   return Object.assign(child, { stdout: child.stdout })
 }
 
-test('a reader that begins late gets all that was written, and the exit code after it', async () => {
+test('a program does not exit until a slow reader has got all of its output, and keeps its exit code', async () => {
   const child = writer()
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve))
   // The pipe is full long before the reader begins, so the program has finished and waits to exit.
@@ -27,7 +27,7 @@ test('a reader that begins late gets all that was written, and the exit code aft
   assert.deepEqual([length, await ended], [MIB, 7])
 })
 
-test('a tool whose reader has closed the pipe exits with 1 and prints no error', async () => {
+test('a program whose standard output was closed by the reader exits with code 1 and prints no error', async () => {
   const program = `import { endWithReaders } from ${JSON.stringify(EXIT)}
 endWithReaders()
 setTimeout(() => process.stdout.write('x'.repeat(${MIB})), 200)`

@@ -35,7 +35,7 @@ for (const [kind, ca] of Object.entries({ RSA: company, ECDSA: other }))
     }
   })
 
-test('a supplied certificate is used even if the key of the CA is present, and its intermediate CA is appended', async () => {
+test("a supplied host certificate is used even if the CA's key is there to sign a new one, and the intermediate CA is appended to it", async () => {
   const taken = await take(company.directory({ db1: good, ca: company.signer }))
   assert.deepEqual(taken, {
     certificate: good.certificate + company.signer.certificate,
@@ -69,13 +69,13 @@ const REFUSED: readonly (readonly [string, () => string, RegExp])[] = [
   ['an expired certificate', () => ready(dated(-9, -1)), /db1.crt: .* expired on/],
   ['a certificate that is not valid yet', () => ready(dated(1, 9)), /db1.crt: .* is not valid before/],
   [
-    'the key of another certificate',
+    'a certificate with the key of another certificate',
     () => ready({ ...good, key: other.root.key }),
     /db1.key is not the unencrypted key of .*db1.crt/,
   ],
   ['a certificate of another CA', () => ready(other.server('IP:192.0.2.11')), /CN=Databases, which ca.crt lacks/],
   [
-    'a certificate that only a server can use',
+    'a certificate that is valid only for server authentication',
     () => ready(company.server('IP:192.0.2.11', 'serverAuth')),
     /needs the extended key usages serverAuth and clientAuth/,
   ],
@@ -90,15 +90,19 @@ const REFUSED: readonly (readonly [string, () => string, RegExp])[] = [
     () => company.directory({ ca: company.signer }, company.signer.certificate),
     /CN=Example Root, which ca.crt lacks/,
   ],
-  ['the key of another CA', () => company.directory({ ca: other.signer }), /ca.key is not the unencrypted key/],
+  [
+    'a CA with the key of another CA',
+    () => company.directory({ ca: other.signer }),
+    /ca.key is not the unencrypted key/,
+  ],
   ['a server certificate as the CA', () => company.directory({ ca: good }, good.certificate), /CA:TRUE/],
   [
-    'a CA that may sign only for other names',
+    'a CA whose name constraints exclude the host',
     () => restricted('nameConstraints=critical,permitted;DNS:example.com'),
     /would refuse a certificate for db1 .*name constraints/,
   ],
   [
-    'a CA that permits the names of the host, but not its address as a DNS name',
+    "a CA whose name constraints permit the host's names, but not its IP address written as a DNS name,",
     () => restricted('nameConstraints=critical,permitted;DNS:db1,permitted;DNS:localhost'),
     /IP addresses as DNS names.*ready certificates/,
   ],
@@ -110,7 +114,11 @@ const REFUSED: readonly (readonly [string, () => string, RegExp])[] = [
     },
     /db1.crt is signed with a key of type ed25519: expected a CA with an RSA or ECDSA key/,
   ],
-  ['a CA for servers only', () => restricted('extendedKeyUsage=serverAuth'), /serverAuth and clientAuth/],
+  [
+    'a CA that is restricted to server authentication',
+    () => restricted('extendedKeyUsage=serverAuth'),
+    /serverAuth and clientAuth/,
+  ],
 ]
 
 for (const [title, directory, reason] of REFUSED)

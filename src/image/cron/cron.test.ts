@@ -11,7 +11,7 @@ import { type CronJob, parseCrontab } from './table.ts'
 const MINUTE = 60_000
 const tableOf = (...lines: string[]) => parseCrontab(JSON.stringify(lines))
 
-test('CRONTAB is a list of the lines of a crontab, in either form of YAML', () => {
+test('CRONTAB is parsed as a YAML list of crontab lines, in flow or block style', () => {
   const read = (text: string): unknown => {
     const { jobs, problems } = parseCrontab(text)
     return [...problems, ...jobs.map(({ command, input, env }) => [command, input, env])]
@@ -28,7 +28,7 @@ test('CRONTAB is a list of the lines of a crontab, in either form of YAML', () =
     assert.deepEqual(read(`["@${word} a"]`), [['a', '', {}]])
 })
 
-test('a bad entry is reported with its value and what is expected, without its secrets, and the other jobs run', () => {
+test('an invalid CRONTAB entry is reported with its schedule and the expected form, without the secrets in its command, and the valid entries are kept', () => {
   const { jobs, problems } = parseCrontab(
     '["61 * * * * psql hunter2", "0 1 * * * good", "psql postgres://u:hunter2@h", "0 1 * * *", 7, "0 1 * A=hunter2 b c"]',
   )
@@ -43,7 +43,10 @@ test('a bad entry is reported with its value and what is expected, without its s
     assert.match(parseCrontab(text).problems.join(), /^CRONTAB: expected a list in YAML, such as .*, got \S/)
 })
 
-/** @param stepsMs by how much the clock jumps during each sleep */
+/**
+ * Runs the scheduler on these crontab lines, and returns each started command with its time.
+ * @param stepsMs by how much the clock jumps during each sleep
+ */
 async function started(lines: string[], stepsMs: readonly number[]): Promise<readonly string[]> {
   const end = new AbortController()
   const steps = [...stepsMs]
@@ -59,7 +62,7 @@ async function started(lines: string[], stepsMs: readonly number[]): Promise<rea
   return runs
 }
 
-test('a job starts once at each of its times, also when a timer fires early or the clock jumps', async () => {
+test('a job starts once for each scheduled time, even if a timer fires early or the clock jumps', async () => {
   const lines = ['0 3 * * * night', '*/2 * * * * even', '@reboot boot']
   assert.deepEqual(await started(lines, [0, -1, 0, 0, 0]), ['night 03:00', 'even 03:00', 'even 03:02'])
   assert.deepEqual(await started(lines, [10 * MINUTE]), ['night 03:09', 'even 03:09'])
@@ -75,7 +78,7 @@ function home(t: TestContext) {
   return { HOME, run }
 }
 
-test('a job runs in the home directory with its variables and input, and a failure is reported without the command', async (t) => {
+test("a job runs in the home directory with the crontab's variables and standard input, and its failure is reported without quoting its command", async (t) => {
   const { HOME, run } = home(t)
   assert.equal(await run(['A=b', '@daily (echo $A $LOGNAME; cat) > out%one']), null)
   assert.equal(readFileSync(join(HOME, 'out'), 'utf8'), 'b postgres\none\n')
@@ -83,7 +86,7 @@ test('a job runs in the home directory with its variables and input, and a failu
   assert.match(String(await run(['SHELL=/absent', '@daily true'])), /cannot be started with \/absent .*ENOENT/)
 })
 
-test('the end of the container ends a job with its children', { timeout: 60_000 }, async (t) => {
+test('when the container stops, a running job and its children get SIGTERM', { timeout: 60_000 }, async (t) => {
   const { HOME, run } = home(t)
   const end = new AbortController()
   const appears = (name: string) =>

@@ -7,7 +7,10 @@ import { type Entry, NOTHING_RESTORED, nodeId } from './types.ts'
 
 const TIMING = { heartbeatTicks: 2, electionTicks: 5, jitterTicks: 0 }
 
-/** A log of 100 entries in term 2, of which each fills an append. */
+/**
+ * Returns the leader's feed for a follower that has the entries up to `start`. The log has 100 entries of term 2, and one entry fills an append
+ * message.
+ */
 function feedAfter(start: number) {
   const entries = Array.from({ length: 100 }, (_, i): Entry => ({ index: i + 1, term: 2, body: { kind: 'nothing' } }))
   const log = new RaftLog({ ...NOTHING_RESTORED, entries })
@@ -27,7 +30,7 @@ function feedAfter(start: number) {
   return { feed, drain, reject, compact, wait }
 }
 
-test('a follower gets one window of entries, and only an acknowledgement makes room for more', () => {
+test('the leader sends a follower only a limited window of unacknowledged entries, and sends more only after an acknowledgement', () => {
   const { feed, drain, compact, wait } = feedAfter(0)
   assert.deepEqual(drain(), [1, 2, 3, 4, 5, 6, 7, 8])
   wait(1000)
@@ -37,7 +40,7 @@ test('a follower gets one window of entries, and only an acknowledgement makes r
   assert.deepEqual(drain(), [9, 10])
 })
 
-test('several rejections that one lost append causes make the leader resend the entries only once in each tick', () => {
+test('if one lost append causes several rejections, the leader resends the entries only once per tick', () => {
   const { drain, reject, wait } = feedAfter(96)
   drain()
   assert.ok(reject(98, 97))
@@ -58,7 +61,7 @@ test('a late rejection does not make the leader resend an acknowledged entry', (
   assert.equal(feed.match, 98)
 })
 
-test('a snapshot is repeated only after a lost connection or a timeout', () => {
+test('the leader sends a snapshot again only after a lost connection or a timeout', () => {
   const { feed, drain, reject, compact, wait } = feedAfter(1)
   compact(100)
   assert.deepEqual(drain(), ['snapshot'])
@@ -72,7 +75,7 @@ test('a snapshot is repeated only after a lost connection or a timeout', () => {
   }
 })
 
-test('a silent follower gets no entries until it is heard again', () => {
+test('the leader sends no entries to a silent follower until it hears from that follower again', () => {
   const { feed, drain } = feedAfter(99)
   for (let i = 0; i <= TIMING.electionTicks; i += 1) feed.tick()
   assert.deepEqual(drain(), [])

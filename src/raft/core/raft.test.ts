@@ -40,7 +40,7 @@ class Group {
     return this.rafts.get(id) as Raft
   }
 
-  /** Runs until nothing is left to do. */
+  /** Processes writes and delivers messages until none is left. */
   settle(): void {
     for (let busy = true; busy; ) {
       busy = false
@@ -95,7 +95,7 @@ class Group {
   }
 }
 
-test('a member that hears no leader campaigns, wins with a majority, and its commands reach every member', () => {
+test('a member that hears from no leader starts an election and wins it with a majority, and its commands reach every member', () => {
   const group = new Group([A, B, C])
   group.tick(8, [A])
   assert.ok(group.of(A).isLeader)
@@ -126,7 +126,7 @@ test('a member that was cut off neither raises the term nor disturbs the leader 
   assert.ok(group.of(A).isLeader)
 })
 
-test('a voter with a live leader ignores requests for votes', () => {
+test('a voter that hears from a leader ignores requests for votes', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   const term = group.of(B).term
@@ -197,7 +197,7 @@ test('a member that lacks committed entries is not elected', () => {
   assert.deepEqual(group.applied.get(C), ['x'])
 })
 
-test('entries of a former leader that were never committed give way to those of the new one', () => {
+test('uncommitted entries of a former leader are replaced by the entries of the new leader', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.cut.add(A)
@@ -214,7 +214,7 @@ test('entries of a former leader that were never committed give way to those of 
   assert.deepEqual(group.disks.get(A)?.entries, group.disks.get(leader)?.entries)
 })
 
-test('a read is answered after a majority has confirmed the leader, on a follower as well', () => {
+test('a read, on the leader or on a follower, is answered after a majority has confirmed the leader', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.propose(A, 'x')
@@ -238,7 +238,7 @@ test('a leadership transfer makes the chosen member the leader without an electi
   assert.deepEqual(group.applied.get(B), ['x'])
 })
 
-test('a transfer to a member that does not answer is abandoned', () => {
+test('a leadership transfer to a member that does not answer is abandoned', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.cut.add(B)
@@ -305,7 +305,7 @@ test('a leader that is removed commits its removal and steps down, and the other
   assert.equal(group.of(A).status.role, 'follower', 'who does not belong to the group does not campaign')
 })
 
-test('a group of one decides alone; a member of no group never campaigns', () => {
+test('the only voter of a group elects itself and commits alone; a member that belongs to no group never starts an election', () => {
   const group = new Group([A, B], [A])
   group.tick(9)
   assert.ok(group.of(A).isLeader)
@@ -314,7 +314,7 @@ test('a group of one decides alone; a member of no group never campaigns', () =>
   assert.deepEqual(group.of(B).status.membership, NOBODY)
 })
 
-test('messages that come twice, late or from strangers change nothing', () => {
+test('duplicated or late messages, and messages from non-members, change nothing that is committed or applied', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   for (let i = 0; i < 5; i += 1) group.propose(A, `${i}`)
@@ -329,7 +329,7 @@ test('messages that come twice, late or from strangers change nothing', () => {
   }
 })
 
-test('a leader whose removal from the group reached no other member is elected once more, and commits the removal', () => {
+test('a leader that appended its own removal while cut off from the other voter is elected once more, so that it can commit the removal', () => {
   const group = new Group([A, B])
   group.elect(A)
   group.cut.add(B)
@@ -337,13 +337,13 @@ test('a leader whose removal from the group reached no other member is elected o
   group.settle()
   group.tick(30, [A])
   group.cut.clear()
-  // B has the shorter log and cannot win. By its own log, A is no longer a voter.
+  // B has the shorter log and cannot win. So A has to start an election, although by its own log it is no longer a voter.
   group.tick(60)
   assert.deepEqual(group.of(B).status.membership.voters, [B])
   assert.ok(group.of(B).isLeader)
 })
 
-test('a follower whose disk was reverted to a snapshot catches up under the same leader', () => {
+test('a follower whose disk was reverted to an earlier state catches up under the same leader', () => {
   for (const isNoticed of [false, true]) {
     const group = new Group([A, B, C])
     group.elect(A)
@@ -359,7 +359,7 @@ test('a follower whose disk was reverted to a snapshot catches up under the same
   }
 })
 
-test('a reverted disk brings back entries that were overwritten, and a heartbeat does not commit them', () => {
+test("uncommitted entries that a reverted disk brings back are not committed by the new leader's heartbeat", () => {
   const group = new Group([A, B, C])
   group.elect(A)
   group.cut.add(A)
@@ -379,7 +379,7 @@ test('a reverted disk brings back entries that were overwritten, and a heartbeat
   assert.deepEqual(group.applied.get(A), ['kept'])
 })
 
-test('a member notices that the group has lost an entry that it has applied', () => {
+test("a member raises an error if the new leader lacks an entry that this member has applied, because another member's disk was reverted", () => {
   const group = new Group([A, B, C])
   group.elect(A)
   const copy = group.disks.get(C) as Restored
@@ -415,7 +415,7 @@ test('if a member that missed an election wins with the vote of a leader whose d
   const group = new Group([A, B, C])
   group.start(A, 7)
   group.start(C, 3)
-  // After the following elections, both A and C have campaigned since their start.
+  // A and C each win an election here, so the test shows that terms are skipped in every campaign, and not only in the first after a start.
   group.elect(C)
   group.of(C).transfer(A)
   group.settle()
@@ -436,7 +436,7 @@ test('if a member that missed an election wins with the vote of a leader whose d
   assert.throws(() => group.tick(30), /is committed here, but the leader has another one/)
 })
 
-test('a leader refuses a pre-vote at every tick, also from a member with a complete log', () => {
+test('a leader stays the leader at whichever tick a follower with a complete log asks for pre-votes', () => {
   const group = new Group([A, B, C])
   group.elect(A)
   for (let tick = 1; tick <= 16; tick += 1) {

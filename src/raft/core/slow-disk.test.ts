@@ -6,7 +6,7 @@ import { type Body, nodeId } from './types.ts'
 const [A, B, C] = [nodeId('a'), nodeId('b'), nodeId('c')]
 const ELECTION_TICKS = 5
 
-/** A follower of B that has begun to write an entry. */
+/** Returns a follower of the leader B that has begun to write an entry to its disk. */
 function writingFollower() {
   const timing = { heartbeatTicks: 2, electionTicks: ELECTION_TICKS, jitterTicks: 0 }
   const snapshot = { index: 1, term: 1, membership: { voters: [A, B, C], learners: [] }, data: '' }
@@ -17,7 +17,7 @@ function writingFollower() {
     const entries = [{ index, term: 1, body: { kind: 'nothing' } }] as const
     hear({ kind: 'append', prevIndex: index - 1, prevTerm: 1, entries, commit: 1 })
   }
-  /** @returns the kinds of messages that are sent at the next tick during the sync */
+  /** Delivers a heartbeat during the disk sync, and returns the kinds of the messages that the follower sends at its next tick. */
   const heartbeat = (): string[] => {
     hear({ kind: 'heartbeat', commit: 1, round: 1 })
     return raft.tick(true).map(({ body }) => body.kind)
@@ -28,7 +28,7 @@ function writingFollower() {
   return { raft, hear, append, heartbeat, flush }
 }
 
-test('during a slow sync a follower answers heartbeats but acknowledges no entry, until its disk counts as hung', () => {
+test('during a slow disk sync a follower answers heartbeats but acknowledges no entry, and after 16 election timeouts it stops answering', () => {
   const { raft, append, heartbeat } = writingFollower()
   raft.tick(true)
   append(3)
@@ -36,7 +36,7 @@ test('during a slow sync a follower answers heartbeats but acknowledges no entry
   assert.deepEqual(heartbeat(), [])
 })
 
-test('only a slow sync lengthens the election timeout, by twice the duration of the sync and up to a limit', () => {
+test('a slow disk sync lengthens the election timeout by twice its duration, up to a limit, and a fast sync does not', () => {
   const extraTicksAfter = (syncTicks: number): number => {
     const { raft, hear, heartbeat, flush } = writingFollower()
     for (let tick = 0; tick < syncTicks; tick += 1) heartbeat()

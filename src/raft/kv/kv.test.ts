@@ -37,7 +37,7 @@ class Machine {
 
 const put = (key: string, value: string, lease: string | null = null) => ({ kind: 'put', key, value, lease }) as const
 
-test('the first branch whose conditions hold is carried out', () => {
+test('a transaction executes the first of its branches whose conditions are all true', () => {
   const machine = new Machine()
   const create = { conditions: [{ kind: 'absent', key: 'k' }], changes: [put('k', 'new')] } as const
   const replace = { conditions: [{ kind: 'value', key: 'k', value: 'new' }], changes: [put('k', 'old')] } as const
@@ -47,7 +47,7 @@ test('the first branch whose conditions hold is carried out', () => {
   assert.deepEqual(machine.kvs.get('k'), { key: 'k', value: 'old', version: 3, lease: null })
 })
 
-test('a version serves for compare-and-set until the value is written again', () => {
+test("a compare-and-set on a key's version succeeds until the value is written again, even if the key was bound to a lease meanwhile", () => {
   const machine = new Machine()
   machine.run({ conditions: [], changes: [put('k', '1')] })
   const version = machine.kvs.get('k')?.version ?? 0
@@ -66,7 +66,7 @@ test('a request that is sent twice is carried out once, and gets the same answer
   assert.equal(machine.kvs.get('k'), null)
 })
 
-test('a request of an unknown session, or one that was answered long ago, does nothing', () => {
+test('a request from an unknown session, or a duplicate of a request whose answer was already discarded, changes nothing', () => {
   const machine = new Machine()
   const branches = [{ conditions: [], changes: [put('k', 'v')] }]
   assert.deepEqual(machine.apply(machine.transaction(branches, 1, 999)), { kind: 'no-session' })
@@ -75,7 +75,7 @@ test('a request of an unknown session, or one that was answered long ago, does n
   assert.equal(machine.kvs.get('k'), null)
 })
 
-test('the least recently used session makes room for a new one, and a session in use stays', () => {
+test('when there are too many sessions, an idle session is evicted, and a session in use is kept', () => {
   const machine = new Machine()
   const idle = machine.open()
   for (let i = 0; i < 300; i += 1) {
@@ -101,7 +101,7 @@ test('keys expire with their lease, unless it was renewed after the leader propo
   )
 })
 
-test('a watch resumes after an entry, unless the changes since then are no longer kept', () => {
+test('a watch gets the changes after a given log index, unless those changes are no longer kept', () => {
   const machine = new Machine()
   const from = machine.kvs.index
   machine.run({ conditions: [], changes: [put('k', '1'), { kind: 'delete', key: 'nothing' }] })

@@ -7,7 +7,7 @@ import { firstSuccess } from './attempts.ts'
 
 /**
  * Runs a request with a budget of 10 s, in which a further attempt starts after every 2 s without an answer.
- * @param delaysMs how long each answer takes. Further attempts get no answer.
+ * @param delaysMs how long the answer to each attempt takes. Attempts beyond this list get no answer.
  */
 async function request(delaysMs: readonly number[]) {
   const clock = new ManualClock()
@@ -32,14 +32,14 @@ async function request(delaysMs: readonly number[]) {
   return timed
 }
 
-test('an answer counts although later attempts have started', async () => {
+test('a slow answer to the first attempt is accepted even after later attempts have started', async () => {
   assert.equal(await request([5000, 5000, 5000]), 'answer 1 after 5000 ms')
 })
 
-test('after a lost attempt the next one starts when the hedging delay has passed, not when the budget ends', async () => {
+test('if an attempt gets no answer, the next one starts after the hedging delay of 2 s, not at the timeout of the request', async () => {
   assert.equal(await request([Number.POSITIVE_INFINITY, 10]), 'answer 2 after 2010 ms')
 })
 
-test('without an answer the request ends with its budget and reports the last attempt', async () => {
+test('if no attempt gets an answer, the request ends at its timeout with the outcome of the last attempt', async () => {
   assert.equal(await request([]), 'timeout 5 after 10000 ms')
 })

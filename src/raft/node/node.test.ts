@@ -80,7 +80,7 @@ async function get(node: RaftNode, key: string): Promise<string | null> {
   return node.replica.kvs.get(key)?.value ?? null
 }
 
-test('a minority of the configured members waits, a majority founds a group, and a member that starts later joins it', async (t) => {
+test('a minority of the configured members founds no group, a majority does, and a member that starts later joins that group', async (t) => {
   const ports = (await freePorts(3)).toSorted((one, other) => one - other)
   const [founder = 0, follower = 0, late = 0] = ports
   const group = new Group(t, ports)
@@ -101,7 +101,7 @@ test('a minority of the configured members waits, a majority founds a group, and
   const [left] = group.nodes.values()
   await put(left as RaftNode, 'k', '2')
 
-  // It comes back at the same address with an empty disk, and so with a new node ID.
+  // The former leader comes back at the same address with an empty disk, and so with a new node ID.
   rmSync(group.folderOf(leader), { recursive: true })
   const back = await group.start(leader)
   await until('it has a vote again', () => group.allArrived)
@@ -115,7 +115,7 @@ test('a minority of the configured members waits, a majority founds a group, and
   assert.equal(await get(again[0] as RaftNode, 'k'), '2')
 })
 
-test('a member that reaches only itself under the addresses of the others founds no group', async (t) => {
+test('a member founds no group if the addresses of its partners all lead back to itself', async (t) => {
   const [port = 0] = await freePorts(1)
   const dataDir = mkdtempSync(join(tmpdir(), 'raft-node-'))
   const partners = [`127.0.0.2:${port}`, `127.0.0.3:${port}`]
@@ -133,7 +133,7 @@ test('a member that reaches only itself under the addresses of the others founds
   assert.deepEqual(started.node.replica.raft.log.membership.voters, [])
 })
 
-test('a member that joins and leaves again leaves the group as it was, and may come back', async (t) => {
+test('when a fourth member joins and leaves again, the group is back to three voters, and that member can join once more', async (t) => {
   const ports = await freePorts(4)
   const [extra = 0, ...members] = ports.toSorted((one, other) => other - one)
   const group = new Group(t, ports)
@@ -167,7 +167,7 @@ test('a leader that stops transfers its leadership, so that no election timeout 
   )
 })
 
-test('a damaged log keeps a member from starting, and so does a port in use', async (t) => {
+test('a member fails to start if its log is damaged or its port is in use', async (t) => {
   const [port = 0] = await freePorts(1)
   const group = new Group(t, [port])
   await group.start(port)
@@ -206,7 +206,7 @@ function driverOn(save: (write: Write) => Promise<void>): { driver: Driver; sent
   return { driver, sent }
 }
 
-test('while the disk is full nothing is answered; once there is room the vote is written and sent', async (t) => {
+test('while its disk is full a member answers no request for a vote; once there is room, it writes its vote and sends it', async (t) => {
   let full = true
   const written: Write['hardState'][] = []
   const { driver, sent } = driverOn(async (write) => {
@@ -229,7 +229,7 @@ test('while the disk is full nothing is answered; once there is room the vote is
   )
 })
 
-test('a message that arrives just after the driver has found no work is answered without waiting for a tick', async (t) => {
+test('a message that arrives just after the Raft driver has gone idle is answered at once, not at the next tick', async (t) => {
   const { driver, sent } = driverOn(async () => {})
   t.after(() => driver.stop())
   driver.kick()
@@ -241,7 +241,7 @@ test('a message that arrives just after the driver has found no work is answered
   )
 })
 
-test('a snapshot that no connection accepted is sent again as soon as the member answers', async (t) => {
+test('a snapshot that could not be sent for lack of a connection is sent as soon as the follower answers a heartbeat', async (t) => {
   const membership = { voters: [ID], learners: [OTHER] }
   const snapshot = { index: 5, term: 1, membership, data: '' }
   let isConnected = false
@@ -272,7 +272,7 @@ test('a snapshot that no connection accepted is sent again as soon as the member
   )
 })
 
-test('after a failed sync the member answers nothing any more', async (t) => {
+test('after a failed fsync a member logs a critical error and answers no further message', async (t) => {
   const { driver, sent } = driverOn(async () => {
     throw new StorageError('broken', 'x cannot be synced: EIO')
   })
@@ -316,7 +316,7 @@ async function foundBesideSurvivor(t: TestContext): Promise<{ group: Group; rebu
   return { group, rebuilt, survivor }
 }
 
-test('a member with the log of an earlier group stays out, keeps its files and is known to the new group', async (t) => {
+test('a member with the log of an earlier group does not join the new group and keeps its files, and the new group lists it as an outsider', async (t) => {
   const { group, rebuilt, survivor } = await foundBesideSurvivor(t)
   const folder = group.folderOf(survivor)
   const files = () => readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'hex')])
@@ -339,7 +339,7 @@ test('a member with the log of an earlier group stays out, keeps its files and i
   assert.deepEqual(rebuilt.outsiders, [])
 })
 
-test('a member that two newly founded groups both list as a voter joins the first, and takes neither entries nor writes of the second', async (t) => {
+test('a member that two newly founded groups both list as a voter joins the first, and accepts no entries or writes from the second', async (t) => {
   const [port = 0, absent = 0] = await freePorts(2)
   const node = await new Group(t, [port, absent]).start(port)
   const to = node.replica.raft.status.id
@@ -381,7 +381,7 @@ async function wiredGroup(t: TestContext) {
   return { leader, cutOff, nodeAt, connections }
 }
 
-test('a member whose link to the leader is broken reads and writes by way of the third one', async (t) => {
+test('a member whose link to the leader is broken reads and writes through the third member', async (t) => {
   const { leader, cutOff, nodeAt, connections } = await wiredGroup(t)
   leader.barred = `:${cutOff.port}#`
   cutOff.barred = `:${leader.port}#`
@@ -393,7 +393,7 @@ test('a member whose link to the leader is broken reads and writes by way of the
   assert.equal(await get(nodeAt(cutOff), 'k'), '2')
 })
 
-test("a member's outgoing connection to the leader counts as broken even if the leader's connection to that member works", async (t) => {
+test("if only a member's outgoing connection to the leader is broken, the member gives that connection up, and can still read and write", async (t) => {
   const { leader, cutOff, nodeAt, connections } = await wiredGroup(t)
   leader.barred = `:${cutOff.port}#`
   await until('it has given its connection up', () => connections(cutOff) === 2)

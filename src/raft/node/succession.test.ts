@@ -12,7 +12,7 @@ import { RaftNode } from './node.ts'
 const LIMIT_MS = 30_000
 const deps = { clock: systemClock, random: systemRandom, log: new LogBook() }
 
-test('one member replaces its group with a new one; the other members stop the old group when they hear of that, and are added on request', async (t) => {
+test('after one member has founded a replacement group, the others stop serving the old group when they hear of it, and join the new one only when they are added', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
   const [a = '', b = '', c = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`).sort()
   const nodes = new Map<string, RaftNode>()
@@ -59,7 +59,7 @@ test('one member replaces its group with a new one; the other members stop the o
   const refound = { do: 'refound', instead: old, refounding } as const
   assert.deepEqual(await ask(refound), { failed: 'its Raft group has a leader' })
 
-  // After a restart, the member that founded the new group has applied nothing but its snapshot.
+  // All members stop, and only c restarts. Without a quorum it can apply nothing beyond its snapshot, yet it must report the latest keys in its log.
   await stop(a, b, c)
   await start(c)
   const survey = await until('it answers', LIMIT_MS, async () => parseSurvey(await ask({ do: 'survey' })))
@@ -87,7 +87,7 @@ test('one member replaces its group with a new one; the other members stop the o
   assert.deepEqual([[...dismissed], node(b).replica.group], [[b], old])
 })
 
-test('if rebuilt hosts have founded a healthy group and a third member replaces that group, they join the replacement', async (t) => {
+test('if hosts that lost their disks have founded a working group, and a surviving member founds a replacement that lists them, they join the replacement', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
   const [a = '', b = '', c = '', absent = ''] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`).sort()
   const start = async (selfAddress: string, partners: readonly string[]): Promise<RaftNode> => {
@@ -97,7 +97,7 @@ test('if rebuilt hosts have founded a healthy group and a third member replaces 
     return started.node
   }
   const rebuilt = [await start(a, [b]), await start(b, [a])]
-  // The only partner of this member is absent, so the member has no group yet.
+  // The survivor's only partner address has no server, so the survivor has no group yet.
   const survivor = await start(c, [absent])
   const client = await RaftClient.create({ addresses: [c], password: null }, deps)
   t.after(async () => {

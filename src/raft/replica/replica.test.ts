@@ -9,7 +9,7 @@ import { Replica } from './replica.ts'
 const [A, B] = [nodeId('a#1'), nodeId('b#1')]
 const ignore = (): void => {}
 
-test('a snapshot of the leader that arrives while earlier entries are being written takes their place', () => {
+test('a snapshot from the leader that arrives while earlier entries are being written is written and applied after them, without a compaction', () => {
   const raft = { id: B, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 0, appendBytesMax: 1e6, random: () => 0 }
   const options = { raft, now: () => 0 as Instant, firstRead: 1, snapshotEvery: 2, keepEntries: 1 }
   const replica = new Replica(options, NOTHING_RESTORED)
@@ -31,7 +31,7 @@ test('a snapshot of the leader that arrives while earlier entries are being writ
   assert.equal(replica.raft.status.applied, 10)
 })
 
-test('dcs 3.8 a lease whose holder fails together with the Raft leader ends on time, because the new leader does not restart it', () => {
+test('a lease expires on time if its holder fails together with the Raft leader, because the new leader does not restart its TTL', () => {
   const TTL_MS = 10_000
   const TIMING = { tickMs: 250, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 3 }
   const voters = [A, B, nodeId('c#1')]
@@ -70,7 +70,7 @@ test('dcs 3.8 a lease whose holder fails together with the Raft leader ends on t
   assert.deepEqual(leases(), [0, 0])
 })
 
-test('a compaction keeps an acknowledged entry on the disk when a new leader has replaced the following entry during their write', () => {
+test('if a new leader replaces the last entry while the entries are being written, the next compaction still keeps the acknowledged entry before it', () => {
   const raft = { id: B, heartbeatTicks: 2, electionTicks: 5, jitterTicks: 0, appendBytesMax: 1e6, random: () => 0 }
   const options = { raft, now: () => 0 as Instant, firstRead: 1, snapshotEvery: 2, keepEntries: 5 }
   const replica = new Replica(options, NOTHING_RESTORED)

@@ -54,7 +54,7 @@ const logFile = (folder: string): string => {
   return join(folder, name)
 }
 
-test('votes and entries are there again after a restart; later entries replace earlier ones', async (t) => {
+test('votes and entries survive a restart, and a later entry replaces an earlier one with the same index', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [entry(1), entry(2), entry(3)], hardState: { term: 1, vote: ID } })
@@ -64,7 +64,7 @@ test('votes and entries are there again after a restart; later entries replace e
   assert.deepEqual(restored.hardState, { term: 2, vote: null })
 })
 
-test('a folder that other users may write to is refused, because they could take back a vote', async (t) => {
+test('a folder that other users can write to is refused, because they could erase a recorded vote', async (t) => {
   const folder = folderOf(t)
   await (await opened(folder)).storage.close()
   chmodSync(folder, 0o755)
@@ -83,7 +83,7 @@ test('a member keeps the node ID with which its folder was created', async (t) =
   await again.storage.close()
 })
 
-test('a torn tail is cut, wherever the write was cut off, and the log goes on from there', async (t) => {
+test('a torn write at the end of the log is discarded, wherever it was interrupted, and later entries are appended normally', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [entry(1)], hardState: { term: 1, vote: ID } })
@@ -105,7 +105,7 @@ test('a torn tail is cut, wherever the write was cut off, and the log goes on fr
   }
 })
 
-test('damage to what was written is never taken for a torn tail: the member refuses to start', async (t) => {
+test('damage to completely written records is not mistaken for a torn write: the storage refuses to open', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [entry(1), entry(2)], hardState: { term: 3, vote: ID } })
@@ -127,7 +127,7 @@ test('damage to what was written is never taken for a torn tail: the member refu
   assert.ok(refused >= good.length / 5 - 3, `${refused}`)
 })
 
-test('after a snapshot the log begins anew with what follows it', async (t) => {
+test('a compaction starts a new log file, which has only the entries after the snapshot', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [1, 2, 3, 4].map((i) => entry(i)), hardState: { term: 1, vote: ID } })
@@ -143,7 +143,7 @@ test('after a snapshot the log begins anew with what follows it', async (t) => {
   })
 })
 
-test('a snapshot of the leader replaces a log that disagrees with it', async (t) => {
+test('a snapshot from the leader replaces a log that conflicts with it', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [1, 2, 3, 4].map((i) => entry(i)), hardState: { term: 1, vote: null } })
@@ -154,7 +154,7 @@ test('a snapshot of the leader replaces a log that disagrees with it', async (t)
   assert.equal(restored.hardState.term, 2)
 })
 
-test('a kill between the snapshot and the new log file loses nothing', async (t) => {
+test('no entry or vote is lost if the process is killed between writing a snapshot and switching to the new log file', async (t) => {
   const folder = folderOf(t)
   const { storage } = await opened(folder)
   await storage.save({ ...nothing, entries: [1, 2, 3].map((i) => entry(i)), hardState: { term: 1, vote: ID } })

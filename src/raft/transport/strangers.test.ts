@@ -9,7 +9,7 @@ function socketFrom(remoteAddress: string, remotePort: number): Socket {
   return Object.assign(socket, { destroy: () => void (socket.destroyed = true) }) as unknown as Socket
 }
 
-test('at the limit, the address with the most unauthenticated connections loses its oldest, members keep theirs, and a new one is accepted', () => {
+test('at the limit of unauthenticated connections, a new one is accepted, the address with the most loses its oldest, and authenticated ones stay open', () => {
   const strangers = new Strangers({ all: 5, ofOneAddress: 3 })
   const sockets = ['evil', 'evil', 'member', 'evil', 'evil', 'other', 'another', 'last'].map(socketFrom)
   for (const socket of sockets) {

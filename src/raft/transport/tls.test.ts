@@ -64,7 +64,7 @@ async function listening(t: TestContext, trusted: Trust): Promise<Side & { reado
   return { ...side, port }
 }
 
-/** Each call uses a new client. */
+/** Sends one request to `port` from a new client, so that every call makes a new TLS handshake. */
 function ask(t: TestContext, port: number, trusted: Trust, ms: number): Promise<CallOutcome> {
   return makeSide(t, trusted, null).mesh.call(`127.0.0.1:${port}`, { text: 'hello' }, budget(ms))
 }
@@ -76,7 +76,7 @@ async function until(what: () => string, holds: () => boolean): Promise<void> {
   assert.ok(holds(), what())
 }
 
-test('members with certificates of one authority talk to each other, with a password as well', async (t) => {
+test('members with certificates from the same CA can communicate, and if raft.password is set, they need the password too', async (t) => {
   const server = await listening(t, trust(one))
   assert.deepEqual(await ask(t, server.port, trust(two), 10_000), ANSWER)
   const secret = await stretchPassword('secret')
@@ -87,8 +87,8 @@ test('members with certificates of one authority talk to each other, with a pass
 })
 
 const REFUSED: readonly (readonly [who: string, trusted: () => Trust, reason: string])[] = [
-  ['another authority', () => trust(foreign), 'its certificate is not signed by raft.cacert'],
-  ['a certificate that it signed itself', () => trust(theirs.own), 'its certificate is not signed by raft.cacert'],
+  ['a certificate from another CA', () => trust(foreign), 'its certificate is not signed by raft.cacert'],
+  ['a self-signed certificate', () => trust(theirs.own), 'its certificate is not signed by raft.cacert'],
   ['an expired certificate', () => trust(expired), 'its certificate has expired'],
   ['no TLS', () => PLAIN, 'it does not use TLS, and here raft.cert is set'],
 ]
@@ -112,7 +112,7 @@ test('a client refuses a member whose certificate has expired or comes from anot
   assert.match(JSON.stringify(await ask(t, late.port, trust(two), 10_000)), /not-sent.*its certificate has expired/)
 })
 
-test('both sides report it when only one of them uses TLS', async (t) => {
+test('if only one of two members uses TLS, both report the mismatch', async (t) => {
   const plain = await listening(t, PLAIN)
   const asked = await ask(t, plain.port, trust(two), 10_000)
   assert.match(JSON.stringify(asked), /not-sent.*it does not use TLS, and here raft\.cert is set/)
@@ -130,7 +130,7 @@ test('connections that send garbage or half a handshake are closed, and the memb
   assert.deepEqual(await ask(t, server.port, trust(two), 10_000), ANSWER)
 })
 
-test('replaced certificates are used for the next connection, and unusable ones give one warning', async (t) => {
+test('replaced certificate files are used for the next connection; if they become unreadable, the previous ones stay in use, with one warning', async (t) => {
   const paths = { cacert: join(ours.dir, 'now.ca'), cert: join(ours.dir, 'now.crt'), key: join(ours.dir, 'now.key') }
   const use = (certificate: Certificate, authority: Authority): void => {
     for (const [from, to] of [
@@ -156,7 +156,7 @@ test('replaced certificates are used for the next connection, and unusable ones 
   assert.deepEqual(told, [`raft.key: cannot read ${paths.key}: ENOENT; the former certificate stays in use`])
 })
 
-test('the error names the files that are missing, hold no certificate or do not match', () => {
+test('the error says whether a TLS file is missing, holds no certificate, or does not match its key', () => {
   const open = (paths: Partial<TlsPaths>): TlsFiles | string => TlsFiles.open({ ...pathsOf(one), ...paths }, () => {})
   const problem = (paths: Partial<TlsPaths>): string => {
     const opened = open(paths)

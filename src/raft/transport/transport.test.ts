@@ -56,7 +56,7 @@ const call = (side: Side, port: number, body: JsonObject, ms = 5000) =>
   side.mesh.call(`127.0.0.1:${port}`, body, budget(ms))
 
 for (const password of [null, 'secret']) {
-  test(`requests are answered and messages arrive, ${password ? 'encrypted' : 'in plain'}`, async (t) => {
+  test(`requests are answered and messages arrive, ${password ? 'encrypted' : 'unencrypted'}`, async (t) => {
     const secret = password ? await stretchPassword(password) : null
     const server = await listening(t, secret)
     const member = makeSide(t, { kind: 'member', id: nodeId('127.0.0.1:1#y') }, secret)
@@ -98,7 +98,7 @@ test('a peer with another password, or none, is refused, and both sides say why'
   assert.ok(server.log.has('it uses no raft.password, and here is one'))
 })
 
-test('garbage, other protocols and other protocol versions are refused', async (t) => {
+test('a connection that sends garbage, another protocol or another protocol version is refused', async (t) => {
   const server = await listening(t, null)
   const say = async (bytes: Buffer): Promise<void> => {
     const socket: Socket = createConnection({ host: '127.0.0.1', port: server.port })
@@ -135,7 +135,7 @@ test('a frame that was changed, left out or repeated is not accepted', async () 
   assert.notDeepEqual(connectionKeys(await stretchPassword('other'), a, b.publicKey, greetings), keys)
 })
 
-test('a stream cut anywhere gives the same frames and texts', () => {
+test('frames and long texts are reassembled correctly wherever the stream is split', () => {
   const bytes = fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 10 })
   fc.assert(
     fc.property(bytes, fc.integer({ min: 1, max: 20 }), (bodies, step) => {

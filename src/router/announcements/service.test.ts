@@ -45,13 +45,13 @@ async function hold(configuration: string): Promise<string> {
 const USERS =
   'restapi: {authentication: {username: admin, password: strong}, routers: {username: router, password: weak}}'
 
-test('the before_stop script returns once the router holds its clients, and prints that', async () => {
+test('the before_stop script asks the router to hold clients, and prints whether they now wait or are not routed to this member', async () => {
   assert.equal(await hold(`{scope: orders, name: db1, ${USERS}}`), 'clients wait')
   assert.equal(await hold(`{scope: orders, name: db2, ${USERS}}`), 'clients are not led to db2')
   assert.deepEqual(asked, ['db1', 'db2'])
 })
 
-test('the before_stop script reports each failure in one line, and returns', async () => {
+test('the before_stop script reports missing credentials, an unknown cluster or an invalid configuration in one line, and does not throw', async () => {
   assert.equal(await hold('{scope: orders, name: db1}'), 'not authenticated')
   assert.equal(await hold(`{scope: other, name: db1, ${USERS}}`), 'no clients of other are led here')
   assert.match(await hold('{'), /no "scope" and "name"/)

@@ -25,7 +25,7 @@ const names = ({ chosen }: Readers): string => chosen.map(({ member }) => member
 const choose = (before: Readers, members: readonly MemberSeen[], seconds: number): Readers =>
   chooseReaders(before, { members, target: TARGET, now: (seconds * 1000) as Instant })
 
-test('healthy standbys serve the read-only clients, and without one the primary does', () => {
+test('read-only clients go to the healthy standbys, or to the primary if there is none', () => {
   assert.equal(names(choose(NO_READERS, [seen('c', true), seen('b', true), seen('d', false)], 0)), 'b,c')
   assert.equal(names(choose(NO_READERS, [seen('b', true, { isHeard: false })], 0)), 'a')
   assert.equal(names(choose(NO_READERS, [seen('b', true), seen('c', true, { port: 5433 })], 0)), 'b')

@@ -48,135 +48,170 @@ const UNTRIED = { isHeard: false, isTried: false }
 type Case = readonly [title: string, route: Route, members: readonly MemberSeen[], rule: string | null]
 
 const CASES: readonly Case[] = [
-  ['the primary is unchanged', ON_A, [seen('a', 5), seen('b', null)], null],
-  ['the primary announces a planned stop', ON_A, [seen('a', 5, { handover: HANDOVER }), seen('b', null)], 'hold'],
+  ['clients stay where they are while the primary is unchanged', ON_A, [seen('a', 5), seen('b', null)], null],
   [
-    'the primary repeats the announcement for which clients are already held',
+    'clients are held when the primary announces a planned stop',
+    ON_A,
+    [seen('a', 5, { handover: HANDOVER }), seen('b', null)],
+    'hold',
+  ],
+  [
+    'nothing changes when the primary repeats the announcement for which clients are already held',
     HELD,
     [seen('a', 5, { handover: HANDOVER })],
     null,
   ],
   [
-    'a member that has no clients announces a planned stop',
+    'clients are not held when a member other than their primary announces a planned stop',
     ON_A,
     [seen('a', 5), seen('b', null, { handover: HANDOVER })],
     null,
   ],
   [
-    'the new primary takes writes before the old one reports that it has stopped',
+    'clients go to the new primary as soon as it takes writes, even before the old one reports that it has stopped',
     HELD,
     [seen('a', 5, { handover: HANDOVER }), seen('b', 6)],
     'point',
   ],
-  ['the planned stop was called off', HELD, [seen('a', 5)], 'back'],
-  ['the primary has restarted and is still the primary', HELD, [seen('a', 5), seen('b', null)], 'back'],
+  ['held clients resume when the planned stop is called off', HELD, [seen('a', 5)], 'back'],
   [
-    'the primary has stopped as planned, and there is no new one yet',
+    'held clients resume when the primary has restarted and is still the primary',
+    HELD,
+    [seen('a', 5), seen('b', null)],
+    'back',
+  ],
+  [
+    'clients stay held while the primary has stopped as planned and there is no new one yet',
     HELD,
     [seen('a', null, { server: 'away' }), seen('b', null)],
     null,
   ],
   [
-    'there is no primary when the hold limit runs out',
+    'held clients are released if there is no primary when the hold limit runs out',
     { ...HELD, hold: { since: at(70_000), handover: 'h1' } },
     [seen('b', null)],
     'let go',
   ],
   [
-    'there is still no primary after the hold limit',
+    'clients are not held again if there is still no primary after the hold limit',
     { ...ON_A, isSpent: true },
     [seen('a', null, { server: 'away' })],
     null,
   ],
-  ['the primary has become a standby', ON_A, [seen('a', null), seen('b', null)], 'lost'],
+  ['clients are held when their primary has become a standby', ON_A, [seen('a', null), seen('b', null)], 'lost'],
   [
-    'after the hold limit, all members answer and the only primary is on an older timeline',
+    'after the hold limit, clients go to a primary on an older timeline if all members answer and it is the only primary',
     { ...ON_A, isSpent: true },
     [seen('a', null), seen('b', 4)],
     'start over',
   ],
   [
-    'after the hold limit, a primary is on an older timeline, but the last primary is silent and may still run',
+    'after the hold limit, clients do not go to a primary on an older timeline while the last primary is silent and may still run',
     { ...ON_A, isSpent: true },
     [seen('a', 5, { isHeard: false }), seen('b', 4)],
     null,
   ],
-  ["the primary's PostgreSQL has ended", ON_A, [seen('a', null, { server: 'away' }), seen('b', null)], 'lost'],
   [
-    "the primary's agent is silent and its PostgreSQL accepts no connections",
+    "clients are held when the primary's PostgreSQL has ended",
+    ON_A,
+    [seen('a', null, { server: 'away' }), seen('b', null)],
+    'lost',
+  ],
+  [
+    "clients are held when the primary's agent is silent and its PostgreSQL accepts no connections",
     ON_A,
     [seen('a', 5, { isHeard: false, refuses: true })],
     'lost',
   ],
-  ["only the primary's agent is silent", ON_A, [seen('a', 5, { isHeard: false })], null],
-  ['a failover is over', LOST, [seen('a', 5, { isHeard: false }), seen('b', 6)], 'point'],
-  ['an old primary comes back', { ...ON_A, target: target('b', 6) }, [seen('a', 5), seen('b', 6)], null],
-  ['a second primary on the same timeline', ON_A, [seen('a', 5), seen('b', 5)], null],
+  ['clients stay on the primary if only its agent is silent', ON_A, [seen('a', 5, { isHeard: false })], null],
+  ['clients go to the new primary after a failover', LOST, [seen('a', 5, { isHeard: false }), seen('b', 6)], 'point'],
   [
-    'a disaster recovery makes a primary on the timeline of the lost primary',
+    'clients stay on the new primary when the old primary comes back',
+    { ...ON_A, target: target('b', 6) },
+    [seen('a', 5), seen('b', 6)],
+    null,
+  ],
+  [
+    'clients stay on their primary when a second primary appears on the same timeline',
+    ON_A,
+    [seen('a', 5), seen('b', 5)],
+    null,
+  ],
+  [
+    'clients go to the primary that matriarchctl recover made, even on the same timeline as the lost primary',
     LOST,
     [seen('a', 5, { isHeard: false, recoveredAt: 0 }), seen('b', 5, { recoveredAt: 9 })],
     'point',
   ],
   [
-    'after a disaster recovery, the lost hosts return with a primary on a later timeline',
+    'clients stay on the recovered primary when the lost hosts return with a primary on a later timeline',
     ON_A,
     [seen('a', 5, { recoveredAt: 9 }), seen('b', 7, { recoveredAt: 0 })],
     null,
   ],
   [
-    'the lost hosts return with a primary on a later timeline while the recovered primary is silent',
+    'clients do not go to a primary of the lost hosts on a later timeline, even while the recovered primary is silent',
     ON_A,
     [seen('a', 5, { isHeard: false, recoveredAt: 9 }), seen('b', 7, { recoveredAt: 0 })],
     null,
   ],
   [
-    'clients are on a primary of the lost hosts when the router finds the primary of the disaster recovery',
+    'clients leave a primary of the lost hosts when the router finds the primary that matriarchctl recover made',
     ON_A,
     [seen('a', 5, { recoveredAt: 0 }), seen('b', 4, { recoveredAt: 9 })],
     'point',
   ],
   [
-    'after a disaster recovery, a failover promotes a member whose older release reports no recovered_at',
+    'after a disaster recovery, clients follow a failover to a member whose older release reports no recovered_at',
     LOST,
     [seen('a', 5, { isHeard: false, recoveredAt: 9 }), seen('b', 6)],
     'point',
   ],
   [
-    "a primary with another system identifier answers at a member's address",
+    "clients do not go to a primary with another system identifier that answers at a member's address",
     ON_A,
     [seen('a', 5), seen('b', 9, { systemIdentifier: '8' })],
     null,
   ],
   [
-    'the cluster was recreated with the same primary and a new system identifier',
+    'clients follow a cluster that was recreated with the same member as its primary and a new system identifier',
     LOST,
     [seen('a', 1, { systemIdentifier: '8' }), seen('b', null)],
     'made anew',
   ],
-  ['the primary has another address', ON_A, [seen('a', 5, { host: 'new' })], 'point'],
+  ['clients follow the primary when its address changes', ON_A, [seen('a', 5, { host: 'new' })], 'point'],
   [
-    'no agent answers, but no PostgreSQL refuses connections',
+    'clients stay where they are if no agent answers, as long as no PostgreSQL refuses connections',
     ON_A,
     [seen('a', 5, { isHeard: false }), seen('b', null, { isHeard: false })],
     null,
   ],
-  ['a router starts, and all members answer', NEW, [seen('a', 5), seen('b', 6)], 'point'],
   [
-    'a router started long ago, and its first request to one member is still open',
+    'a router that starts sends clients to the primary on the latest timeline once all members have answered',
+    NEW,
+    [seen('a', 5), seen('b', 6)],
+    'point',
+  ],
+  [
+    'a router that started long ago chooses a primary even if its first request to one member is still open',
     NEW,
     [seen('a', 5), seen('b', null, UNTRIED)],
     'point',
   ],
   [
-    'a router has just started, and its first request to one member is still open',
+    'a router that has just started chooses no primary while its first request to one member is still open',
     JUST_NOW,
     [seen('a', 5), seen('b', null, UNTRIED)],
     null,
   ],
-  ['a router starts in the middle of a switchover', NEW, [seen('a', 5, { handover: HANDOVER })], 'begin with a hold'],
   [
-    'a router has just started, and its first request to one member has failed',
+    'a router that starts in the middle of a switchover holds clients at once',
+    NEW,
+    [seen('a', 5, { handover: HANDOVER })],
+    'begin with a hold',
+  ],
+  [
+    'a router that has just started chooses a primary once its first request to the remaining member has failed',
     JUST_NOW,
     [seen('b', 6), seen('a', null, { isHeard: false })],
     'point',
@@ -184,7 +219,7 @@ const CASES: readonly Case[] = [
 ]
 
 for (const [title, route, members, rule] of CASES)
-  test(`${title}: ${rule ? `the rule "${rule}" applies` : 'nothing is done'}`, () => {
+  test(`${title} (${rule ? `by the rule "${rule}"` : 'no rule applies'})`, () => {
     const decided = step({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
     assert.equal(decided.rule, rule)
   })
@@ -197,7 +232,7 @@ test('each rule has a test case', () => {
   )
 })
 
-test('connections to the old primary are cut, unless it has announced its stop and then stopped', () => {
+test('when clients move to a new primary, their connections to the old one are cut, unless it has announced its stop and then stopped', () => {
   const stopped = seen('a', null, { server: 'away' })
   const frozenInHandover = seen('a', 5, { handover: HANDOVER })
   for (const [route, old, cut] of [
@@ -224,7 +259,7 @@ const anyMember = (name: string) =>
     .map(({ timeline, ...more }) => seen(name, timeline, more))
 const anyWorld = fc.tuple(anyMember('a'), anyMember('b'), anyMember('c'))
 
-test('whatever the members report, clients go to an older timeline only by the rule "start over", never wait beyond the limit, and resume at a new primary', () => {
+test('property: clients go to an older timeline only after the hold limit, are never held beyond that limit, and end up at a primary on a newer timeline', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(anyWorld, fc.integer({ min: 1, max: 9000 })), { maxLength: 40 }), (worlds) => {
       let route: Route = NEW
@@ -248,7 +283,7 @@ test('whatever the members report, clients go to an older timeline only by the r
   )
 })
 
-test('clients move to a cluster with another system identifier only after an upgrade, and then whatever its timeline', () => {
+test('clients move to a cluster with another system identifier only after a major upgrade, and then even if its timeline is lower', () => {
   const next = { systemIdentifier: '9', epoch: 3 }
   const facts = (members: Facts['members']): Facts => ({
     members,
@@ -261,7 +296,7 @@ test('clients move to a cluster with another system identifier only after an upg
   assert.equal(step(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
 })
 
-test('a router follows an upgrade even if it found the primary before the primary knew its system identifier', () => {
+test('a router follows a major upgrade even if it first saw the old primary before that primary reported a system identifier', () => {
   const after = (route: Route, ...members: MemberSeen[]): Route =>
     step({ members, route, now: at(91_000), holdLimitMs: HOLD_LIMIT_MS }).route
   const early = after(NEW, seen('a', 1, { systemIdentifier: null }))
@@ -285,7 +320,7 @@ test("a router that restarts during a planned stop counts the hold limit from th
   assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
 })
 
-test('clients leave their site only when all of it is silent, or it has no primary and has become a standby cluster or a closed site', () => {
+test('clients move to the partner site only if their own site is entirely silent, or has no primary and has become a standby cluster or a closed site', () => {
   const west = (timeline: number): MemberSeen => ({ ...seen('w', timeline), isOfPartner: true })
   const ledTo = (route: Route, ...members: MemberSeen[]): string | undefined =>
     step({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS }).route.target?.member
@@ -307,7 +342,7 @@ test('clients leave their site only when all of it is silent, or it has no prima
   assert.equal(ledTo(onWest, seen('a', 7), west(6)), 'w', 'the lost site has opened again')
 })
 
-test('a swap that promotes no site holds clients until the limit, and its rollback ends the hold', () => {
+test('during a swap in which no site is promoted, clients are held until the hold limit, or until a rollback promotes the old primary again', () => {
   const west: MemberSeen = { ...seen('w', null, { yieldsToPartner: true }), isOfPartner: true }
   const ruleAt = (ms: number, east: MemberSeen) =>
     step({ members: [east, west], route: HELD, now: at(ms), holdLimitMs: HOLD_LIMIT_MS }).rule
@@ -318,7 +353,7 @@ test('a swap that promotes no site holds clients until the limit, and its rollba
   )
 })
 
-test('a disaster recovery of one site does not make the router avoid the members of the other site', () => {
+test('after matriarchctl recover in one site, clients still follow a promotion, swap or failover in the other site, which has no recovered_at', () => {
   const west = (name: string, timeline: number, more: Partial<MemberSeen> = {}): MemberSeen => ({
     ...seen(name, timeline, { recoveredAt: 0, ...more }),
     isOfPartner: true,
@@ -340,7 +375,7 @@ test('a disaster recovery of one site does not make the router avoid the members
   )
 })
 
-test('clients follow the promotion of a standby cluster even if it has missed the last failovers of the lost site', () => {
+test('clients follow the promotion of a standby cluster even if its timeline is not higher, because it has missed the last failovers of the lost site', () => {
   const west = (timeline: number | null, more: Partial<RoutingPicture> = {}): MemberSeen => ({
     ...seen('w', timeline, more),
     isOfPartner: true,

@@ -96,14 +96,16 @@ test('new sessions go to the new primary at once, and sessions on the old primar
   }
 })
 
-test('a server is found by its host name too', { skip }, async () => {
+test('the primary is matched to an HAProxy server by host name too, not only by IP address', { skip }, async () => {
   const haproxy = new Haproxy({ socket, backend: 'named' }, { clock: systemClock, log })
   const isLed = await haproxy.point({ host: 'localhost', port: a, member: 'a' })
   haproxy.close()
   assert.equal(isLed, true)
 })
 
-test('the log reports an HAProxy backend that does not list the primary, and a missing socket', { skip }, async () => {
+test("the router logs it if the HAProxy backend does not list the primary, or if HAProxy's socket is missing", {
+  skip,
+}, async () => {
   const haproxy = new Haproxy({ socket, backend: 'primary' }, { clock: systemClock, log })
   assert.equal(await haproxy.point({ host: '127.0.0.1', port: 1, member: 'c' }), false)
   assert.ok(log.has('none of its servers is c at 127.0.0.1:1'))

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Clock } from '../../ports/clock.ts'
 import { discover, fallBackToHosts } from './discovery.ts'
 
-/** @returns the schemes that are tried in each of six rounds */
+/** Runs six rounds of discovery against `url`, and returns the URL schemes that are tried in each round. */
 async function rounds(url: string, isHeard: boolean): Promise<readonly string[]> {
   const tried: string[] = []
   const end = new AbortController()

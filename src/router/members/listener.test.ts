@@ -20,7 +20,7 @@ const ROUTING: RoutingPicture = {
   handover: null,
 }
 const PICTURE = { status: 200, body: JSON.stringify(printRoutingPicture(ROUTING)) }
-/** An older agent takes an unknown path for a health check. */
+/** What an older agent answers at `/routing-status`, because it treats every unknown path as a health check. */
 const OF_OLDER_AGENT = { status: 503, body: '{"state": "running"}' }
 
 /** @param statuses the successive HTTP statuses of `/routing`. The listener ends after the last. */
@@ -61,12 +61,12 @@ for (const status of [401, 403])
     assert.match(log.lines.join(), /not let in/)
   })
 
-test('a member that refuses the credentials counts as silent if its agent is too old for /routing-status, or it belongs to another cluster', async () => {
+test('a member that refuses the credentials is treated as silent if its agent is too old for /routing-status, or it belongs to another cluster', async () => {
   assert.equal((await listen([401, 401], OF_OLDER_AGENT)).seen.isHeard, false)
   assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isHeard, false)
 })
 
-test('a router that is being removed tells the member at once, and in each later request', async () => {
+test('a router that is being removed sends leaving=true to the member at once, and in each later request', async () => {
   const urls: URL[] = []
   const end = new AbortController()
   let isLeaving = false

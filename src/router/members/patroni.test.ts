@@ -23,7 +23,7 @@ const CASES: readonly (readonly [
 ])[] = [
   ['a primary', PRIMARY, 'writable', 3],
   ['a primary of an older Patroni, with the role master,', { ...PRIMARY, role: 'master' }, 'writable', 3],
-  ['a primary that stops', { ...PRIMARY, state: 'stopping' }, 'away'],
+  ['a primary that is stopping', { ...PRIMARY, state: 'stopping' }, 'away'],
   ['a member whose server does not answer', SILENT, 'away'],
   ['a standby', REPLICA, 'standby', null, true],
   ['a standby with noloadbalance', { ...REPLICA, tags: { noloadbalance: true } }, 'standby'],
@@ -40,7 +40,7 @@ for (const [title, document, server, timeline = null, reads = false] of CASES)
     )
   })
 
-test('the address of a Patroni comes from the member list, and one with characters that are special to a pooler is refused', () => {
+test("a Patroni member's host and port come from the cluster's member list, and a host that would inject a PgBouncer option is refused", () => {
   const status = parsePatroniStatus(JSON.stringify(PRIMARY))
   assert.ok(status)
   const row = { name: 'db1', host: '10.0.0.11', port: 5432, api_url: 'http://10.0.0.11:8008/patroni' }

@@ -17,9 +17,10 @@ const GOOD = {
 }
 const rows = (settings: object) => Object.entries(settings).map(([key, value]) => ({ key, value }))
 
-test('the configuration that is recommended has no findings', () => assert.deepEqual(checkSettings(rows(GOOD)), []))
+test('the check finds nothing wrong with the recommended PgBouncer settings', () =>
+  assert.deepEqual(checkSettings(rows(GOOD)), []))
 
-test('the defaults of PgBouncer give findings, the most harmful first', () => {
+test("the check finds fault with PgBouncer's default settings, and lists the most harmful first", () => {
   const defaults = {
     ...GOOD,
     server_login_retry: '15',

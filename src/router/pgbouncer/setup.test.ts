@@ -38,7 +38,7 @@ for (const [ini, reason] of [
   ['[databases]\nshop = host=192.0.2.99\n', /has the database shop, and is not replaced/],
   ['%include other.ini\n', /includes a file that cannot be read/],
 ] as const)
-  test(`setup writes nothing for a PgBouncer in use: ${reason.source}`, async () => {
+  test(`setup writes nothing if the existing pgbouncer.ini may be in use, and fails with "${reason.source}"`, async () => {
     const { folder, main, setUp } = pooler(ini)
     await assert.rejects(setUp(), reason)
     assert.deepEqual([readdirSync(folder), readFileSync(main, 'utf8')], [['pgbouncer.ini'], ini])

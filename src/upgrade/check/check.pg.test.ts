@@ -9,7 +9,7 @@ import { trySchema } from './schema-trial.ts'
 import { availableExtensions, findInstallation, type Installation } from './target.ts'
 
 const { signal } = new AbortController()
-/** A user may choose such a name, and neither a shell, SQL nor libpq may interpret any part of it. */
+/** A database name with special characters. A user can choose such a name, so it must be quoted correctly for a shell, for SQL and for libpq. */
 const ODD = "o'dd\\ name=x"
 
 let cluster: TestCluster
@@ -32,7 +32,7 @@ before(async () => {
 
 after(() => cluster?.remove())
 
-test('an empty cluster has nothing that logical replication cannot carry', async () => {
+test('the inspection of an empty cluster finds nothing that would hinder logical replication', async () => {
   const { databases, walLevel, ...others } = await inspectSource(server)
   assert.equal(walLevel, 'logical')
   assert.deepEqual([others.consumers.count, others.preparedTransactions.count, others.superusers.count], [0, 0, 0])
@@ -42,7 +42,7 @@ test('an empty cluster has nothing that logical replication cannot carry', async
   assert.ok((await availableExtensions(installed))?.includes('plpgsql'))
 })
 
-test('the inspection of a database finds what logical replication does not carry', async () => {
+test('the inspection finds what hinders logical replication, such as tables without a key, large objects, unlogged tables and prepared transactions', async () => {
   await cluster.sql(`
     CREATE TABLE keyless (a int); CREATE TABLE late (a int PRIMARY KEY DEFERRABLE); CREATE TABLE "Full" (a int);
     ALTER TABLE "Full" REPLICA IDENTITY FULL;
@@ -63,7 +63,7 @@ test('the inspection of a database finds what logical replication does not carry
   await cluster.sql("ROLLBACK PREPARED 'tx1'")
 })
 
-test('REPLICA IDENTITY FULL does not count as a key for a table with a column that cannot be compared', async () => {
+test('a table with REPLICA IDENTITY FULL is still reported as lacking a key if one of its columns cannot be compared', async () => {
   const incomparable = ['json', 'xml', 'point', 'box', 'json[]', 'document', 'pair[]']
   const comparable = ['jsonb', 'varchar', 'cidr', 'name', 'int[]', 'mood', 'int4range', 'json, id int PRIMARY KEY']
   const tables = [...incomparable, ...comparable].map(
@@ -79,7 +79,7 @@ test('REPLICA IDENTITY FULL does not count as a key for a table with a column th
   )
 })
 
-test('a replica identity whose index was dropped does not count as a key', async () => {
+test('a table whose replica identity index was dropped is reported as lacking a key', async () => {
   await cluster.sql(`
     CREATE TABLE orphan (a int NOT NULL); CREATE UNIQUE INDEX gone ON orphan (a);
     ALTER TABLE orphan REPLICA IDENTITY USING INDEX gone; DROP INDEX gone`)
@@ -87,7 +87,7 @@ test('a replica identity whose index was dropped does not count as a key', async
   assert.ok(database?.tablesWithoutKey.some(({ name }) => name === 'public.orphan'))
 })
 
-test('definitions that a release does not know are found without copying a row', async () => {
+test('a trial restore of the schema alone finds definitions that the new PostgreSQL release does not accept', async () => {
   await cluster.sql(`CREATE DATABASE "${ODD}"`)
   // The trial restore of the schema runs the expression of an index, and has to do so as the owner of the table.
   await cluster.sql(`CREATE ROLE app; CREATE SCHEMA AUTHORIZATION app; SET ROLE app; CREATE TABLE bait (a int PRIMARY KEY);
@@ -109,7 +109,7 @@ test('definitions that a release does not know are found without copying a row',
   assert.deepEqual(trial, { kind: 'tried', errors: [{ database: 'postgres', message }], icuVersion })
 })
 
-test('an installation whose initdb fails is reported with the error, and not only with its hint', async () => {
+test('if initdb of the new version fails, its error message is reported, and not only its hint', async () => {
   const binDir = join(cluster.socketDir, 'broken')
   mkdirSync(binDir)
   const script = `#!/bin/sh\nexec '${join(installed.binDir, 'initdb')}' -L '${binDir}' "$@"\n`
@@ -124,7 +124,7 @@ test('a version that is not installed is reported with the folders that were sea
   assert.deepEqual(await findInstallation(99, null, signal), ['/usr/lib/postgresql/99/bin', '/usr/pgsql-99/bin'])
 })
 
-test('policies and functions that would stop a subscription are found', async () => {
+test('the inspection finds forced row-level security and index functions that depend on search_path, which would stop a subscription', async () => {
   const calling = (name: string, call: string, setting = ''): string =>
     `CREATE FUNCTION ${name}(int) RETURNS int IMMUTABLE LANGUAGE plpgsql ${setting} AS 'BEGIN RETURN ${call}; END';
     CREATE INDEX ON good (${name}(a));`
@@ -147,7 +147,7 @@ test('a generated column is reported only if it is part of the replica identity'
   assert.deepEqual((await inspectSource(server)).databases[0]?.generatedKeys.names, ['public.inside'])
 })
 
-test('each kind of name that a function resolves by search_path is found, with its schema', async () => {
+test('a function is reported as depending on search_path if it uses an unqualified operator, function, type, table or text search configuration', async () => {
   const loose = {
     operator: "$1 = 'admin'",
     implied: "$1 IN ('a', 'b')",
@@ -172,7 +172,7 @@ test('each kind of name that a function resolves by search_path is found, with i
   )
 })
 
-test('stored results of text search are found, even if a function hides the call, and so is a table whose TRUNCATE would stop replication', async () => {
+test('the inspection finds stored results of text search, even if a function hides the call, and a table whose TRUNCATE would stop replication', async () => {
   await cluster.sql(`CREATE TABLE posts (body text, words tsvector, a int REFERENCES good) PARTITION BY LIST (a);
     CREATE INDEX searched ON good USING gin (to_tsvector('english', t))`)
   const [database] = (await inspectSource(server)).databases

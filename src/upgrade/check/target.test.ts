@@ -12,7 +12,7 @@ const binDir = join(root, 'bin')
 for (const name of ['bin', 'lib']) mkdirSync(join(root, name))
 after(() => rmSync(root, { recursive: true }))
 
-test('a beta, a release candidate and a development version are recognised like a release', async () => {
+test('an installation is recognised by its major version even if it is a beta, a release candidate or a development build', async () => {
   for (const release of ['19.1', '19rc1', '19beta3', '19devel']) {
     const script = `#!/bin/sh\necho 'postgres (PostgreSQL) ${release} (Debian 19~rc1-1)'\n`
     writeFileSync(join(binDir, 'postgres'), script, { mode: 0o755 })
@@ -21,7 +21,7 @@ test('a beta, a release candidate and a development version are recognised like 
   }
 })
 
-test('a preloaded library is reported as missing only if that is certain', async () => {
+test("a preloaded library is reported as missing only if the new version's library folder is known and no other folder is searched", async () => {
   const lacked = (path: string): Promise<readonly string[]> => {
     const settings = {
       shared_preload_libraries: 'here, "$libdir/quoted",gone, /opt/own.so',

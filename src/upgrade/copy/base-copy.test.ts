@@ -32,7 +32,7 @@ async function copyAfter(failures: number): Promise<string | null> {
   }
 }
 
-test('a copy waits for a replica that is restarting, but not for ever', async () => {
+test('pg_basebackup is retried for a limited time while the source server is starting up', async () => {
   assert.equal(await copyAfter(2), null)
   assert.match((await copyAfter(100)) ?? '', /starting up/)
 })

@@ -18,7 +18,7 @@ function left(files: Readonly<Record<string, string>>): Promise<readonly string[
   return logFiles([folder], join(folder, 'new'))
 }
 
-test('the error of the job that failed is reported, not the errors that the stop of the server caused in other jobs', async () => {
+test("from pg_upgrade's logs, the error of the restore job that failed is reported, not the errors of the jobs that the server's stop interrupted", async () => {
   const cause = 'pg_restore: error: could not execute query: ERROR:  unrecognized parameter "later"'
   const files = await left({
     [`${OUTPUT}/log/pg_upgrade_dump_1.log`]:
@@ -31,14 +31,14 @@ test('the error of the job that failed is reported, not the errors that the stop
   assert.equal(await refusedObjects(files), null)
 })
 
-test('before 15 the logs are in the working folder, and a running old server is no error', async () => {
+test("before PostgreSQL 15, pg_upgrade's logs are read from its working folder, and the message about an existing postmaster.pid is not reported as the error", async () => {
   const running = 'FATAL:  lock file "postmaster.pid" already exists\n'
   assert.equal(await firstError(await left({ 'pg_upgrade_server.log': running })), null)
   const files = await left({ 'pg_upgrade_server.log': `${running}FATAL:  could not access file "pgaudit"\n` })
   assert.equal(await firstError(files), 'FATAL:  could not access file "pgaudit"')
 })
 
-test('the logs of the last failure are kept without the dumps, and only their owner can read them', async () => {
+test('the logs of the last failed pg_upgrade are kept without the schema dumps, in a folder that only its owner can read', async () => {
   const folder = join(root, 'data.upgrade-logs')
   await withKeptLogs('earlier', await left({ 'earlier.log': '' }), folder)
   const files = await left({

@@ -6,7 +6,7 @@ import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
 import { copyAccessFiles, makeNewData } from './new-data.ts'
 
-test('the copy writes nothing into the archive of the cluster, and lets in only the clients that the cluster does', async (t) => {
+test("the copy that is made for a logical upgrade writes no history file into the old cluster's archive, and gets the old cluster's pg_hba.conf", async (t) => {
   await leaveRoot()
   const cluster = await newCluster()
   t.after(() => cluster.remove())

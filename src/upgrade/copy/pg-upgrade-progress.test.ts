@@ -12,7 +12,7 @@ import {
 } from '../../cluster/reports/work-progress.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
-test('the schema restore is measured in relation files and the linking in bytes, each with rate and time left', async (t) => {
+test("pg_upgrade's progress is shown in relation files while it restores the schema, and in bytes while it links, each with the rate and the time left", async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'pg-upgrade-progress-'))
   t.after(() => rmSync(root, { recursive: true }))
   const write = (side: string, bytes: number, ...names: readonly string[]): void => {

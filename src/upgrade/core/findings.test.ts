@@ -118,11 +118,15 @@ const CASES: readonly Case[] = [
   ],
   ['tablespaces', { severity: 'error', text: /cannot have tablespaces: fast/ }, { tablespaces: some('fast') }],
   [
-    'a cluster that has the new version already',
+    'a cluster that already runs the new version',
     { severity: 'error', text: /has PostgreSQL 17 already/ },
     { version: 170_002 },
   ],
-  ['a version without logical replication', { severity: 'error', text: /PostgreSQL 9 cannot/ }, { version: 90_624 }],
+  [
+    'a PostgreSQL version without logical replication',
+    { severity: 'error', text: /PostgreSQL 9 cannot/ },
+    { version: 90_624 },
+  ],
   [
     'a wal_level that is too low',
     { severity: 'error', text: /^wal_level is replica/, todo: /edit-config -s/ },
@@ -153,7 +157,7 @@ const CASES: readonly Case[] = [
     { severity: 'warning', text: /connected as superusers: app/ },
     { superusers: some('app') },
   ],
-  ['an old transaction', { severity: 'warning', text: /open for 7200 s/ }, { oldestTransactionSeconds: 7200 }],
+  ['a long-running transaction', { severity: 'warning', text: /open for 7200 s/ }, { oldestTransactionSeconds: 7200 }],
   [
     'a table without a key',
     { severity: 'error', text: /^1 table has no primary key/, todo: /^ALTER TABLE public.log REPLICA IDENTITY FULL;$/ },
@@ -170,10 +174,14 @@ const CASES: readonly Case[] = [
     { severity: 'error', text: /second time .*: t on x/ },
     within({ eagerTriggers: some('t on x') }),
   ],
-  ['a subscription', { severity: 'error', text: /follows another database: s/ }, within({ subscriptions: some('s') })],
+  [
+    'a subscription to another database',
+    { severity: 'error', text: /follows another database: s/ },
+    within({ subscriptions: some('s') }),
+  ],
   ['unlogged tables', { severity: 'warning', text: /will be empty: u/ }, within({ unloggedTables: some('u') })],
   [
-    'only the first five of many materialized views',
+    'many materialized views, of which it names the first five',
     { severity: 'warning', text: /as old as the copy: a, b, c, d, e and 95 more/ },
     within({ materializedViews: { count: 100, names: ['a', 'b', 'c', 'd', 'e', 'f'] } }),
   ],
@@ -195,13 +203,13 @@ const CASES: readonly Case[] = [
     { extensions: null },
   ],
   [
-    'another sort order of text',
+    'a different collation version on the new host',
     { severity: 'warning', text: /2.36 there, 2.41 here\): 3 indexes/ },
     {},
     { collationVersion: '2.41' },
   ],
   [
-    'definitions that the new release refuses',
+    'definitions that the new release refuses to restore',
     { severity: 'error', text: /Schema restore failed on PostgreSQL 17.12: type abstime/ },
     {},
     {
@@ -219,7 +227,7 @@ const CASES: readonly Case[] = [
     { trial: { kind: 'impossible', reason: 'no postgres.bki', isInitdbBroken: true } },
   ],
   [
-    'a schema that could not be tested',
+    'a trial restore of the schema that could not be run',
     { severity: 'warning', text: /was not tested: root/ },
     {},
     { trial: { kind: 'impossible', reason: 'root' } },
@@ -235,7 +243,7 @@ for (const [title, { severity, text, todo = /./ }, source, target] of CASES)
     if (found?.todo.length) assert.match(found.todo.join('\n'), todo)
   })
 
-test('a large table without a key that changes all the time also gets a warning', () => {
+test('a large table without a key that is updated often gets a warning in addition to the error about its key', () => {
   const found = findingsOf({ ...SOURCE, ...within({ tablesWithoutKey: [{ ...KEYLESS, changes: 1e6 }] }) }, TARGET)
   assert.deepEqual(
     found.map(({ severity }) => severity),
@@ -250,7 +258,7 @@ test('errors come before warnings, and a version that is not installed is an err
   assert.equal(found[1]?.severity, 'warning')
 })
 
-test('an option that the new release lacks is one finding for all databases', () => {
+test('an option that the new release does not know is reported once, even if several databases use it', () => {
   const errors = ['a', 'b'].map((database) => ({ database, message: 'unrecognized parameter "later"' }))
   assert.deepEqual(
     findingsOf(SOURCE, { ...TARGET, trial: { ...TARGET.trial, errors } }).map(({ severity, text }) => [severity, text]),
@@ -261,7 +269,7 @@ test('an option that the new release lacks is one finding for all databases', ()
 const NOTHING = { slots: [], parameters: {} }
 const NEXT = { ...TARGET, major: 18 }
 
-test('an upgrade in place from 17 or later keeps a slot unless pg_upgrade would refuse it, and one from an older version loses it', () => {
+test('for an upgrade in place from 17 or later, a logical slot is reported as kept unless it is invalid or may have unread changes; from older versions, as lost', () => {
   const source = { ...SOURCE, version: 170_012, consumers: some('cdc') }
   const verdicts: Readonly<Record<SlotFacts['state'], RegExp>> = {
     read: /^warning .* cdc is kept/,
@@ -289,7 +297,7 @@ test("an upgrade in place is refused if the new version could not start with the
   assert.deepEqual(blockers(source, TARGET, NOTHING), [])
 })
 
-test('in an upgrade in place, a max_locks_per_transaction that the user has set gets a warning where PostgreSQL 19 halves its effect', () => {
+test('an upgrade in place to PostgreSQL 19 warns if the user has set max_locks_per_transaction, because that version halves its effect', () => {
   const warnings = (major: number, parameters: Record<string, number>): string =>
     findingsInPlace(SOURCE, { ...TARGET, major }, { slots: [], parameters })
       .map(({ severity, text, todo }) => `${severity} ${text} ${todo.join()}`)

@@ -15,7 +15,7 @@ const OLD: Setup = {
   server: { archives: true, parameters: ['work_mem'], byAlterSystem: ['work_mem'] },
 }
 
-test('setup that only the old cluster has is reported until the new cluster has it too', () => {
+test('backups, slots, callbacks and settings that only the old cluster has are reported until the new cluster has them too', () => {
   const warnings = leftBehind(OLD, BARE, { virtual_ip: { ip: '192.0.2.1/24' }, watchdog: { mode: 'off' } })
   assert.match(
     warnings.join('\n'),
@@ -24,6 +24,6 @@ test('setup that only the old cluster has is reported until the new cluster has 
   assert.deepEqual(leftBehind(OLD, OLD, {}), [])
 })
 
-test('a WAL archive is also reported if another program makes the backups', () => {
+test('if only the old cluster archives its WAL, that is reported even if Matriarch makes no backups of it', () => {
   assert.match(leftBehind({ ...OLD, hasBackups: false }, BARE, {})[0] ?? '', /old archives its WAL and new does not/)
 })

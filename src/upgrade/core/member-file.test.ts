@@ -44,7 +44,7 @@ const MEMBER: NewMember = {
   command: 'copy it',
 }
 
-test('a new member is placed beside the old one, on the next ports, and copies no setting that only one of them can have', () => {
+test("the configuration of a new member has its own name, ports and directories on the old member's host, and omits settings that both cannot share", () => {
   assert.deepEqual(newMemberDocument(OLD, MEMBER), {
     scope: 'orders-17',
     name: 'db1-17',
@@ -99,21 +99,21 @@ test('the new cluster gets no callbacks of the old one, because its leader would
   assert.doesNotMatch(JSON.stringify(made), /take-the-address/)
 })
 
-test('from 18 on the new cluster has a replication origin for each database', () => {
+test('from PostgreSQL 18 on, max_active_replication_origins of the new cluster is raised to cover the number of databases', () => {
   const slots = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`db${i}`, `matriarch_upgrade_${i}`]))
   const file = (to: number): string => JSON.stringify(newMemberDocument(OLD, { ...MEMBER, to, slots }))
   assert.match(file(18), /"max_active_replication_origins":16\b/)
   assert.doesNotMatch(file(17), /origins/)
 })
 
-test("the new cluster neither replays nor restores from the old one's archive", () => {
+test("the new cluster neither replays WAL nor restores backups from the old cluster's archive", () => {
   const archive = { recovery_conf: { restore_command: 'x' }, create_replica_methods: ['pgbackrest'], pgbackrest: {} }
   const made = newMemberDocument({}, { ...MEMBER, dynamic: { postgresql: { ...archive, use_slots: true } } })
   assert.doesNotMatch(JSON.stringify(made), /restore_command|pgbackrest/)
   assert.match(JSON.stringify(made), /use_slots/)
 })
 
-test('a new cluster on PostgreSQL 19 holds as many locks as the old one', () => {
+test('for a new cluster on PostgreSQL 19, max_locks_per_transaction is doubled, so that it can hold as many locks as the old cluster', () => {
   const locks = (to: number, parameters: JsonObject): unknown => {
     const document = newMemberDocument(OLD, { ...MEMBER, to, dynamic: { postgresql: { parameters } } })
     return ['bootstrap', 'dcs', 'postgresql', 'parameters'].reduce(sectionOf, document)['max_locks_per_transaction']

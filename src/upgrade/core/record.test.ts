@@ -57,13 +57,13 @@ const WHO = fc.constantFrom('tool' as const, 'tool' as const, 'old' as const, 'n
 const WHAT = fc.constantFrom('read' as const, 'act' as const, 'act' as const, 'act' as const, 'call off' as const)
 const acts: fc.Arbitrary<readonly Act[]> = fc.array(fc.tuple(WHO, WHAT), { minLength: 20, maxLength: 60 })
 
-test('whichever actor sleeps, dies or is late at any step, the two clusters never accept clients at once, and the next check opens one of them', () => {
+test('property: however matriarchctl and the agents are delayed or interrupted, the two clusters never accept clients at once, and exactly one does in the end', () => {
   fc.assert(
     fc.property(acts, (plan) => {
       let stored = RECORD
       const servers: Record<Side, ModelSide> = { old: { step: 1, isOpen: true }, new: { step: 1, isOpen: false } }
       const known = { tool: RECORD, old: RECORD, new: RECORD }
-      /** This models the compare-and-set of the DCS. */
+      /** Stores `next` only if the stored record is still the one that `who` last read, as a compare-and-set in the DCS does. */
       const write = (who: keyof typeof known, next: UpgradeRecord): void => {
         if (stored.step === known[who].step) stored = next
         known[who] = stored

@@ -13,7 +13,7 @@ function afterUpgrade(before: JsonObject, meanwhile: JsonObject = {}): JsonObjec
   return withoutUpgradeSettings({ ...during, ...meanwhile }, parseUpgradeRecord(upgrade) ?? assert.fail())
 }
 
-test('the end of an upgrade removes its own settings and keeps those of the user', () => {
+test("at the end of an upgrade, the settings that the upgrade added are removed, and the user's settings are kept", () => {
   for (const before of [{ ttl: 30 }, { slots: { cdc: { type: 'physical' } } }, delay('10ms'), delay('1s')])
     assert.deepEqual(afterUpgrade(before), before)
   assert.deepEqual(afterUpgrade({}, delay('50ms')), delay('50ms'))

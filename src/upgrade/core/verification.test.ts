@@ -7,14 +7,14 @@ const PASSED = withVerdict(newVerification(0), 'a', { kind: 'equal', rows: 2 })
 const DIFFERENT = withVerdict(PASSED, 'b', { kind: 'different', reason: 'a secret key' })
 const INCOMPLETE = withVerdict(PASSED, 'b', { kind: 'unchecked', reason: 'lock timeout' })
 
-test('only a complete run of upgrade verify clears a known difference', () => {
+test('a saved result of upgrade verify that found a difference is replaced by a complete run, but not by an incomplete one', () => {
   assert.deepEqual(
     [replaces(PASSED, DIFFERENT), replaces(INCOMPLETE, DIFFERENT), replaces(INCOMPLETE, PASSED)],
     [true, false, true],
   )
 })
 
-test('the saved result of upgrade verify stays small, has no values from tables, and is read back', () => {
+test('the saved result of upgrade verify stays small, contains no values from tables, and can be read back', () => {
   let result = DIFFERENT
   for (let i = 0; i < 1000; i += 1) result = withVerdict(result, `t${i}`, { kind: 'different', reason: '' })
   const saved = JSON.stringify(result)

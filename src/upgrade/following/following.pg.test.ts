@@ -61,7 +61,7 @@ before(async () => {
 
 after(() => Promise.all(clusters.map((cluster) => cluster.remove())))
 
-test('a function of the owner of a database is not run in place of a built-in one', async () => {
+test("the inspection does not call a database owner's function that overloads a built-in one", async () => {
   await owner.rows(
     'shop',
     `CREATE TABLE bait (); CREATE FUNCTION format(text, regnamespace, name) RETURNS text LANGUAGE plpgsql
@@ -71,7 +71,7 @@ test('a function of the owner of a database is not run in place of a built-in on
   await owner.rows('shop', 'DROP TABLE bait; DROP FUNCTION public.format')
 })
 
-test('the owner of a database cannot come to own the function that refuses DDL, which superusers run', async () => {
+test('the owner of a database cannot replace the trigger function that refuses DDL, which superusers run, even by creating it first', async () => {
   const guard = `FUNCTION matriarch_upgrade.refuse_changes() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'`
   await owner.rows('shop', `CREATE SCHEMA matriarch_upgrade; CREATE ${guard}`)
   await prepareSource(old, ['shop'])
@@ -99,7 +99,7 @@ test('the password of the subscriptions is not in pg_stat_statements', async () 
   assert.deepEqual(await old.rows('postgres', "SELECT query FROM public.pg_stat_statements WHERE query ~ 'sesame'"), [])
 })
 
-test('sequences are copied whatever their names are, and also when they were set and not used since', async () => {
+test('sequence values are copied even if a name needs quoting, or if a sequence was set with setval and not used since', async () => {
   const odd = `public."o\\'dd"`
   await onBoth('shop', `CREATE SEQUENCE ${odd}; CREATE SEQUENCE public.imported`)
   await old.rows('shop', `SELECT setval($$${odd}$$, 7), setval('public.imported', 500, false)`)
@@ -150,12 +150,12 @@ test('a cluster that is closed to clients reports no final LSN while a prepared 
   await whileClosed(old, async () => {
     assert.equal(await lastPosition(old, 1), null)
     await old.rows('shop', "COMMIT PREPARED 'promised'")
-    // Sessions of the tests before may still be ending.
+    // Sessions of earlier tests may still be ending, so the final LSN is polled.
     while ((await lastPosition(old, 1)) === null) t.signal.throwIfAborted()
   })
 })
 
-test('a read-only database stays read-only, and a database that was created during the upgrade is reported', async () => {
+test('a read-only database stays read-only when the cluster is closed to clients and reopened, and a database created during the upgrade is reported', async () => {
   await onBoth('postgres', 'CREATE DATABASE frozen', 'ALTER DATABASE frozen SET default_transaction_read_only = on')
   await whileClosed(old, async () => {})
   const found = await compareSides(old, next, { databases: ['postgres', 'shop'], agents: ['postgres'] })
@@ -166,7 +166,7 @@ test('a read-only database stays read-only, and a database that was created duri
   )
 })
 
-test('privileges, owners and settings that only one of the two clusters has are found', async () => {
+test('the comparison of the two clusters finds privileges, owners and settings that only one of them has', async () => {
   await onBoth(
     'shop',
     "CREATE SCHEMA s; CREATE TABLE s.t (a int); CREATE FUNCTION s.f() RETURNS int LANGUAGE sql AS 'SELECT 1'",
@@ -196,7 +196,7 @@ test('privileges, owners and settings that only one of the two clusters has are 
   }
 })
 
-test('whole definitions are compared: an object that keeps its name and changes in any part is found', async () => {
+test('the comparison of the two clusters finds an object that has the same name in both but differs in any part of its definition', async () => {
   await onBoth(
     'shop',
     `CREATE VIEW s.v AS SELECT 1 AS a; CREATE SEQUENCE s.n; CREATE DOMAIN s.d AS int CHECK (VALUE > 0); CREATE POLICY p ON s.t USING (a > 0);
@@ -249,7 +249,7 @@ test('whole definitions are compared: an object that keeps its name and changes 
   assert.equal(await compare(), alike)
 })
 
-test('a cluster opens to clients with the CONNECT privileges that the other cluster had', async () => {
+test('when the new cluster opens to clients, it gets the CONNECT privileges and read-only settings that the old cluster had', async () => {
   await whileClosed(next, async () => {
     await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; ALTER DATABASE frozen RESET ALL')
     await carryRights(old, next)

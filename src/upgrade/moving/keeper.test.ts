@@ -20,7 +20,7 @@ const RECORD: UpgradeRecord = {
   isFinished: false,
 }
 
-/** Sets up the keeper of one leader, with a fake server that remembers its state. */
+/** Sets up the upgrade task (`keeper`) of one leader's agent, with a fake server that remembers its state. */
 function agent(section: JsonObject, scope: string) {
   const time = { ms: 0 }
   const clock: Clock = {
@@ -85,7 +85,7 @@ function agent(section: JsonObject, scope: string) {
   return { keeper, world, time, done }
 }
 
-test('clients are held before their cluster is closed to them, and that cluster subscribes once they have moved', async () => {
+test('in a cutover the old cluster holds its clients before it closes to them, and subscribes to the new cluster once they have moved', async () => {
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   assert.deepEqual(await keeper.follow(signal), { ok: true, text: 'step 2: this cluster is closed' })
@@ -97,7 +97,7 @@ test('clients are held before their cluster is closed to them, and that cluster 
   assert.deepEqual([keeper.routed?.isOpen, keeper.routed?.step], [false, 3])
 })
 
-test('the new cluster opens to clients when the upgrade record in the old cluster says so, under the name that clients know', async () => {
+test("the new cluster opens to clients when the upgrade record says that they have moved, and reports the old cluster's name to routers", async () => {
   const { keeper, world, done } = agent({ of: 'orders' }, 'orders-17')
   await keeper.follow(signal)
   assert.equal(keeper.routed?.isOpen, false)
@@ -107,7 +107,7 @@ test('the new cluster opens to clients when the upgrade record in the old cluste
   assert.deepEqual([keeper.routed?.scope, keeper.routed?.isOpen], ['orders', true])
 })
 
-test('an abandoned cutover is called off after 10 s, and not before', async () => {
+test('if a cutover makes no progress for 10 s, the agent calls it off and opens the old cluster to clients again, but no sooner', async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   await keeper.follow(signal)
@@ -131,7 +131,7 @@ test('an agent changes nothing if it cannot read the upgrade record or is not th
   assert.deepEqual(done, [])
 })
 
-test('in its second upgrade a cluster keeps the name that routers know', async () => {
+test('in a second upgrade, the new cluster reports the original cluster name to routers, not the name of the cluster that it replaces', async () => {
   const { keeper, world } = agent({ of: 'orders-17' }, 'orders-17-18')
   world.record = { ...RECORD, routedAs: 'orders' }
   await keeper.follow(signal)
@@ -145,7 +145,7 @@ test('an agent that starts after the upgrade record is gone routes no clients to
   assert.equal(keeper.routed?.isOpen, false)
 })
 
-test('an open transaction keeps the cluster open to clients, unless the cutover is forced', async () => {
+test('an open transaction keeps the old cluster from being closed to clients, unless the cutover is forced', async () => {
   for (const endsThem of [false, true]) {
     const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
     world.record = { ...moveBegun(RECORD), patience: { waitMs: 500, endsThem } }
@@ -156,7 +156,7 @@ test('an open transaction keeps the cluster open to clients, unless the cutover 
   }
 })
 
-test('a standby that has missed the cutover is not promoted until it knows that its cluster is closed to clients', async () => {
+test('a standby of the old cluster that has missed the cutover is not promoted until it has replayed the closing of its cluster to clients', async () => {
   const { keeper, world } = agent(printUpgradeRecord(RECORD), 'orders')
   assert.equal(await keeper.allowsPromotion(signal), true)
   world.record = moveDone(moveBegun(RECORD))
@@ -167,7 +167,7 @@ test('a standby that has missed the cutover is not promoted until it knows that 
   assert.equal(await keeper.allowsPromotion(signal), true, 'a move that was called off has not opened it')
 })
 
-test('a standby that knows only of an earlier closing of its cluster is not promoted, because WAL that it has not replayed may open it to clients', async () => {
+test('a standby that has replayed only an earlier closing of its cluster to clients is not promoted, because later WAL may have opened the cluster again', async () => {
   const { keeper, world } = agent({ of: 'orders' }, 'orders-17')
   const ofEarlierRelease = { ...RECORD, step: 5 }
   for (const record of [moveDone(moveBegun(moveDone(moveBegun(RECORD)))), ofEarlierRelease])
@@ -177,14 +177,14 @@ test('a standby that knows only of an earlier closing of its cluster is not prom
     }
 })
 
-test('a promotion in the cluster that clients are leaving calls the cutover off first', async () => {
+test('if a standby of the old cluster is to be promoted during a cutover, the cutover is called off first', async () => {
   const { keeper, world } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   assert.equal(await keeper.allowsPromotion(signal), true)
   assert.equal(world.record.isMoving, false)
 })
 
-test('clients are not held before matriarchctl asks for it', async () => {
+test('when the agent sees by itself that a cutover has begun, it holds no clients until matriarchctl asks it to', async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   await keeper.follow(signal)
   world.record = moveBegun(RECORD)

@@ -16,35 +16,68 @@ const FOLLOWED = record('A', 'B', 'upgraded', 3)
 
 type Side = readonly [system: string, record: InPlaceRecord | null]
 
-/** The last column has the upgrade record that this site takes over from its partner, or `null` for a refusal. */
+/**
+ * Letters are system identifiers. The last column has the upgrade record that this site adopts (old identifier, new identifier and phase), or `null`
+ * for a refusal.
+ */
 const CASES: readonly (readonly [string, own: Side, partner: Side, string | null])[] = [
-  ['an upgrade', ['A', null], ['B', record('A', 'B', 'upgraded')], 'A B upgraded'],
-  ['a finished upgrade', ['A', null], ['B', record('A', 'B', 'finished')], 'A B finished'],
-  ['a rollback', ['B', FOLLOWED], ['A', record('A', 'B', 'returned')], 'A B returned'],
-  ['a rollback and a new upgrade', ['B', FOLLOWED], ['C', record('A', 'C', 'upgraded')], 'B C upgraded'],
-  ['a rollback and an aborted upgrade', ['B', FOLLOWED], ['A', record('A', 'C', 'called off')], 'A B returned'],
-  ['a database without an upgrade record', ['A', null], ['X', null], null],
+  ['the partner was upgraded in place', ['A', null], ['B', record('A', 'B', 'upgraded')], 'A B upgraded'],
+  ['the partner has finished an upgrade in place', ['A', null], ['B', record('A', 'B', 'finished')], 'A B finished'],
   [
-    'a database with an upgrade record that was copied from another database',
+    'the partner has rolled back the upgrade that this site followed',
+    ['B', FOLLOWED],
+    ['A', record('A', 'B', 'returned')],
+    'A B returned',
+  ],
+  [
+    'the partner has rolled back the upgrade that this site followed, and was upgraded again',
+    ['B', FOLLOWED],
+    ['C', record('A', 'C', 'upgraded')],
+    'B C upgraded',
+  ],
+  [
+    'the partner has rolled back the upgrade that this site followed, and has called off a second upgrade',
+    ['B', FOLLOWED],
+    ['A', record('A', 'C', 'called off')],
+    'A B returned',
+  ],
+  ['the partner has another system identifier and no upgrade record', ['A', null], ['X', null], null],
+  [
+    'the partner has another system identifier and an upgrade record that was copied from a different cluster',
     ['A', null],
     ['X', record('A', 'B', 'finished')],
     null,
   ],
-  ['the upgrade of another database', ['A', null], ['Y', record('X', 'Y', 'finished')], null],
-  ["two upgrades since this site's copy", ['A', null], ['C', record('B', 'C', 'finished')], null],
-  ['an upgrade that is starting', ['A', null], ['B', record('A', 'B', 'starting')], null],
-  ['a site that was promoted with the old data', ['B', FOLLOWED], ['A', null], null],
-  ['a site that has not seen the upgrade end', ['B', FOLLOWED], ['A', record('A', 'B', 'converting', 2)], null],
+  [
+    "the partner's upgrade did not start from this site's system identifier",
+    ['A', null],
+    ['Y', record('X', 'Y', 'finished')],
+    null,
+  ],
+  ['the partner was upgraded twice since this site was copied', ['A', null], ['C', record('B', 'C', 'finished')], null],
+  ['the partner is still starting the new version', ['A', null], ['B', record('A', 'B', 'starting')], null],
+  [
+    'this site has followed an upgrade, but the partner runs the old data without an upgrade record',
+    ['B', FOLLOWED],
+    ['A', null],
+    null,
+  ],
+  [
+    'this site has followed an upgrade, but the partner runs the old data with an earlier step of that upgrade in its record',
+    ['B', FOLLOWED],
+    ['A', record('A', 'B', 'converting', 2)],
+    null,
+  ],
 ]
 
 for (const [title, own, partner, expected] of CASES)
-  test(`a standby cluster ${expected === null ? 'refuses' : 'follows'} its partner in this case: ${title}`, () => {
+  test(`a standby cluster ${expected === null ? 'refuses' : 'follows'} its partner if ${title}`, () => {
     const found = descent({ system: own[0], record: own[1] }, { system: partner[0], record: partner[1] })
     assert.equal(typeof found === 'string' ? null : `${found.old.system} ${found.new.system} ${found.phase}`, expected)
     if (typeof found !== 'string') assert.equal(found.kept, null)
   })
 
-test('an upgrade is final when the partner has finished that very upgrade, or has begun the next', () => {
+test('a site treats an upgrade that it has followed as final only once the partner has finished that same upgrade, or has begun the next one', () => {
   const partners = [
     record('A', 'B', 'finished'),
     record('B', 'C', 'preparing'),
@@ -59,7 +92,7 @@ test('an upgrade is final when the partner has finished that very upgrade, or ha
   )
 })
 
-test('a member that was away while its site rejoined the upgraded partner never deletes its data, even after a promotion', () => {
+test('a member that was down while its site rejoined the upgraded partner does not delete its old data, even after its site was promoted', () => {
   const adopted = descent({ system: 'A', record: null }, { system: 'B', record: record('A', 'B', 'finished') })
   assert.ok(typeof adopted !== 'string')
   const stored = inPlaceRecordOf(withInPlaceRecord({}, adopted))

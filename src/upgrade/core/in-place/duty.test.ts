@@ -54,11 +54,11 @@ const CASES: readonly (readonly [InPlacePhase, string, Partial<DutyFacts>, Duty[
 ]
 
 for (const [phase, name, facts, expected] of CASES)
-  test(`the duty of ${name} in the phase ${phase} with ${JSON.stringify(facts)} is "${expected}"`, () => {
+  test(`in the phase "${phase}" of an upgrade in place that db1 leads and in which db3 keeps the old data, the next action of ${name} is "${expected}" (facts that differ from the default: ${JSON.stringify(facts)})`, () => {
     assert.equal(dutyOf({ ...FACTS, name, record: { ...RECORD, phase }, ...facts }).kind, expected)
   })
 
-test('an upgrade record is read as it was written, and is ignored if it cannot tell the two versions apart', () => {
+test('an upgrade record is read as it was written, and is ignored if the new system identifier is missing or equals the old one', () => {
   assert.deepEqual(inPlaceRecordOf(withInPlaceRecord({}, RECORD)), RECORD)
   for (const system of [null, 'old'])
     assert.equal(inPlaceRecordOf(withInPlaceRecord({}, { ...RECORD, new: { ...RECORD.new, system } })), null)
