@@ -142,8 +142,8 @@ export function rejoiningDocument(
   { host, port, primarySlotName: slot }: PartnerSite,
 ): JsonObject {
   const slotsKey = permanentSlotsKey(document)
-  // The slot that this site holds for the partner gets `cluster_type: primary`. While this site is a standby cluster nobody reads that slot, so it
-  // would retain WAL for ever. After the next promotion the partner needs it again.
+  // The slot that this site holds for the partner gets `cluster_type: primary`. The partner does not stream from that slot while this site is a
+  // standby cluster, so the slot would retain WAL for ever. After this site's next promotion the partner needs it again.
   const hasSlot = slot !== null && isObject(at(document, [slotsKey, slot]))
   const slots = hasSlot ? { [slotsKey]: { [slot]: { cluster_type: 'primary' } } } : {}
   const removed = [
