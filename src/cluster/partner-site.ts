@@ -68,20 +68,23 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
 }
 
 /**
- * Whether the partner's timeline history forks from the common history at a lower LSN than this site's does. That happens if the partner was a
- * standby site, and was promoted before it had replayed this site's last failover. But it does not prove that the partner has taken over. The partner
- * could also be a lost site that has opened again, from a replica whose WAL ended before the point at which this site was promoted. The histories
- * look the same in both cases, so this site is only held and not closed.
+ * Whether the partner's timeline history forks from the common history at a lower LSN than a failover of this site does. That happens if the partner
+ * was a standby site, and was promoted before it had replayed that failover. It does not prove a takeover, so this site is only held and not closed.
+ *
+ * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL.
+ * This site has then followed the timeline at which the histories fork, so its own fork was no failover, and the answer is no.
+ * @param followed the last timeline that this site has streamed from the partner, or `null` if none is known
  */
-export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory): boolean {
+export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory, followed: Timeline | null): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false
-  const leads = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
+  const fork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
     .toSorted((a, b) => a.timeline - b.timeline)
     .flatMap(({ timeline, switchpoint }) => {
       const theirs = partner.history.find((one) => one.timeline === timeline)
-      return theirs ? [switchpoint - theirs.switchpoint] : []
+      return theirs ? [{ timeline, leadBytes: switchpoint - theirs.switchpoint }] : []
     })
-  return (leads.find((bytes) => bytes !== 0) ?? 0) > 0
+    .find(({ leadBytes }) => leadBytes !== 0)
+  return fork !== undefined && fork.leadBytes > 0 && fork.timeline !== followed
 }
 
 /**

@@ -2,6 +2,7 @@ import { slotName } from '../cluster/connections/slot-name.ts'
 import type { SlotRecords } from '../cluster/keys/logical-slots.ts'
 import { isVersionBelow } from '../cluster/keys/member.ts'
 import { type LastLeader, NO_STATUS, type Status, withSlotRecords } from '../cluster/keys/status.ts'
+import { parsePartnerSite, serversOf } from '../cluster/partner-site.ts'
 import { oldestUnarchived } from '../cluster/wal/archiving.ts'
 import { type Lsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/wal/timeline.ts'
@@ -44,6 +45,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...withSlotRecords(currentSlotRecords(c, seen)),
     ...usedTimelines(c, c.view.status, seen.timeline),
+    ...followed(followedTimeline(c, seen)),
     ...lastFailovers(c.view.status),
     // A winner that fails before its promotion ends has not moved the cluster to its site.
     ...currentSite(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
@@ -130,6 +132,28 @@ function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timel
   return highest > 1 ? { timeline: highest } : {}
 }
 
+/**
+ * Returns the timeline that this standby leader streams from the other site, or else the one that is recorded. The sender is checked, because a new
+ * standby leader may still stream from a member of its own cluster.
+ */
+function followedTimeline({ view, settings }: StatusScope, seen: Observation): Timeline | undefined {
+  const { standbyCluster } = settings
+  const receiver = seen.walReceiver?.status === 'streaming' ? seen.walReceiver : null
+  if (standbyCluster?.host && receiver?.sender && parsePartnerSite(view.config?.document['partner_site'])) {
+    const [sender] = serversOf(receiver.sender)
+    const sources = serversOf({ host: standbyCluster.host, port: standbyCluster.port ?? '' })
+    const isSource = sources.some(({ host, port }) => host === sender?.host && port === sender.port)
+    if (isSource && receiver.timeline) return receiver.timeline
+  }
+  const recorded = view.status.followedTimeline
+  // A promoted site is on a later timeline. A primary that is not has other data, as after a major upgrade, and the record does not describe them.
+  return seen.inRecovery || seen.timeline > (recorded ?? 0) ? recorded : undefined
+}
+
+function followed(followedTimeline: Timeline | undefined): Pick<Status, 'followedTimeline'> {
+  return followedTimeline === undefined ? {} : { followedTimeline }
+}
+
 function onlyPermanent(c: Pick<Cycle, 'name' | 'settings'>, slots: Record<string, Lsn>): Record<string, Lsn> {
   const own = slotName(c.name)
   return Object.fromEntries(Object.entries(slots).filter(([name]) => name === own || name in c.settings.permanentSlots))
@@ -152,6 +176,7 @@ export async function writeLastLsn(
     retainSlots: known?.retainSlots ?? [],
     ...withSlotRecords(known?.logicalSlots),
     ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
+    ...followed(known?.followedTimeline),
     ...lastFailovers(known ?? NO_STATUS),
     ...currentSite(known?.currentSite),
     ...(known?.leader ? { leader: known.leader } : {}),

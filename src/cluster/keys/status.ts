@@ -23,6 +23,11 @@ export interface Status {
    * promotions take the same number. Patroni neither writes nor reads it.
    */
   readonly timeline?: Timeline
+  /**
+   * The last timeline that a standby leader of this site has streamed from the other site. It stays after a promotion, and shows that the site left
+   * this timeline by that promotion and not by a failover. Only a cluster with `partner_site` has it, and Patroni drops it.
+   */
+  readonly followedTimeline?: Timeline
   /** A stalled primary last gave up the lock at this time, in seconds since 1970. Each new leader keeps the value, but Patroni drops it. */
   readonly stallFailoverAt?: number
   /** This is like `stallFailoverAt`, for a crashed primary that gave up the lock instead of running crash recovery. */
@@ -65,6 +70,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   if (!isObject(parsed)) return { ...NO_STATUS, version }
   const lastLsn = parseLsn(parsed['optime']) ?? ZERO_LSN
   const timeline = parseTimeline(parsed['timeline'])
+  const followedTimeline = parseTimeline(parsed['followed_timeline'])
   const leader = parseLastLeader(parsed['last_leader'])
   const site = parsed['current_site']
   return {
@@ -77,6 +83,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     ...(typeof site === 'string' && site !== '' ? { currentSite: site } : {}),
     ...withSlotRecords(parseSlotRecords(parsed['logical_slots'])),
     ...(timeline === null ? {} : { timeline }),
+    ...(followedTimeline === null ? {} : { followedTimeline }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
     ...(typeof parsed['crash_failover_at'] === 'number' ? { crashFailoverAt: parsed['crash_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
@@ -156,6 +163,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.currentSite === undefined ? {} : { current_site: status.currentSite }),
     ...(status.logicalSlots === undefined ? {} : { logical_slots: printSlotRecords(status.logicalSlots) }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
+    ...(status.followedTimeline === undefined ? {} : { followed_timeline: status.followedTimeline }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
     ...(status.crashFailoverAt === undefined ? {} : { crash_failover_at: status.crashFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),

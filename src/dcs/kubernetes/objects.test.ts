@@ -93,6 +93,12 @@ test("3.7 the labels of a pod depend on its member's state and role, and on whet
   }
 })
 
+test('the timeline that a standby leader has followed is kept on the leader object', () => {
+  const status = '{"optime":5,"followed_timeline":3}'
+  const annotations = changed({}, annotationsFor(KEYS.status, status))
+  assert.equal(keysIn('leader', object(annotations)).get(KEYS.status)?.text, status)
+})
+
 test('the address of the last leader stays on the leader object when the lock is gone', () => {
   const status = '{"optime":5,"last_leader":{"name":"demo-0","conn_url":"postgres://demo-0/"}}'
   const annotations = changed({}, annotationsFor(KEYS.status, status))

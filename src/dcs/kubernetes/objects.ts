@@ -115,6 +115,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
         'current_site',
         'logical_slots',
         'timeline',
+        'followed_timeline',
         'stall_failover_at',
         'crash_failover_at',
         'last_leader',
@@ -155,6 +156,7 @@ function statusText(annotations: Annotations): string | undefined {
     crash_failover_at: crashedAt,
     current_site: site,
     timeline,
+    followed_timeline: followed,
     last_leader: leader,
   } = annotations
   const shutdown = annotations['shutdown_lsn']
@@ -167,6 +169,7 @@ function statusText(annotations: Annotations): string | undefined {
     ...(site === undefined ? {} : { current_site: site }),
     ...(logical === undefined ? {} : { logical_slots: parseJson(logical) ?? logical }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
+    ...(followed === undefined ? {} : { followed_timeline: parseInteger(followed) ?? followed }),
     ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
     ...(crashedAt === undefined ? {} : { crash_failover_at: parseInteger(crashedAt) ?? crashedAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),

@@ -9,7 +9,10 @@ import { serverAt } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
 import { findingOf, isTurnedAway, type OwnSite } from './partner-finding.ts'
 
-export type PartnerScope = Pick<Cycle, 'view' | 'clock' | 'signal' | 'log' | 'dataDirectory' | 'recovery' | 'probes'>
+export type PartnerScope = Pick<
+  Cycle,
+  'view' | 'settings' | 'clock' | 'signal' | 'log' | 'dataDirectory' | 'recovery' | 'probes'
+>
 
 export const addressOf = ({ host, port }: ServerAddress): string => `${host}:${port}`
 
@@ -23,7 +26,7 @@ export function askPartner(c: PartnerScope, servers: readonly ServerAddress[]): 
   })
 }
 
-async function ownSite({ view, dataDirectory }: PartnerScope, signal: AbortSignal): Promise<OwnSite> {
+async function ownSite({ view, settings, dataDirectory }: PartnerScope, signal: AbortSignal): Promise<OwnSite> {
   const control = await dataDirectory.controlData(signal)
   const last = timeline(Math.max(control?.checkpointTimeline ?? 0, control?.minRecoveryTimeline ?? 0))
   const switches = last > 1 ? ((await dataDirectory.timelineHistory(last))?.switches ?? []) : []
@@ -33,6 +36,8 @@ async function ownSite({ view, dataDirectory }: PartnerScope, signal: AbortSigna
     local: control && { timeline: last, switches },
     checkpointMs: localTimeMs(control?.items['Time of latest checkpoint'] ?? ''),
     reserved: view.status.timeline ?? 0,
+    // Until a swap is finished, the partner may not have followed this site, and may have been promoted from the same timeline.
+    followed: settings.clusterSwap ? null : (view.status.followedTimeline ?? null),
     otherSystems: upgradeSystems(view.config?.document ?? {}).filter((system) => system !== view.initialize),
   }
 }

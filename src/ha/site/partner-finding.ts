@@ -1,6 +1,7 @@
 /** Interprets the answer of one server of the partner site. This module is pure. */
 import { movedOn } from '../../cluster/partner-moved-on.ts'
 import { hasLeftFirst, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource, ServerHistory } from '../../ports/postgres-recovery.ts'
 import type { Finding } from '../state/partner.ts'
 
@@ -9,6 +10,8 @@ export interface OwnSite extends OwnHistory {
   readonly checkpointMs: number
   /** The highest timeline that a leader of this site has reserved. */
   readonly reserved: number
+  /** The timeline that this site has streamed from its partner before its own promotion; `null` if none is known. */
+  readonly followed: Timeline | null
   /** The system identifiers that this database had under the other major version of its last upgrade or rollback. */
   readonly otherSystems: readonly string[]
 }
@@ -44,7 +47,7 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
     // there can be no proof.
     if (own.otherSystems.includes(source.systemIdentifier ?? ''))
       return { kind: 'suspect', text: 'is a primary of this database under another major version' }
-    return hasLeftFirst(source, own)
+    return hasLeftFirst(source, own, own.followed)
       ? { kind: 'suspect', text: "is a primary of this database, on a timeline that began before this site's" }
       : { kind: 'primary', text: 'is a primary' }
   }
@@ -57,7 +60,7 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
       : { kind: 'standby', text: 'is a standby' }
   }
   if (isTurnedAway(answer)) {
-    const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own)
+    const isHarmless = history !== null && proofIn(history, own) === null && !hasLeftFirst(history, own, own.followed)
     const text = `runs, but cannot be asked whether it is a primary: ${source.reason}`
     return { kind: isHarmless ? 'any role' : 'suspect', text }
   }

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { printStatus } from '../../cluster/keys/status.ts'
+import { printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource } from '../../ports/postgres-recovery.ts'
@@ -74,6 +76,55 @@ test("a partner that was promoted from before this site's last failover keeps th
   // This partner had fetched the history file of this site's failover, but had not replayed up to that failover.
   assert.deepEqual(await beside('1\t0/200\tpromoted\n2\t0/100\tpromoted'), [true, 'site_replaced'])
   for (const history of ['', '1\t0/300\tpromoted']) assert.deepEqual(await beside(history), [false, 'partner_in_doubt'])
+})
+
+/** Returns the `status` key of a site whose standby leader has streamed timeline 1 from `source`, and has then become a primary on timeline 2. */
+async function statusAfterPromotion(source: string): Promise<string> {
+  const standby = new Scene().config({ ...PARTNER, standby_cluster: { host: source } }).leader('a')
+  Object.assign(standby.server, { role: 'standby_leader', streams: true })
+  const promoted = new Scene().config(PARTNER).primary().leader('a')
+  promoted.server.timeline = 2
+  let text = '{}'
+  for (const s of [standby, promoted]) {
+    s.keys.set('status', text)
+    s.ha.dcs.writeStatus = async (status) => {
+      text = printJson(printStatus(status))
+      return { kind: 'done', value: undefined }
+    }
+    await s.cycle()
+  }
+  return text
+}
+
+/** This site left timeline 1 at 0/200. The partner is a primary that left it at 0/100. */
+function besideEarlierFork(status: string): Scene {
+  const s = lostAfterFailover('Wed May  1', { history: '1\t0/100\tpromoted' })
+  s.keys.set('status', status)
+  return s
+}
+
+test('a promoted site opens after a restart, although the lost site has opened again from a replica with less WAL', async () => {
+  // The WAL receiver of a scene streams from the host b.
+  const s = besideEarlierFork(await statusAfterPromotion('b'))
+  assert.deepEqual(await problemsAfterCycle(s), [false, 'partner_in_doubt'])
+})
+
+test("a site that was once promoted stays down if a later failover of its own has not reached its partner before the partner's promotion", async () => {
+  const s = lostAfterFailover('Wed May  1', { history: '1\t0/200\tpromoted\n2\t0/300\tpromoted' })
+  s.keys.set('status', await statusAfterPromotion('b'))
+  s.keys.set('history', '[[1, 512, "promoted"], [2, 1024, "promoted"]]')
+  assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
+})
+
+test('a site that was demoted and promoted again without having streamed from its partner stays down beside an earlier fork', async () => {
+  const s = besideEarlierFork(await statusAfterPromotion('west1,west2'))
+  assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
+})
+
+test('a site that an unfinished swap has promoted stays down beside an earlier fork, because its partner may have been promoted too', async () => {
+  const swap = { id: '1', role: 'target', phase: 'promoted', peer: 'west' }
+  const s = besideEarlierFork(await statusAfterPromotion('b')).config({ ...PARTNER, cluster_swap: swap })
+  assert.deepEqual(await problemsAfterCycle(s), [true, 'site_held'])
 })
 
 test('a partner with another system identifier closes this site only if that identifier was created while this site was down', async () => {

@@ -55,7 +55,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: s
     "a returning site takes writes although its partner's timeline began before its own",
     3,
     'one writable primary',
-    [FINDING, 'hasLeftFirst(source, own)', 'false'],
+    [FINDING, 'hasLeftFirst(source, own, own.followed)', 'false'],
   ],
   ['a rejoin keeps no data', 1, 'no acknowledged row lost', ['src/ha/site/rejoin-plan.js', 'f.hasData ?', 'false ?']],
 ]
