@@ -38,7 +38,7 @@ export function layProgram(folder, architectures, withNode) {
   if (withNode) layNode(join(folder, 'node'), architectures[0])
 }
 
-/** Only the parts that come from the npm registry. */
+/** Lays out only the parts of the program's folder that come from the npm registry: koffi's native library and Node.js. */
 export function layDownloads(folder, architecture) {
   layNativePart(folder, architecture)
   layNode(join(folder, 'node'), architecture)

@@ -8,14 +8,14 @@ import { run } from './run.mjs'
 /** The cache is outside the checkout, because a Node.js archive has 50 MB and is the same for all checkouts. */
 const CACHE = join(homedir(), '.cache/matriarch/npm')
 
-/** The registry cannot be reached, or serves something else; nothing is wrong with the sources. */
+/** The registry cannot be reached, or serves an archive with the wrong checksum. This error does not point to a fault in the checkout. */
 export class Unreachable extends Error {}
 
 /**
  * Unpacks some files of one package into a folder.
  * @param integrity `sha512-...`, as lock files have it
  * @param members paths in the package
- * @throws when the registry cannot be reached, or serves anything else
+ * @throws when the registry cannot be reached, or serves an archive that does not match `integrity`
  */
 export function unpackFromRegistry({ name, version, integrity }, members, folder) {
   const archive = cached(name, version, integrity)

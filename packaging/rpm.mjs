@@ -6,7 +6,7 @@ import { laySystem } from './system.mjs'
 
 const ARCHITECTURES = { x64: 'x86_64', arm64: 'aarch64' }
 
-/** @returns the file @throws where there is no rpmbuild */
+/** @returns the path of the package @throws if rpmbuild is not installed */
 export function buildRpm(root, { version, architecture, out, fast }) {
   try {
     run('rpmbuild', ['--version'])

@@ -52,7 +52,8 @@ export function layDocuments(directory) {
   // As in `files` of package.json, `!path` takes out what an earlier entry put in.
   for (const path of JSON.parse(readFileSync('packaging/documents.json', 'utf8'))) {
     if (path.startsWith('!')) rmSync(join(directory, path.slice(1)), { recursive: true })
-    // dpkg and rpm cannot replace a directory of an older package by a link. Without a filter, some Node.js versions keep links.
+    // Symbolic links are copied as their targets, because dpkg and rpm cannot replace a directory of an older package by a link. The `filter` is
+    // needed because some Node.js versions ignore `dereference` without one.
     else cpSync(path, join(directory, path), { recursive: true, dereference: true, filter: () => true })
   }
 }
@@ -64,7 +65,7 @@ export function layManual(folder) {
   run('gzip', ['-9n', join(folder, 'matriarch.1'), join(folder, 'matriarchctl.1')])
 }
 
-/** zsh loads this file at the first completion, so its last line has to answer that first request too. */
+/** Wraps the bash completion script for zsh. zsh loads the file only when the user first presses Tab, so the last line performs that completion. */
 const forZsh = (script) =>
   `#compdef matriarchctl\nautoload -U +X bashcompinit && bashcompinit\n${script}_bash_complete -F _matriarchctl\n`
 

@@ -5,7 +5,7 @@ import { layProgram } from './program.mjs'
 import { run } from './run.mjs'
 import { layDocuments, layManual } from './system.mjs'
 
-/** @returns the file */
+/** @returns the path of the archive */
 export function buildTarball(root, { version, architecture, out, fast }) {
   const name = `matriarch-${version}`
   const folder = join(root, name)

@@ -64,7 +64,7 @@ async function buildProgram({ entry, file, format = 'cjs', banner = BANNER }) {
       handle(level, log)
     },
   })
-  // V8 keeps the source in memory, with two bytes for each character as soon as one of them is beyond Latin-1.
+  // The output is kept to ASCII. V8 keeps the source in memory, and needs two bytes for every character if a single one is beyond Latin-1.
   const lean = {
     comments: { legal: true, annotation: false, jsdoc: false },
     minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
@@ -133,7 +133,7 @@ function writeTypes() {
     process.execPath,
     [
       join(root, 'node_modules/typescript/bin/tsc'),
-      // The whole project would take as long as all the programs together.
+      // tsconfig.json is ignored, because compiling the whole project would take as long as building all the programs.
       '--ignoreConfig',
       join(root, 'src/client/client.ts'),
       ...'--strict --exactOptionalPropertyTypes --target es2023 --module nodenext --types node --rootDir .'.split(' '),
@@ -155,7 +155,7 @@ function writeTypes() {
   }
 }
 
-/** All declarations go into one file, so the imports and re-exports between the two files are removed. */
+/** Reads client.d.ts or rest-types.d.ts. The two are joined into one file, so the imports and re-exports between them are removed. */
 function declarations(path) {
   return readFileSync(path, 'utf8')
     .replace(/^\/\/# sourceMappingURL.*$/m, '')

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } fro
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 
-/** Root's servers run as another user, who cannot enter root's home. */
+/** For root the cache is outside the home directory, because the tests then run their servers as another user, who cannot enter root's home. */
 export const CACHE = process.getuid?.() === 0 ? '/var/cache/matriarch-check' : join(homedir(), '.cache/matriarch')
 
 /**

@@ -10,7 +10,7 @@ import { mirror, olderPackage, run, updatedDebs } from './older-package.mjs'
 const RELEASE = 'bookworm'
 /** The packages of a host that was set up for a database. */
 const PACKAGES = ['systemd-sysv', 'dbus', 'iproute2', 'openssl', 'procps', 'sudo', 'postgresql']
-/** Debian 13 serves the test of the AWS template, whose user data asks for these as well. */
+/** The test of the AWS template runs on Debian 13. The template's user data (its boot script) installs these packages as well. */
 const MORE_PACKAGES = { trixie: ['pgbackrest', 'ca-certificates', 'e2fsprogs'] }
 /** The archive lies outside the checkout, because it is the same for all checkouts and takes minutes to make. */
 export const debianArchive = (release = RELEASE) => join(homedir(), `.cache/matriarch/debian-${release}.tar`)
@@ -44,8 +44,8 @@ const OF_ITS_OWN = ['--pdeathsig', 'KILL', 'unshare', '--mount', '--pid', '--mou
 
 /**
  * Makes the file system of a Debian host as a tar archive.
- * @param file the archive; it is there when it is complete
- * @param options of mmdebstrap: the packages, and what is done with the tree
+ * @param file the path of the archive, which appears only once it is complete
+ * @param options options for mmdebstrap, which name the packages and the hooks that change the file system
  * @param release such as `trixie`
  */
 export function makeDebian(file, options, release = RELEASE) {
@@ -67,7 +67,7 @@ export function makeDebian(file, options, release = RELEASE) {
     writeFileSync(join(folder, 'apt.conf'), `${settings.join('\n')}\n`)
     const all = ['--variant=minbase', ...options, `--aptopt=${folder}/apt.conf`]
     const command = [join(tools, 'usr/bin/mmdebstrap'), ...all, release, join(folder, 'new.tar'), uri]
-    // The tree is built in memory, because dpkg syncs each of thousands of small files. Its mounts and processes end with this process.
+    // The tree is built in memory, because dpkg syncs each of thousands of small files. The build's mounts and processes end with this process.
     const script = 'mount -t tmpfs -o mode=755 tmpfs "$0" && TMPDIR="$0" exec "$@"'
     mkdirSync(join(folder, 'memory'))
     run('setpriv', [...OF_ITS_OWN, 'sh', '-c', script, join(folder, 'memory'), ...command], folder)

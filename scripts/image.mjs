@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { makeDebian } from './debian.mjs'
 
 const CONTAINERFILE = 'packaging/image/Containerfile'
-/** These arguments select only what Debian itself has, and as little of it as the test needs. */
+/** Values for the Containerfile's ARGs. They select only packages that Debian itself has, and no more of them than the test needs. */
 const ARGUMENTS = {
   SOURCE: 'debian',
   EXTENSIONS: 'cron',
@@ -19,14 +19,15 @@ const ARGUMENTS = {
 
 /** The one major version of PostgreSQL in each release of Debian. */
 const MAJORS = { bookworm: '15', trixie: '17' }
-/** Other checkouts may still use the archive of another recipe. */
+/** Cached archives are deleted only at this age, because other checkouts may still use one that was built from another Containerfile. */
 const KEEP_MS = 30 * 86_400_000
 
 /**
- * @returns `fromNetwork` and `fromHere`: scripts that make the tree `$1`; `first`: the script of the first process of a container,
- * which gets more variables as arguments, `NAME=value`, and writes to /container.log
- * @param packages the folder that stands for dist/packages
- * @param release of Debian
+ * Translates the Containerfile into shell scripts.
+ * @param packages the folder to use in place of dist/packages
+ * @param release the Debian release, such as `bookworm`
+ * @returns three scripts. `fromNetwork` (the instructions up to the first RUN) and `fromHere` (the rest) build the file system in the folder `$1`.
+ * `first` is a container's first process: it takes further environment variables as arguments `NAME=value`, and logs to /container.log.
  */
 export function recipe(packages = 'dist/packages', release = 'bookworm') {
   const steps = instructions(readFileSync(CONTAINERFILE, 'utf8'))

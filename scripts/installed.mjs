@@ -7,7 +7,7 @@ function isInstalled() {
   if (!existsSync('node_modules/.package-lock.json')) return false
   const installed = read('node_modules/.package-lock.json')
   const locked = read('package-lock.json')
-  // The other optional packages are those for other machines, and what these need.
+  // Only the optional packages that package.json itself names must be installed. The rest are for other platforms, or are dependencies of those.
   const wanted = Object.keys(locked['']?.optionalDependencies ?? {}).map((name) => `node_modules/${name}`)
   return Object.entries(locked).every(([path, { version, optional }]) => {
     if (path === '' || (optional && !wanted.includes(path))) return true

@@ -13,9 +13,9 @@ const KEYS = {
 
 /**
  * @param releases the release by distribution, such as `{ Debian: 'bullseye', Ubuntu: 'jammy' }`
- * @param packages all that it takes, where that is more than the package of that name
+ * @param packages all packages to unpack, if the package `name` alone is not enough
  * @returns the folder that holds `usr/`; fetched on first use
- * @throws when it cannot be had, with the reason in one line
+ * @throws if a package cannot be fetched, with the reason in one line
  */
 export function olderPackage(name, releases, packages = [name]) {
   return cached(name, (making) => {
@@ -89,7 +89,7 @@ export function mirror() {
   return { origin, uri }
 }
 
-/** No download or build for the tests may keep them waiting for longer. */
+/** The timeout for each command that downloads or builds something for the tests. */
 const LIMIT_MS = 15 * 60_000
 
 export function run(command, args, cwd, env = process.env) {

@@ -5,7 +5,7 @@ import { olderPackage } from './older-package.mjs'
 
 const RELEASES = { Debian: 'bookworm', Ubuntu: 'jammy' }
 
-/** @returns {string[]} what the PATH lacks to have promtool @throws when it cannot be had */
+/** @returns {string[]} the folders to add to the PATH for promtool; none if it is there already @throws if promtool cannot be fetched */
 export function promtoolFolders() {
   if (spawnSync('promtool', ['--version'], { stdio: 'ignore' }).status === 0) return []
   return [join(olderPackage('prometheus', RELEASES), 'usr/bin')]

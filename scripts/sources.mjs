@@ -1,6 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs'
 
-/** @returns paths of all files below `folder` whose names end so, sorted; none when there is no such folder */
+/** @returns the sorted paths of all files below `folder` whose names end in `ending`; none if the folder does not exist */
 export function globSources(folder, ending) {
   if (!existsSync(folder)) return []
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith(ending))

@@ -1,4 +1,4 @@
-// Unit tests that touch nothing outside their process share a process, because starting one takes longer than most of them do.
+// Unit tests that touch nothing outside their process are called pure. They share a process, because starting one takes longer than most of them run.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 
@@ -21,7 +21,10 @@ function importsNothing(file) {
   })
 }
 
-/** @returns `count` files that import the tests, dealt out in turn so that neighbours, which are alike, are spread */
+/**
+ * Writes `count` files that each import a share of the tests, and returns their paths. The tests are assigned round-robin, so that similar tests,
+ * which are neighbours in `files`, land in different groups.
+ */
 export function grouped(files, folder, count) {
   return Array.from({ length: count }, (_, i) => {
     const group = join(folder, `pure-${i + 1}.test.js`)

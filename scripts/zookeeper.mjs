@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { olderPackage } from './older-package.mjs'
 
 const RELEASES = { Debian: 'bookworm', Ubuntu: 'noble' }
-/** What the server loads; its package asks for much more. */
+/** The Java libraries that the ZooKeeper server loads. The distribution's package depends on many more. */
 const PACKAGES = ['libzookeeper-java', 'libslf4j-java', 'libnetty-java', 'libsnappy-java', 'libdropwizard-metrics-java']
 const INSTALLED = '/usr/share/java'
 

@@ -19,7 +19,7 @@ const { values } = parseArgs({
 })
 const [checkout, out] = [resolve(values.checkout), resolve(values.out)]
 const base = join('/', values.base, '/')
-// VitePress empties the folder first.
+// An `--out` folder that has files is refused, because VitePress would delete them before it builds.
 if (out !== DIST && existsSync(out) && readdirSync(out).length > 0) {
   process.stderr.write(`--out: ${out} is not empty\n`)
   process.exit(2)

@@ -5,8 +5,8 @@ import { checkoutPath, sitePath } from './pages.mjs'
 const EXTERNAL = /^([a-z][a-z+.-]*:|\/\/)/i
 
 /**
- * A markdown-it plugin that points links to other files than pages at the repository, or makes them plain text if its address
- * is unknown. A link to a missing file stays as it is, so that `brokenLinks` finds it.
+ * A markdown-it plugin for links to files that are not pages of the site, such as source files. It points them at the repository's web address, or
+ * makes them plain text if that address is unknown. A link to a missing file stays as it is, so that `brokenLinks` finds it.
  */
 export function rewriteLinks(markdown, { checkout, documents, source }) {
   markdown.core.ruler.push('checkout-links', ({ tokens, env }) => {

@@ -32,7 +32,7 @@ export function buildHelm({ folder, former, chart, image, url, keep, key }) {
 }
 
 /**
- * The archive itself differs from run to run, by the times of its files.
+ * Charts are compared by their unpacked contents, because an archive also holds file times, which differ from run to run.
  * @param {string} file
  */
 const contentsOf = (file) => run('tar', ['-xzOf', file])

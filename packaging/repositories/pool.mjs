@@ -4,10 +4,10 @@ import { join } from 'node:path'
 
 /**
  * @typedef {object} Pool
- * @property {string} folder is made and filled
+ * @property {string} folder the new folder, which `fillPool` creates and fills
  * @property {string} former holds the published files
  * @property {string} source holds the new files
- * @property {string} ending of the names of packages
+ * @property {string} ending the file extension of the packages, such as `.rpm`
  * @property {number} keep how many versions stay
  * @property {(published: string, fresh: string) => boolean} isSame
  */

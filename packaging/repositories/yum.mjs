@@ -16,7 +16,7 @@ export function buildYum({ folder, former, packages, url, keep, key }) {
     keep,
     isSame: (published, fresh) => digestOf(published) === digestOf(fresh),
   })
-  // Some builds of rpm expect /usr/bin/gpg2.
+  // The path of gpg is passed to rpmsign, because some builds of rpm would look for /usr/bin/gpg2.
   const gpg = run('sh', ['-c', 'command -v gpg']).trim()
   const macros = [`__gpg ${gpg}`, `_gpg_name ${key.fingerprint}`].flatMap((macro) => ['--define', macro])
   for (const file of added) run('rpmsign', [...macros, '--addsign', file], { env: key.env })
@@ -31,7 +31,7 @@ export function buildYum({ folder, former, packages, url, keep, key }) {
 }
 
 /**
- * Signing changes the file but not its header, which holds the digest of the payload.
+ * Packages are compared by the digest of their header. Signing changes the file but not the header, which holds the digest of the payload.
  * @param {string} file
  */
 const digestOf = (file) => run('rpm', ['--query', '--package', '--nosignature', '--qf', '%{SHA256HEADER}', file])

@@ -9,7 +9,7 @@ import { output } from './command.ts'
 export interface Release {
   readonly origin: 'Debian' | 'Ubuntu'
   readonly name: string
-  /** Suites that complement it. */
+  /** Further apt suites to use together with this release, such as `jammy-updates`. */
   readonly with?: readonly string[]
 }
 
@@ -28,7 +28,10 @@ export function unpack(release: Release, packages: readonly string[], root: stri
   }
 }
 
-/** Fetches the tools that provisioning needs from the machine's own release. debootstrap knows the mirrors of both distributions. */
+/**
+ * Returns the full path of a file of patchelf, debootstrap or Debian's keyring, which are fetched from the machine's own release on first use.
+ * debootstrap is needed only because its scripts name the public mirrors of Debian and Ubuntu.
+ */
 export function tool(path: string): string {
   const packages = ['patchelf', 'debootstrap', 'debian-archive-keyring']
   const root = cached('apt-tools', (making) => download([], packages, making))
@@ -84,7 +87,7 @@ function keysOf({ origin }: Release): string {
   const file = `usr/share/keyrings/${origin.toLowerCase()}-archive-keyring.gpg`
   if (origin === 'Debian') return tool(file)
   if (ownOrigin() === 'Ubuntu') return `/${file}`
-  // The first Debian that has Ubuntu's keys as a package.
+  // trixie is the first Debian release that has Ubuntu's keys as a package.
   const root = cached('ubuntu-keys', (making) => unpack(debian('trixie'), ['ubuntu-keyring'], making))
   return join(root, file)
 }
@@ -99,8 +102,8 @@ function ownMirror(origin: Release['origin']): string | undefined {
 const FAMILY = { Debian: 'sid', Ubuntu: 'gutsy' }
 
 /**
- * The mirror for that distribution. It is the one that this machine's apt uses, which may be a company's. For the other distribution it is
- * `MATRIARCH_MIRROR`, or else the public mirror that debootstrap would use.
+ * Returns the mirror of Debian or Ubuntu. For the machine's own distribution it is the mirror that apt uses, which may be a company's. For the other
+ * distribution it is `MATRIARCH_MIRROR`, or else the public mirror that debootstrap would use.
  */
 function mirrorOf({ origin }: Release): string {
   const known = ownMirror(origin) ?? process.env['MATRIARCH_MIRROR']

@@ -7,7 +7,7 @@ import { cached } from './cache.ts'
 const INSTALLED = ['systemd-sysv', 'dbus', 'iproute2', 'procps', 'sudo', 'openssh-server', 'python3', 'python3-apt']
 const AVAILABLE = ['postgresql', 'pgbouncer', 'pgbackrest']
 
-/** The hosts reach no mirror, so a directory with those packages and their dependencies stands in for it. */
+/** The test's hosts cannot reach a Debian mirror, so this script builds a local one with the packages of `AVAILABLE` and their dependencies. */
 const MIRROR = `set -e
   mkdir -p "$1"/var/mirror/partial
   chroot "$1" apt-get install -qq --download-only --no-install-recommends -o Dir::Cache::archives=/var/mirror ${AVAILABLE.join(' ')}

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
 
-/** Nothing that is fetched for tests may keep them waiting for longer. */
+/** The default timeout for a command that fetches programs for the tests. */
 const LIMIT_MS = 5 * 60_000
 
-/** @returns what it printed @throws when it fails, with the reason in one line */
+/** @returns the command's standard output @throws if the command fails, with the reason in one line */
 export function output(
   command: string,
   args: readonly string[],
@@ -21,7 +21,7 @@ export function runs(command: string, ...args: string[]): boolean {
   return spawnSync(command, args, { stdio: 'ignore' }).status === 0
 }
 
-/** `missing`: why it cannot be had, in one line. */
+/** The result of looking for a program. `missing` says in one line why the program is not available. */
 export type Found<T> = { readonly found: T } | { readonly missing: string }
 
 export function attempt<T>(find: () => T): Found<T> {

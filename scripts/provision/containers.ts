@@ -4,7 +4,7 @@ import { debian, tool, unpack } from './apt.ts'
 import { cached } from './cache.ts'
 import { output } from './command.ts'
 
-/** @returns the program that the image has; fetched on first use */
+/** @returns the path of rclone, which the container image includes; fetched on first use */
 export function rclone(): string {
   return program('rclone')
 }
@@ -19,7 +19,7 @@ export function tini(): string {
   return program('tini')
 }
 
-/** @returns the library with which the image names a user that the platform has chosen; fetched on first use */
+/** @returns the path of nss_wrapper, with which the image gives a user name to a UID that the container platform chose; fetched on first use */
 export function nssWrapper(): string {
   const root = cached('libnss-wrapper-bookworm', (making) => unpack(debian('bookworm'), ['libnss-wrapper'], making))
   return join(root, `usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libnss_wrapper.so`)

@@ -16,7 +16,8 @@ export function etcdBin(version: string): string {
     const compiler = goCompiler(join(work, 'go'))
     const go = (...args: string[]): string =>
       output(compiler, args, work, { ...process.env, CGO_ENABLED: '0' }, LIMIT_MS)
-    // `go install` refuses a module with replace directives, but a module that depends on it ignores them.
+    // `go install` refuses etcd's module because it has `replace` directives. Go ignores those in a dependency, so etcd is built from an empty module
+    // that depends on it.
     go('mod', 'init', 'build')
     go('get', `${MODULE}@v${version}`)
     go('build', '-o', join(making, 'etcd'), MODULE)

@@ -4,7 +4,10 @@ import { join } from 'node:path'
 import { type Release, tool, unpack } from './apt.ts'
 import { output, runs } from './command.ts'
 
-/** Libraries that a server loads, and the C library; not LLVM, which is large and only makes it faster. */
+/**
+ * The dependencies that are unpacked too: the shared libraries, including the C library. LLVM is left out, because it is large and only serves JIT
+ * compilation. So are the libraries of Perl, Python and Tcl.
+ */
 const LIBRARIES = /^(lib(?!llvm|clang|perl|python|tcl|z3)[a-z0-9.+-]*|zlib1g)$/
 const TRIPLET = process.arch === 'arm64' ? 'aarch64-linux-gnu' : 'x86_64-linux-gnu'
 const LIBRARY_FOLDERS = [`usr/lib/${TRIPLET}`, `lib/${TRIPLET}`]
@@ -31,7 +34,7 @@ function filesAt(path: string): string[] {
   return lstatSync(path).isDirectory() ? readdirSync(path).map((name) => join(path, name)) : [path]
 }
 
-/** In lib64 there is only a link, in some releases an absolute one. */
+/** Finds the dynamic linker's real file below `root`. lib64 is not searched: it has only a link, which in some releases points outside `root`. */
 function loaderIn(root: string): string {
   const loader = LIBRARY_FOLDERS.filter((part) => existsSync(join(root, part)))
     .flatMap((part) => readdirSync(join(root, part)).map((name) => join(part, name)))

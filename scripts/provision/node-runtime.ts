@@ -14,7 +14,7 @@ export function containerRuntime(): string {
   return cached('containerd-bookworm', (making) => unpack(debian('bookworm'), packages, making))
 }
 
-/** @returns an archive with the image that holds a pod's namespaces; compiled on first use, since no registry is asked */
+/** @returns an archive of the `pause` image, which holds a pod's namespaces; built on first use, so that no image registry is needed */
 export function pauseImage(): string {
   const root = cached('pause-image', (making) => {
     const write = (name: string, value: unknown): void => writeFileSync(join(making, name), JSON.stringify(value))

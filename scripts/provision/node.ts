@@ -12,7 +12,7 @@ interface Shipped {
   readonly integrity: Readonly<Record<string, string>>
 }
 
-/** @returns the program that our packages contain */
+/** @returns the path of the Node.js binary that Matriarch's packages contain */
 export function shippedNode(): string {
   const { version, integrity } = JSON.parse(readFileSync('packaging/node.json', 'utf8')) as Shipped
   const wanted = { name: PACKAGE, version, integrity: integrity[process.arch] }

@@ -19,7 +19,7 @@ const RELEASES: Readonly<Record<string, Release>> = {
 export const MAJORS = Object.keys(RELEASES)
 
 /**
- * @param extensions as the names of their packages end, such as `cron`; each choice is an installation of its own
+ * @param extensions names such as `cron`, for the package `postgresql-17-cron`. Each set of extensions gets a separate installation
  * @returns the folder of initdb, postgres, pg_rewind and the others; fetched on first use
  */
 export function postgresBin(major: string, extensions: readonly string[] = []): string {
@@ -27,7 +27,7 @@ export function postgresBin(major: string, extensions: readonly string[] = []): 
   if (!release) throw new Error(`PostgreSQL ${major}: known are ${MAJORS.join(', ')}`)
   const home = `usr/lib/postgresql/${major}`
   const root = cached(['postgres', major, ...extensions].join('-'), (making, final) => {
-    // Each program runs with the libpq of its own version, which only that suite has.
+    // The programs need the libpq of their own version. For a PostgreSQL from Debian's suite `experimental`, only that suite has it.
     const libpq = release.with?.includes('experimental') ? ['libpq5/experimental'] : []
     const more = extensions.map((name) => `postgresql-${major}-${name}`)
     const packages = [`postgresql-${major}`, `postgresql-client-${major}`, ...libpq, ...more]

@@ -91,7 +91,7 @@ export class Agent {
   #api: RestServer | null = null
   #reloadAsked = false
   #guardEnded = true
-  /** At least one cycle has ended without ending the agent. */
+  /** The agent has completed at least one cycle and kept running, so a later failure is not a failure to start. */
   #hasRun = false
   #dynamicInForce: JsonObject
   #cachedDynamic: JsonObject | null = null
@@ -426,7 +426,7 @@ export class Agent {
     return this.#tasks.afterCycle()
   }
 
-  /** What each background task does. `TASKS` says when. */
+  /** Returns the function that each background task runs. The table `TASKS` has their schedules. */
   #jobs(): Record<TaskName, Job> {
     const { clock, settings, server } = this.#parts
     const { walKeeper, recovery, copies, sql } = server.ports
@@ -545,7 +545,7 @@ export class Agent {
     else log.log('agent').error(problem)
   }
 
-  /** Whether this cluster must take no clients, because a logical upgrade has them served by its other cluster. */
+  /** Whether this cluster must refuse clients, because it is one of the two clusters of a logical upgrade and the other one serves them now. */
   #isClosed(): boolean {
     return this.#upgrade.routed?.isOpen === false
   }

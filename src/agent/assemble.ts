@@ -72,7 +72,7 @@ export async function assemble(
       { name, scope, timing, ...place, mode: 'client' },
       { ...storeDeps, log: told },
     )
-    // This cannot fail in practice, because the same section was accepted above.
+    // This cannot fail in practice, because the first call of `selectStore` has accepted the same DCS configuration.
     if (other.kind === 'problems') throw new Error(other.problems[0]?.message)
     // Credentials may have changed since the start.
     other.store.reload(settings.config.store.section)

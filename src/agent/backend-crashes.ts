@@ -4,7 +4,10 @@ import { NO_CRASHES, seenRunning } from '../ha/progress/crashes.ts'
 import { type Ha, saw } from '../ha/world.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 
-/** How long a crash stays reported. It is less than 5 minutes, after which the example Prometheus alerts would call for manual action. */
+/**
+ * How long a crash stays reported. A crash needs no manual action, so this is below the 5 minutes after which the example Prometheus alert
+ * `PostgresMemberProblem` fires.
+ */
 const REPORTED_MS = 240_000
 
 /** Reports backend crashes. PostgreSQL then ends all sessions and recovers by itself, often unnoticed between two cycles. */

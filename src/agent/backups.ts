@@ -69,7 +69,10 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
   })
 }
 
-/** The first running replica by name tests the restores, so all members agree without asking each other. Without a replica, the leader does. */
+/**
+ * Whether this member runs the restore tests. The running replica whose name sorts first runs them, so all members agree without asking each other.
+ * Without a running replica the leader runs them.
+ */
 function testsRestores({ memory, name: own, postgres }: Ha): boolean {
   const { view } = memory.store
   if (!view || postgres.state !== 'running') return false

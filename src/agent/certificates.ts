@@ -42,7 +42,10 @@ export class CertificateKeeper implements CertificateApi {
     this.#parts = parts
   }
 
-  /** Runs at the start and around each reload. It reads the files before the servers do, so it never judges a newer file than they use. */
+  /**
+   * Runs at the start and at each reload. It reads the certificate files before `reloadServers` makes the servers read them, so it never checks a
+   * newer file than the servers use.
+   */
   async load(reloadServers: () => Promise<void>): Promise<void> {
     const uses = certificateUses(this.#parts.document())
     const texts = await readCertificateFiles(uses, readOrNull)

@@ -29,7 +29,7 @@ export interface ControlParts {
   readonly version: string
   /** The tags of the current local configuration, filtered for publication. */
   readonly configuredTags: () => Tags
-  /** Whether this cluster must take no clients, because a logical upgrade has them served by its other cluster. */
+  /** Whether this cluster must refuse clients, because it is one of the two clusters of a logical upgrade and the other one serves them now. */
   readonly isClosed: () => boolean
   readonly cloneProgress: () => CloneProgress | null
   readonly divergedWal?: () => readonly DivergedWal[]

@@ -107,10 +107,10 @@ export async function findPlace(path: string, read: StrictRead): Promise<Place> 
   const [mount] = mounts
     .map(([, point = '', fileSystem = '', source = '']) => ({ point: unescaped(point), fileSystem, source }))
     .filter(({ point }) => `${real}/`.startsWith(join(point, '/')))
-    // Of two mounts on one directory the later one counts.
+    // If two file systems are mounted on the same directory, the later mount hides the earlier one.
     .toReversed()
     .toSorted((a, b) => b.point.length - a.point.length)
-  // The names in /dev/mapper are links. A container may lack the file.
+  // The names in /dev/mapper are symbolic links to the real device. A container may lack the device file, and the name is then used as it is.
   const source = mount?.source.startsWith('/dev/') ? await realpath(mount.source).catch(() => mount.source) : null
   return { number, fileSystem: mount?.fileSystem ?? null, source: source && basename(source) }
 }

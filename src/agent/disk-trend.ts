@@ -15,8 +15,9 @@ interface Horizon {
 }
 
 /**
- * The forecast for a disk that fills steadily. The short span shows what fills the disk now, and the long span what has done so for hours. The
- * other values make it ignore a checkpoint, a sort or a backup, and keep a bulk load of ten minutes from predicting a full disk tomorrow.
+ * The settings of the forecast for a disk that fills steadily. The 30-minute span shows what fills the disk now, and the 6-hour span a slow trend.
+ * `leastMs` and `burstSamples` make the forecast ignore a checkpoint, a sort or a backup. `ahead` keeps a bulk load of ten minutes from predicting a
+ * full disk tomorrow.
  */
 const LASTING: Horizon = {
   everyMs: MINUTE_MS,
@@ -25,7 +26,10 @@ const LASTING: Horizon = {
   ahead: 24,
   burstSamples: 5,
 }
-/** Retained WAL is not freed by itself, and may fill a disk within a minute. */
+/**
+ * The settings of the forecast while a slot or the archiver, for example, retains WAL. It reacts within seconds, because such WAL is not freed by
+ * itself and may fill a disk within a minute.
+ */
 export const RETAINED: Horizon = {
   everyMs: 1000,
   leastMs: 2000,

@@ -34,8 +34,8 @@ export function peerLeasePorts(
       if (witness !== null)
         return store.sendToWitness?.(witness, request, budget) ?? { kind: 'refused', reason: 'the DCS has no witness' }
       const body = JSON.stringify(request)
-      // The primary's messages use the heartbeats' connection, which is already open. A replica's message opens the connection that the
-      // election uses next.
+      // The primary sends its messages over the connection for heartbeats, which is already open. A replica uses the ordinary connection between
+      // members, which is then already open for the election that follows.
       const reply = await (['enroll', 'heartbeat', 'release'].includes(request.kind)
         ? peers.heartbeat(apiUrl, body, budget)
         : peers.ask(apiUrl, { method: 'POST', endpoint: 'peer-lease', body }, budget))

@@ -9,8 +9,8 @@ const VERSION_LIMIT_MS = 10_000
 
 /**
  * The dynamic configuration with which this member would found a cluster. For a new server of PostgreSQL 19 or later, the default of
- * `max_locks_per_transaction` is doubled (see `needsMoreLocks`). It is not doubled if the data directory already has data, because their server may
- * be running with the old value.
+ * `max_locks_per_transaction` is doubled (see `needsMoreLocks`). It is not doubled if the data directory already has data, because a server may
+ * already be running on it with the old value.
  */
 export async function firstDynamic({ bootstrap, postgresql }: Config): Promise<JsonObject> {
   const dynamic = bootstrap?.dcs ?? {}

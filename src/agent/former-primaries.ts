@@ -72,7 +72,7 @@ async function asStray(member: Member, search: PrimarySearch, budget: Budget): P
   const listed = name === self.name ? self : memberNamed(view, name)?.data
   if (listed && isElsewhere(data, listed)) {
     const [former, current] = await Promise.all([data, listed].map((one) => primaryAt(one, name, search, budget)))
-    // The start times are compared, because the old and the new address may lead to the same server.
+    // The postmasters' start times are compared, because the member's old and new address may lead to the same server.
     return former && former !== current ? { name, address, isNamesake: true } : null
   }
   const isRenamed = view.members.some((one) => one.name !== name && authority(one.data.connUrl) === address)

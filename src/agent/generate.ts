@@ -76,8 +76,8 @@ async function write(path: string | null, text: string): Promise<void> {
   const before = await stat(path).catch(() => null)
   // The file may hold passwords, so only its owner may read it, whatever the old file's mode was.
   await replaceFile(path, text, 0o600)
-  // When root replaces the file, the agent's user must stay its owner. In a shared directory the old owner could be any user, and is not
-  // restored.
+  // If root replaces the file, its previous owner is restored, so that the agent can still read it. This is skipped in a directory that other users
+  // can write to, where any of them could have created the old file.
   if (before && process.geteuid?.() === 0 && (await isPrivateFolder(dirname(path))))
     await chown(path, before.uid, before.gid)
 }

@@ -57,7 +57,7 @@ export class CycleJournal implements Journal {
       if (at - this.#kept.at >= REWRITE_MS) this.#keep(grown)
       return
     }
-    // The previous record's count is final now, so it is written once more.
+    // The previous record will not be repeated any more, so it is stored again with its final count of cycles.
     if (last && last.times > 1 && last.until > this.#kept.at) this.#keep(last)
     const { rule, text, startedAt, endedAt } = result
     const tookMs = Math.round((endedAt - startedAt) * 10) / 10

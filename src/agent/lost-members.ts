@@ -10,7 +10,7 @@ const REMEMBERED_MS = 24 * 3_600_000
 /** What the key of a member tells about when its agent last ran. */
 interface Trace {
   readonly data: MemberData
-  /** When its position last changed, which proves that its agent ran. It is `null` if the position has not changed since the first view. */
+  /** When the member's published WAL position last changed, which proves that its agent ran. It is `null` if no change has been seen yet. */
   readonly movedAt: Instant | null
   /** Since when another member has been ahead in the WAL, while this member, which should follow at once, has published no new position. */
   readonly overdueAt: Instant | null

@@ -19,14 +19,14 @@ import { oldServer } from './installed-postgres.ts'
 import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
 import { survivor } from './survival.ts'
 
-/** The exit code for a log that hangs with a full queue. */
+/** The exit code if the agent ends while its log output hangs and the queue of log records is full. */
 const LOG_IS_STUCK = 5
 
 const AS_ROOT = `matriarch: PostgreSQL refuses to run as root, so the agent must not be root either.
 Start it as the user that owns the data directory: sudo -u postgres matriarch FILE
 `
 
-/** An agent waits only this long for its output to be read, so that it ends even without a reader. */
+/** At exit, the agent waits only this long for its standard output and error to be read, so that it ends even if nothing reads them. */
 const SERVICE_END_MS = 1000
 
 async function main(argv: readonly string[]): Promise<void> {

@@ -65,8 +65,8 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
 }
 
 /**
- * Returns the REST address of a primary of this name that runs in failsafe mode. It has no keys, so only the members that consent to it
- * know that it runs.
+ * Returns the REST address of another primary with this member's name that runs in failsafe mode, or `null`. Such a primary has no keys in the DCS,
+ * so only the members that consent to it know that it runs.
  */
 async function failsafeNamesake(
   view: ClusterView,
@@ -91,8 +91,8 @@ function mustExpire(view: ClusterView, { name, own }: NameCheck): boolean {
 }
 
 /**
- * Twice the longest `ttl` that another agent of this name may use. It is `null` on Kubernetes, where the key is an annotation of this agent's own
- * pod.
+ * The longest time that a member key of this name can outlive its agent, taken as twice the highest `ttl` that the agent may have used. It is `null`
+ * on Kubernetes, where the key is an annotation of this agent's own pod and does not expire.
  */
 export function memberKeyExpiryMs(
   view: ClusterView,

@@ -22,7 +22,10 @@ interface Parts {
   readonly signal: AbortSignal
 }
 
-/** Standbys talk to each other only in a failover, so a firewall between them would stay hidden until then. */
+/**
+ * Checks that this member can reach the other members' ports. Standbys talk to each other only in a failover, so a firewall between them would
+ * otherwise stay hidden until then.
+ */
 export class PeerPorts {
   readonly #parts: Parts
   #unreached: readonly UnreachedPort[] = []

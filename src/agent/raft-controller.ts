@@ -34,7 +34,10 @@ export async function runController(configPath: string | null): Promise<number> 
   return runWitness(loaded.local.document)
 }
 
-/** Runs the same voter for a file with `raft.witness`, which the packages' service starts in place of an agent. Returns the exit code. */
+/**
+ * Runs a Raft voter without PostgreSQL, and returns the exit code. The packages' service runs this in place of an agent if the configuration has
+ * `raft.witness`.
+ */
 export async function runWitness(document: JsonObject): Promise<number> {
   const store = storeConfig({ raft: document['raft'] ?? {} })
   const parsed = parseRaftOptions(store.section)

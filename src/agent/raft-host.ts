@@ -23,8 +23,8 @@ const ANSWER_MS = 1000
 const LOOK_MS = 5000
 const MEASURE_MS = 120_000
 /**
- * `describe` discards a finished report on this host that is older than this. A command that waits for the report polls more often, so such a report
- * was measured for an earlier command.
+ * `describe` measures this host in the background, and discards a result that is older than this. A command that waits for the result polls more
+ * often, so an older result was measured for an earlier command.
  */
 const FRESH_MS = 10_000
 const STOP_MS = 10_000
@@ -56,7 +56,10 @@ export class AgentRaftHost implements RaftHost {
     return elapsedMs(measured.at, clock.now()) > FRESH_MS ? MEASURING : (measured.report as unknown as Json)
   }
 
-  /** A standby is stopped too, because clients and load balancers would read stale data from it. */
+  /**
+   * Stops PostgreSQL if `reason` is set, which means that the cluster was recovered on another host. Even a standby is stopped, because clients would
+   * read stale data from it.
+   */
   dismiss(reason: string | null): void {
     const { problems, server, log } = this.#parts
     problems.report('raft_replaced', reason)

@@ -2,7 +2,7 @@ import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
 import type { AgentParts } from './parts.ts'
 
-/** A Raft group that has its majority answers sooner than this. */
+/** The temporary REST server starts only after this wait. A Raft group that has its majority answers sooner. */
 const PATIENCE_MS = 2000
 
 /**

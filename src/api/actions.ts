@@ -20,7 +20,7 @@ export const reload: Handler = (_request, { control }) => {
   return text(202, 'reload scheduled')
 }
 
-/** Patroni has this route as a test aid. Here it does nothing (spec rest-api.md 17). */
+/** Patroni has `POST /sigterm` as a test aid. Here it gives the same answer, but stops nothing (spec rest-api.md 17). */
 export const sigterm: Handler = () => text(202, 'shutdown scheduled')
 
 /** `POST /restart` restarts PostgreSQL at once, or schedules a restart (spec rest-api.md 11.1). */

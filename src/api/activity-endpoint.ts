@@ -25,8 +25,8 @@ async function ofAnother(call: ReadingCall, member: string): Promise<ApiResponse
   const request = { method: 'GET', endpoint: 'activity' } as const
   if (call.access === 'guarded') return passedOn(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
   const answer = await passedOn(call, member, request, LIMIT_MS)
-  // This member's client certificate goes with every request, and the other member may have accepted it as a credential. So an answer that the other
-  // member marks as `guarded` is withheld, even if its status is 200.
+  // This member's client certificate goes with every request, and the other member may have accepted it as a credential. So an answer in which the
+  // other member says that it requires credentials (`access` is `guarded`) is withheld even if its status is 200.
   const document = parseJson(String(answer.body))
   const isGuarded = answer.status === 401 || (isObject(document) && document['access'] === 'guarded')
   return isGuarded

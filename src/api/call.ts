@@ -30,7 +30,7 @@ export interface Call<Control extends ReadingControl = AgentControl> {
   readonly page: () => Promise<Buffer | null>
 }
 
-/** Handlers use this part of the dashboard, whose state outlives a request. */
+/** The methods of the dashboard that handlers use. The dashboard keeps its state from one request to the next. */
 interface DashboardQueries {
   readonly commits: CommitWatch
   readonly viewers: { answer(call: ReadingCall): ApiResponse }

@@ -5,8 +5,8 @@ import { type Handler, within } from './call.ts'
 import { text } from './response.ts'
 
 /**
- * With `POST /citus`, the leader of a worker group reports an event. `before_demote` is answered once queries to the group are paused. A
- * member that does not lead the coordinator ignores the event, and gives the same answer (spec rest-api.md 16).
+ * With `POST /citus`, the leader of a Citus worker group reports a demotion or promotion to the coordinator. `before_demote` is answered once queries
+ * to the group are paused. A member that does not lead the coordinator ignores the event, but answers 200 too (spec rest-api.md 16).
  */
 export const workerEvent: Handler = async (request, call) => {
   const body = parseBody(request.body, 'required')

@@ -63,7 +63,7 @@ function bind(
   port: number,
   { backlog, onConnection }: ListenOptions,
 ): Promise<{ server: Server; address: string; port: number } | NodeJS.ErrnoException> {
-  // Half-open connections are left to HTTP, because a client may close its side and still read the answer.
+  // A connection stays open when the client closes its sending side, because the client may still read the answer. The HTTP server closes it later.
   const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 3_000 })
   return new Promise((resolve) => {
     server.once('error', resolve)

@@ -7,7 +7,7 @@ import type { Observer } from './observer.ts'
 import type { Service } from './service.ts'
 import type { StatusText } from './status-text.ts'
 
-/** The answer goes out on this response. */
+/** The part of Node's `ServerResponse` that shows whether the client is gone. */
 export interface Wire {
   readonly destroyed: boolean
   once(event: 'close', listener: () => void): unknown

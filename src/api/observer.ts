@@ -7,11 +7,11 @@ import { FAILED, isWorthAsking, type Look, NOT_ASKED } from './picture.ts'
 
 /** One observation of the server serves all health checks for this long (spec rest-api.md 21.19). */
 const SHARED_FOR_MS = 1_000
-/** The statement's own timeout is 2 s, but a frozen server does not enforce it. */
+/** The timeout for one observation of the server. The query has a statement timeout of 2 s, but a frozen server does not enforce that. */
 const LOOK_LIMIT_MS = 2_500
 /** While the server is known not to answer, a caller waits only this long for it. */
 const PATIENCE_WHEN_FAILED_MS = 250
-/** In an election, peers wait 2 s for an answer, including its time on the network. */
+/** The timeout of `fresh`. It is below the 2 s that other members wait for this member's status in an election, to leave time for the network. */
 const FRESH_LIMIT_MS = 1_800
 const FRESH_MAX_AGE_MS = 10
 

@@ -1,7 +1,10 @@
 import type { Handler } from './call.ts'
 import { jsonText, text } from './response.ts'
 
-/** With `GET /probe?of=`, a primary that suspects a stall asks for a second opinion. */
+/**
+ * A primary that suspects its own stall calls `GET /probe` on other members. With `of=leader` this member tries to connect to the leader's
+ * PostgreSQL. With `of=candidate` it makes a test write to its own disk.
+ */
 export const probe: Handler = async ({ query }, { control }) => {
   const question = query.get('of')
   if (question !== 'leader' && question !== 'candidate') return text(400, 'of: expected leader or candidate')

@@ -9,7 +9,7 @@ import { printAnswer } from './print-answer.ts'
 import { type ApiResponse, errorPage, unsupportedMethod } from './response.ts'
 import type { TlsMaterial } from './tls-material.ts'
 
-/** This is longer than the connection pools of common clients keep an idle connection, so that the client is the one that closes it. */
+/** Idle connections are closed after this time. The pools of common clients close theirs sooner, so the client is the one that closes. */
 const KEEP_ALIVE_MS = 75_000
 /** The whole request, including its body, has to arrive in this time. The handler's own time does not count. */
 const REQUEST_LIMIT_MS = 10_000
@@ -17,7 +17,7 @@ const HANDSHAKE_LIMIT_MS = 10_000
 const CHECK_EVERY_MS = 5_000
 const HEAD_BYTES_MAX = 128 * 1024
 
-/** Speaks HTTP or HTTPS on connections that the listener accepts, so that a reload can replace the listener or the protocol without the other. */
+/** Speaks HTTP or HTTPS on the connections that the listening socket accepts. The two are separate, so that a reload can replace either alone. */
 export interface Protocol {
   readonly fingerprint: string
   take(socket: Socket): void
@@ -75,7 +75,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
     log.debug(`TLS handshake with ${clientAddress(socket.remoteAddress)} failed: ${error.message}`),
   )
   if (verifyClient !== 'optional') return
-  // With an optional client certificate the library accepts an invalid one, so this refuses it (spec rest-api.md 4.1).
+  // If client certificates are optional, Node.js accepts a connection with an invalid one, so that connection is closed here (spec rest-api.md 4.1).
   server.prependListener('secureConnection', (socket: TLSSocket) => {
     if (!presented(socket) || socket.authorized) return
     log.debug(

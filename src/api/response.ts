@@ -4,7 +4,10 @@ import { spacedJson } from './spaced-json.ts'
 /** A handler's answer. The server adds the headers that belong to its `shape`, as `headers.ts` defines them. */
 export type ApiResponse = {
   readonly status: number
-  /** `bare` answers carry no headers; `page` answers carry no configured ones and end the connection (spec rest-api.md 2.4). */
+  /**
+   * Selects the headers. `bare` answers carry none. `page` answers (HTML error pages) carry none of the configured headers, and end the connection
+   * (spec rest-api.md 2.4).
+   */
   readonly shape: 'bare' | 'text' | 'json' | 'metrics' | 'page' | 'yaml' | 'dashboard' | 'lines'
   readonly body: string | Buffer
   /** With the shape `lines`, this follows the body piece by piece. It is read only as fast as the client reads. */

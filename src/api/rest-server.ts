@@ -146,7 +146,7 @@ export class RestServer {
     const held = old?.listening ? addressOf(old) : null
     const isInTheWay = held?.kind === 'listening' && held.port === parseListen(config.listen)?.port
     if (outcome.kind === 'failed' && outcome.isTaken && old && isInTheWay) {
-      // The old socket may be what is in the way: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
+      // The bind may have failed because of this server's own old socket: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
       old.close()
       outcome = await listen(config.listen, options)
       if (outcome.kind === 'failed') {
@@ -172,7 +172,7 @@ export class RestServer {
   }
 }
 
-/** All requests share one buffer. A failed read is tried again at the next request. */
+/** Returns a function that reads the file once and caches its content. After a failed read, the next call tries again. */
 function readOnce(file: string | null): () => Promise<Buffer | null> {
   let content: Buffer | null = null
   return async () => {

@@ -85,7 +85,7 @@ const IS_SMALL: ReadonlySet<keyof MemberStatus> = new Set([
   'logQueue',
 ])
 
-/** The order of keys counts, because it shows in the text. */
+/** Compares two values deeply. A different order of keys is a difference, because it changes the serialized status document. */
 function isSame(one: unknown, other: unknown): boolean {
   if (one === other) return true
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false

@@ -185,7 +185,7 @@ async function whyNoWrites(view: ClusterView, call: Call, leftMs: number): Promi
   return isWritable ? null : (published ?? 'GET /leader?writable=true fails there')
 }
 
-/** Finds why the leader dismissed the request, in this member's journal or else in the DCS. */
+/** Finds why the leader refused the switchover or failover, in this member's journal or else in the DCS. */
 function refusal({ control }: Call, sinceMs: number, view: ClusterView | null): string {
   const steps = control.journal?.(sinceMs).flatMap(({ entries }) => entries) ?? []
   const dismissed = steps.findLast(({ what, at }) => what === 'dismiss request' && at >= sinceMs)

@@ -7,7 +7,10 @@ import type { Repository } from './core/repository.ts'
 import { type ArchiveUse, type Claim, type Claimant, type ClaimFacts, judgeClaim } from './core/writers.ts'
 import type { BackupTool } from './tools/port.ts'
 
-/** @returns `null` if the archive is empty, or a text that says why it cannot be listed */
+/**
+ * Lists the WAL archive, to find its range of timelines and the time of its last write.
+ * @returns `null` if the archive is empty, or an error text if it cannot be listed
+ */
 export async function archiveUse(
   { archive }: Pick<BackupTool, 'archive'>,
   repository: Repository,

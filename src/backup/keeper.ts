@@ -98,7 +98,7 @@ interface TestTrouble {
   readonly retryAt: Instant
 }
 
-/** `look` is the name that the REST API has for listing the repository. */
+/** The work that is running. `look` means listing the repository, and is also the name that the REST API shows for that. */
 interface Task {
   readonly work: BackupWork | 'look'
   readonly sinceMs: number
@@ -405,8 +405,8 @@ export class BackupScheduler implements BackupApi {
     if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, UNREADABLE_PAUSE_MS)
     const goal = replayGoal(archive, backup, { timeline, replayedLsn })
     if ('obstacle' in goal) {
-      // A scheduled test need not report the obstacle. The leader reports a lasting gap in the archive and makes a new backup, which is then
-      // tested.
+      // If the archive allows no restore test, only a test that a user requested reports that. A scheduled test is skipped silently, because the
+      // leader reports a lasting gap in the archive and makes a new backup, which is then tested.
       return isOrdered ? trouble(`no test restore was made: ${goal.obstacle}`, UNREADABLE_PAUSE_MS) : null
     }
     const outcome = await this.#parts.test(tool, backup, goal, source, signal, this.#meter.report)

@@ -19,7 +19,7 @@ export interface Watched {
 const SEGMENT = /^[0-9A-F]{24}$/
 const RESTORED_SEGMENT = /restored log file "[0-9A-F]{24}"/g
 
-/** Measures the files as they appear, which works with every tool. */
+/** Restores a backup, and reports progress by the size of the restored files, which works with every backup tool. */
 export function restoreWatched(
   tool: BackupTool,
   request: RestoreRequest & { readonly backup: Backup },

@@ -37,8 +37,8 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
 }
 
 /**
- * The configuration files that restored data take from the data that they replace, because a restore keeps the present settings. None of the
- * restored directory's own versions may stay, because they turn archiving off.
+ * After a restore, these configuration files are copied from the replaced data directory, so that the present settings stay. The restored directory's
+ * own versions must all go, because they turn archiving off.
  */
 const SETTINGS = [
   'postgresql.conf',

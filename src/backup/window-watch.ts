@@ -7,11 +7,17 @@ import type { Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
 import { type Present, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
 
-/** After a change of primary, the members archive the backlog of the former one. So a gap counts only once it has not shrunk for this long. */
+/**
+ * After a change of primary, the members still archive the WAL that the former primary left unarchived. So a gap in the archive is reported only once
+ * it has not shrunk for this long.
+ */
 export const GAP_PATIENCE_MS = 30_000
 /** A gap in the archive stays reported for this long. A new backup may make it harmless within a minute, and the DBA must still learn of it. */
 const GAP_REPORT_MS = 24 * 3_600_000
-/** After a slow listing, the next one waits this many times as long. So frequent requests cannot keep the agent listing a large archive. */
+/**
+ * After a slow listing of the archive, the pause before the next is about this many times its duration. So frequent requests cannot keep the agent
+ * listing a large archive.
+ */
 const LISTING_SHARE = 20
 const QUICK_MS = 1000
 /** Only this many spans of unbroken WAL get an end time, because the first refresh after a start fetches a segment for each. */

@@ -10,8 +10,8 @@ const HOST = /^[\w.:%-]{1,247}$/
 const PORT_MAX = 65_535
 
 /**
- * Leaves out the members whose addresses `pg_dist_node` would refuse. The rows of a group change in one transaction, so one such replica would
- * keep the coordinator from recording a new primary. If two members have the same address, a leader keeps it.
+ * Leaves out the members whose addresses `pg_dist_node` would refuse. The rows of a group change in one transaction, so one such replica would keep
+ * the coordinator from recording a new primary. Of two members with the same address only one is kept, and a leader is preferred.
  * @returns the groups without these members, and a message for each member that was left out
  */
 export function withUsableAddresses(all: Groups): { readonly groups: Groups; readonly faults: readonly string[] } {

@@ -65,7 +65,8 @@ export class NodeKeeper implements CoordinatorApi {
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
     }
     this.#toldAt.set(group, turn)
-    // A correct worker sends the `ttl` and `retry_timeout` of its group. Longer times are cut to those, so that no request pauses queries for longer.
+    // A worker normally sends its group's `ttl` as the timeout and its `retry_timeout` as the cooldown. Larger values are reduced to those, so that
+    // no request can pause queries for longer.
     const { timing } = adjustedTiming(view?.config?.document ?? {})
     const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
     const cooldownMs = Math.min(event.cooldownMs, timing.retryTimeout * 1000)

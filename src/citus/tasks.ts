@@ -55,8 +55,8 @@ export function nextStep(queue: readonly Task[], held: Held | null, now: Instant
 }
 
 /**
- * Lists the statements of a task. Before the primary changes, they leave a transaction open that makes queries to the group wait. When there
- * is a primary again, they commit it.
+ * Lists the SQL statements of a task. For `before_demote` and `before_promote` they leave a transaction open, which makes queries to the group wait.
+ * For `after_promote` they commit that transaction.
  */
 export function stepsOf(
   { group, nodes, type }: Task,

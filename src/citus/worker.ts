@@ -24,8 +24,8 @@ export interface WorkerParts {
 const NEWS_LIMIT_MS = 2000
 
 /**
- * Notifies the coordinator's leader of what happens to this worker group's primary. A lost event is no reason to stop, because the coordinator
- * also reads the DCS, only later.
+ * Notifies the coordinator's leader of what happens to this worker group's primary. A demotion or promotion goes ahead even if its notification is
+ * lost, because the coordinator later finds the change in the DCS.
  */
 export class WorkerNews implements Coordinator {
   readonly isThere = true

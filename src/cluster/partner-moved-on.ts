@@ -1,9 +1,9 @@
 /*
  * A lost site that returns looks in its partner's timeline history for proof that the partner was promoted. A later PITR or major upgrade of the
- * partner can erase that proof. But both leave a timestamp, which is proof enough if it falls into this site's absence.
+ * partner can erase that proof. But both record their time, and a time at which this site was down proves that the partner has taken over.
  *
- * Invariant: only what a writable partner did after this site's last known activity counts. So the site that is in service is closed neither by a
- * lost site that has opened again, nor by an unrelated cluster that ran at the same time.
+ * Invariant: a PITR or upgrade counts only if the partner is writable and made it after this site's last known activity. So the site that is in
+ * service is never closed because of a lost site that was started again, or of an unrelated cluster that ran at the same time.
  */
 import type { OwnHistory, PartnerPrimary } from './partner-site.ts'
 import { epochMs, parseTimestamp } from './text/timestamp.ts'

@@ -20,7 +20,7 @@ export interface ManualRequest {
   readonly scheduledAt: Timestamp | null
   /** The leader refuses the switchover rather than end a client's transaction. */
   readonly gentle?: true
-  /** The candidate may lack logical slots. */
+  /** The switchover goes ahead even if the candidate lacks logical slots. */
   readonly allowSlotLoss?: true
 }
 
@@ -140,7 +140,7 @@ export function unknownSite(
   return refused(412, `${action} is not possible: can not find members in site ${site}`)
 }
 
-/** The refusal for when each member that was asked is unreachable, may not be promoted, or lacks its watchdog. */
+/** The refusal for when each member that was asked is unreachable, is barred from promotion, or lacks its watchdog. */
 export function noGoodCandidates(action: ManualAction): Refusal {
   return refused(412, `${action} is not possible: no good candidates have been found`)
 }
@@ -181,7 +181,10 @@ export function statusUnknown(action: ManualAction, waitedSeconds: number): stri
   return `${title(action)} status unknown after ${waitedSeconds} seconds; operation may still be in progress`
 }
 
-/** This matches the text, because the REST answer has no code for an unknown outcome. Patroni's answer has the same words. */
+/**
+ * Whether a REST answer says that the outcome of a switchover or failover is unknown. The answer has no code for that, so its text is matched.
+ * Patroni's answer has the same words.
+ */
 export function isStatusUnknown(answer: string): boolean {
   return answer.toLowerCase().includes('status unknown')
 }

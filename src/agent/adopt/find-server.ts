@@ -110,7 +110,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   }
 }
 
-/** Tests for the effective user. `access` would test for the real user, which is root. */
+/** Whether the effective user owns the folder and may write to it. `fs.access` is not used, because it checks for the real user, which is root. */
 function isWritable(folder: string): boolean {
   const { uid, mode } = statSync(folder)
   return uid === process.geteuid?.() && (mode & 0o200) !== 0

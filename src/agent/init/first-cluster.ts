@@ -64,7 +64,8 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
 function memberIn(directory: string): readonly MemberFile[] {
   const path = join(directory, FILE)
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return []
-  // Unlike `existsSync`, this throws if access is denied, so that old files never stand in for unreadable ones.
+  // Unlike `existsSync`, this throws if access is denied, so that the outdated files from `init` are never used in place of a member's unreadable
+  // ones.
   if (!statSync(path, { throwIfNoEntry: false })) return []
   const parsed = parseYaml(readFileSync(path, 'utf8'))
   if (parsed.kind === 'error')

@@ -120,7 +120,8 @@ function installedBinDir(): string {
   const found = findPostgres(path)
   if (found === null) throw new Error('PostgreSQL is not installed on this host: install it, or pass --bin-dir')
   if (found !== '') return found
-  // The directory is written into the file, because the service will have another PATH than this shell.
+  // The directory that PATH leads to becomes `bin_dir` in the generated configuration, because the systemd service will have another PATH than this
+  // shell.
   const directory = path.split(delimiter).find((one) => findPostgres(one, []) === '') ?? ''
   return dirname(realpathSync(join(directory, 'postgres')))
 }

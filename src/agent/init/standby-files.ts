@@ -13,7 +13,7 @@ import type { InitOptions, ReplicationMode } from './options.ts'
 
 /* Derives the files of a standby cluster from those of the cluster that it follows, which is called the first cluster. This module is pure. */
 
-/** These keys are not copied. They hold the first cluster's state, or belong to its consumers and its backups. */
+/** These dynamic settings are not copied. They hold the first cluster's own state, its replication slots or its backup plan. */
 const OWN_SETTINGS = [
   'pause',
   'upgrade',
@@ -157,7 +157,10 @@ function raftAddresses(first: FirstCluster): readonly string[] {
   return [...new Set([...servers, ...(first.major === null && Array.isArray(listed) ? textItems(listed) : [])])]
 }
 
-/** Builds the file with which `matriarchctl` reaches the first cluster, as `swap-clusters` must. `own` is the file of the server that gets it. */
+/**
+ * Builds the configuration with which `matriarchctl` on a host of the new site reaches the first cluster, as `swap-clusters` must. `own` is that
+ * host's member configuration.
+ */
 export function otherSiteFile(own: JsonObject, first: FirstCluster): JsonObject {
   const { scope = null, namespace } = first.file
   const { cacert = null, cert = null, key = null } = sectionOf(own, 'raft')

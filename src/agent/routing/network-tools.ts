@@ -7,7 +7,7 @@ import type { NetworkTools } from './virtual-address.ts'
 
 const run = promisify(execFile)
 const LIMIT_MS = 2000
-/** The packet goes to the discard port, where no service is expected to listen. */
+/** The packet that triggers an ARP announcement goes to the discard port, where no service is expected to listen. */
 const DISCARD_PORT = 9
 
 /** These tools run the program `ip`, which needs the capability CAP_NET_ADMIN. */
@@ -45,7 +45,7 @@ class IpBatch {
     this.#running.child.stdin?.write(`${command.join(' ')}\n`)
   }
 
-  /** No command that was sent takes effect after this. */
+  /** Kills the `ip` process and waits for its exit, so that no command that was sent earlier can take effect afterwards. */
   async end(): Promise<void> {
     const running = this.#running
     running?.child.kill('SIGKILL')

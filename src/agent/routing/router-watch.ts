@@ -7,7 +7,9 @@ const REMEMBERED_MS = 900_000
 /** A failing pooler is reported only after this time, because a new router starts before its PgBouncer. */
 const POOLER_START_MS = 20_000
 
-/** Reports when the last router of a cluster has gone. Names change with each rollout, so the loss of one among several is not reported. */
+/**
+ * Reports when the last router of a cluster has gone. The loss of one among several is not reported, because routers get new names with each rollout.
+ */
 export class RouterWatch {
   #presentSince: Instant | null = null
   #failingSince: ReadonlyMap<string, Instant> = new Map()

@@ -10,14 +10,14 @@ import type { VirtualAddress } from './virtual-address.ts'
 
 /** The parts of the answer to a router that the agent supplies. `Routing` adds the rest. */
 export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 'timeline' | 'handover'> {
-  /** This server must get no clients although it would take writes, because a logical upgrade has them served by its other cluster. */
+  /** This server must get no clients even if it is writable, because the other cluster of a logical upgrade serves them now. */
   readonly isClosed: boolean
 }
 
 export interface RoutingParts extends Pick<ServerWatchParts, 'clock' | 'postgres' | 'sql'> {
   readonly random: Random
   readonly facts: () => RoutingFacts
-  /** Whether another member has the lock. What clients write here then, as after a promotion by hand, is discarded later. */
+  /** Whether another member has the leader lock. If this server is writable anyway, as after a manual promotion, writes to it will be discarded. */
   readonly isLedByAnother: () => boolean
   /** The virtual IP, which moves with the primary. */
   readonly virtualAddress: VirtualAddress | null

@@ -63,7 +63,7 @@ export class VirtualAddress {
     this.#tools.limit(this.#address, seconds)
   }
 
-  /** Removes the lifetime when the peer lease ends and this member is still the primary, so that the address outlives the agent again. */
+  /** Makes the address permanent again when this member stays the primary without a peer lease. The address then stays even if the agent dies. */
   async holdForGood(): Promise<void> {
     if (this.#expiresAt === null) return
     await this.#work

@@ -21,8 +21,8 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
   const { config } = c.view
   if (!config) return false
   const { phase, reason = null } = changes
-  // After the upgrade or its rollback no standby has the primary's data, so strict mode is suspended. `claimStore` has emptied the `sync` key,
-  // and the suspension ends when that key names a standby again.
+  // After the upgrade or its rollback no standby has the primary's data, so strict mode is suspended. The suspension ends when the `sync` key, which
+  // `claimStore` has emptied, names a standby again.
   const isAlone = phase === 'upgraded' || phase === 'returned'
   const isStrict = syncMode(c.settings) !== 'off' && c.settings.synchronousModeStrict
   const dynamic = isAlone && isStrict ? { ...config.document, strict_mode_suspended: true } : config.document

@@ -83,7 +83,7 @@ export class InPlaceUpgrade {
     return progress && { operation: 'in-place upgrade', ...progress }
   }
 
-  /** Routers follow a cluster to another system identifier only when this number has grown. */
+  /** A counter that grows with each step of an upgrade. Routers accept a new system identifier of this cluster only if the counter has grown. */
   get epoch(): number {
     return inPlaceRecordOf(this.#parts.ha.memory.store.dynamicConfig)?.step ?? 0
   }
@@ -317,7 +317,7 @@ export class InPlaceUpgrade {
     })
   }
 
-  /** Aborts the work when the upgrade is called off, because clients are waiting. */
+  /** Runs `work`, and aborts it as soon as the upgrade leaves the phase `converting`, as when it is called off. Clients are waiting meanwhile. */
   async #whileConverting<T>(parent: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, memory } = this.#parts.ha
     const ending = new AbortController()

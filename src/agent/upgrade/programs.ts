@@ -32,7 +32,7 @@ export class Programs {
     const wanted = generation ? `${generation.major} ${own}` : ''
     if (wanted === this.#chosenFor) return
     const found = generation && (await this.find(generation, signal).catch(() => null))
-    // The cycle reports programs that do not fit; they may be installed later.
+    // If this host lacks the binaries of that version, nothing changes. The HA cycle reports the mismatch, and the binaries may be installed later.
     if (generation && !found) return
     this.#chosenFor = wanted
     this.#settings.usePrograms(found?.binDir ?? null)

@@ -150,8 +150,8 @@ export class Dashboard {
   }
 
   /**
-   * Reads the DCS again if the cluster's state is unknown only because this member's view is too old. That never happens while the leader's agent is
-   * silent, so a request waits either here or in `#silentOwner`, not in both.
+   * Reads the DCS again if the cluster's state is unknown only because this member's view is too old. This read is never needed while the leader's
+   * agent is silent, which is when `#silentOwner` waits. So one request never waits in both methods.
    */
   async #withFreshView(call: ReadingCall, facts: ClusterFacts): Promise<ClusterFacts> {
     if (!needsFreshView(facts)) return facts

@@ -1,8 +1,9 @@
 /*
- * Decides whether a repository that a cluster is about to use holds WAL that its members could replay in place of their own.
+ * Decides whether a repository that a cluster is about to use holds abandoned WAL, from a history that the cluster does not share, which its members
+ * could replay in place of their own.
  *
- * Invariant: a repository is refused only on proof. A repository that has followed the cluster through its failovers and PITRs also has
- * abandoned WAL. That WAL is harmless, because its timelines have unique, lower numbers, and PostgreSQL prefers the segments that replace it.
+ * Invariant: a repository is refused only if its WAL is proved to be harmful. Failovers and PITRs also leave abandoned WAL in the cluster's own
+ * repository. That WAL is harmless: its timelines have unique numbers below the current one, and PostgreSQL prefers a newer timeline's segments.
  */
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
 import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'

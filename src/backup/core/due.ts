@@ -19,7 +19,7 @@ export interface WalVerdict {
 
 /**
  * A backup that fails its restore test is replaced by a new one, but not after this many in a row have failed. Corruption in the database makes every
- * new backup fail. Further replacements would then make a retention that keeps a number of backups delete the last good ones.
+ * new backup fail. If retention keeps a fixed number of backups, further replacements would then push out the last good ones.
  */
 const USELESS_IN_A_ROW_MAX = 2
 

@@ -16,7 +16,7 @@ export interface Backup {
   readonly isInherited?: true
   /**
    * The number of the one pgBackRest repository to restore this backup from. It is set while another repository is broken, because pgBackRest would
-   * wait for that one at every step. It is also set for a backup of an earlier database, if there are several repositories.
+   * wait for that one at every step. It is also set for a backup from before a major upgrade or its rollback, if there are several repositories.
    */
   readonly onlyRepository?: number
   /**
@@ -42,7 +42,10 @@ export interface Backup {
   readonly test: { readonly atMs: number; readonly problem: string | null } | null
 }
 
-/** What the repository says of one stanza. */
+/**
+ * What the repository says of one stanza. As in pgBackRest, a "database" here is a whole data directory with one system identifier and major version.
+ * A major upgrade begins a new database.
+ */
 export interface Repository {
   /** The backups of the present database, oldest first. The schedule, the restore tests and the recovery window use no others. */
   readonly backups: readonly Backup[]
@@ -75,7 +78,7 @@ const NO_BACKUP = 2
  * @returns `null` if the text is not such a document
  */
 export function parseRepository(text: string, major?: string, wanted?: number): Repository | null {
-  // The identifier has more digits than a number can hold.
+  // The system identifier is put in quotes first, because it has more digits than a JavaScript number can hold.
   const document = parseJson(text.replace(/"system-id":\s*(\d+)/g, '"system-id":"$1"'))
   const [stanza] = Array.isArray(document) ? (document as readonly Json[]) : []
   if (!isObject(stanza)) return null
@@ -127,7 +130,7 @@ function readPart(stanza: JsonObject, repository: JsonObject, major: string | un
   const status = isObject(repository['status']) ? repository['status'] : {}
   const databases = objects(stanza['db']).filter((one) => isIn(key, one))
   const current = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
-  // A database whose upgrade was rolled back is in the list twice.
+  // After the rollback of an upgrade, pgBackRest lists the old system identifier twice, under two database numbers.
   const same = databases.filter((one) =>
     major === undefined ? one === current : one['system-id'] === current?.['system-id'],
   )

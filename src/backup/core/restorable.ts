@@ -20,9 +20,9 @@ function example(nowMs: number): string {
 }
 
 /**
- * Chooses which of the repository's databases to restore; a major upgrade begins a new one. It is the present database, unless only an earlier
- * one has a backup that ended by `atMs`, or has the backup `label`.
- * @param atMs `null` for the newest state, an LSN or a restore point
+ * Chooses whether to restore from the present backups or from those before a major upgrade, which the repository keeps as an earlier database. The
+ * present ones are used, unless only an earlier database has the backup `label` or a backup that ended by `atMs`.
+ * @param atMs the target time, or `null` if the target is the newest state, an LSN or a restore point
  */
 export function databaseFor(present: Repository, atMs: number | null, label: string | null): Repository {
   const all = [present, ...(present.earlier ?? [])]

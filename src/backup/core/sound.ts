@@ -3,7 +3,8 @@ import type { Backup } from './repository.ts'
 import { segmentBytesOf } from './wal-archive.ts'
 
 /**
- * Extracts the segment from PostgreSQL's messages that the archive cannot deliver it, and from the restore test's message that replay ended early.
+ * Extracts the name of the WAL segment from the error of a restore test. The error is either PostgreSQL's, that it cannot restore the segment from
+ * the archive, or the test's own, that replay ended early in that segment.
  */
 const BLAMED_SEGMENT = /(?:restore file|archive file|replay ended in) "?([0-9A-F]{24})/
 

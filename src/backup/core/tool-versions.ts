@@ -2,8 +2,8 @@ import { isVersionBelow } from '../../cluster/keys/member.ts'
 import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
 
 /**
- * For each major version of PostgreSQL, the first release of each tool whose release notes or history name that version. pgBackRest refuses a
- * version that it does not know. WAL-G has no such list, and has named no version after 15.
+ * For each major version of PostgreSQL, the first release of each tool whose release notes or history name that version. pgBackRest refuses a version
+ * that it does not know. WAL-G does not refuse unknown versions, and its release notes name none after 15.
  */
 const FIRST_RELEASES: Readonly<Record<BackupToolName, ReadonlyMap<number, string>>> = {
   pgbackrest: new Map([

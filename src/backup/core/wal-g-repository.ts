@@ -11,17 +11,18 @@ const NAME = /^base_([0-9A-F]{8})[0-9A-F]{16}\w{0,60}$/
 const DAY_MS = 86_400_000
 
 export interface WalGRepository extends Repository {
-  /** The prefix also has backups of an earlier database, which `backups` leaves out. */
+  /** WAL-G's storage prefix also has backups with another system identifier, which `backups` leaves out. */
   readonly isShared: boolean
 }
 
 /**
- * Parses `wal-g backup-list --json --detail`. The newest backup decides which database the prefix belongs to.
+ * Parses `wal-g backup-list --json --detail`. The storage prefix is taken to belong to the system identifier of its newest backup.
  * @param tests the results of restore tests by the name of the backup, as `printTest` writes them
  * @returns `null` if the text is not such a list
  */
 export function parseWalGRepository(text: string, tests: JsonObject): WalGRepository | null {
-  // The identifier has more digits than a number can hold. Some versions print nothing for an empty list.
+  // The system identifier is put in quotes first, because it has more digits than a JavaScript number can hold. Some versions of WAL-G print nothing
+  // for an empty list.
   const document = parseJson(text.trim().replace(/("system_identifier":)\s*(\d+)/g, '$1"$2"') || '[]')
   if (!Array.isArray(document)) return null
   const all = (document as readonly Json[]).flatMap((one) => (isObject(one) && parseEntry(one, tests)) || [])

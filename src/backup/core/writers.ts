@@ -66,7 +66,8 @@ export function judgeClaim(facts: ClaimFacts): Claim {
   if (writers.includes(mark.id)) return { kind: 'listed' }
   const hasOwner = writers.length > 0 || repository.backups.length > 0
   if (!hasOwner && use === undefined) return { kind: 'needs listing' }
-  // Without a guard in archive_command, the copied cluster's own WAL can reach the archive before the cluster is listed as a writer.
+  // Unless its `archive_command` holds WAL back (`isGuarded`), a cluster can archive before it is listed as a writer. Such WAL of its own does not
+  // make the repository count as used.
   const isOnlyOwnWal = !use || (!isGuarded && use.lowestTimeline > mark.forkedAbove)
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   const isNextPlaceOfSource = facts.isPlaceByVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
@@ -79,8 +80,8 @@ export function judgeClaim(facts: ClaimFacts): Claim {
 
 function judgeTakeOver(facts: ClaimFacts): Claim {
   const { mark, repository, nowMs, use, timelines } = facts
-  // A promoted standby cluster declares its source gone only `QUIET_MS` after the promotion, because in a swap of sites the source's last WAL can
-  // reach the archive shortly after the promotion.
+  // For a promoted standby cluster, the promotion serves in place of `backup.take_over`: the former primary cluster counts as gone from `QUIET_MS`
+  // after it. That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly after the promotion.
   const promotedMs = mark.isStandby && facts.promotedMs !== null ? Math.min(nowMs, facts.promotedMs + QUIET_MS) : null
   if (facts.takeOverMs === null && promotedMs === null)
     return refused(`${OWN_PLACE}, or, if that cluster is gone for good, set backup.take_over to the present time`)

@@ -24,7 +24,7 @@ import { pgBackRestWriters } from './writer-files.ts'
 
 /**
  * By default, pgBackRest retries for a minute if a repository is down. The agent waits only a minute for `pgbackrest info`, and so would learn
- * nothing about the other repositories. The timeout is this short because version 2.55 retries S3 for nine times as long.
+ * nothing about the other repositories. The timeout is as short as 5 s because version 2.55 keeps retrying S3 for nine times the timeout.
  */
 const INFO_TIMEOUT = '--io-timeout=5'
 const DONE: ToolOutcome = { kind: 'done', output: '' }
@@ -145,7 +145,7 @@ function setOptions({ label, onlyRepository }: WhichBackup): readonly string[] {
   return [...repoOption(onlyRepository), `--set=${label}`]
 }
 
-/** Newer versions allow only one restore at a time on a host, and a taken lock is no fault of the backup. */
+/** Turns pgBackRest's lock error (050) into `refused`. Newer versions allow only one restore at a time on a host, so the backup is not at fault. */
 function lockAsRefusal(outcome: ToolOutcome): RestoreOutcome {
   return outcome.kind === 'failed' && outcome.reason.includes('[050]') ? { ...outcome, kind: 'refused' } : outcome
 }

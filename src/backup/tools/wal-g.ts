@@ -111,7 +111,7 @@ export class WalG implements BackupTool {
 
   async fetch({ label }: WhichBackup, into: string, signal: AbortSignal): Promise<ToolOutcome> {
     const outcome = await this.#transfer(['backup-fetch', into, label], { signal })
-    // WAL-G leaves a `pg_wal` that is a link out of the backup, and PostgreSQL does not start without one.
+    // If `pg_wal` was a symbolic link, WAL-G's backup does not contain it. It is created here, because PostgreSQL does not start without it.
     if (outcome.kind !== 'failed')
       await mkdir(join(walFolder(into), 'archive_status'), { recursive: true, mode: 0o700 })
     return outcome

@@ -12,9 +12,9 @@ const AGENTS = ['PATRONI_', 'MATRIARCH_']
 const OVERRIDING = 'PGPASSWORD PGHOSTADDR PGSERVICE PGOPTIONS PGTARGETSESSIONATTRS PGLOADBALANCEHOSTS'.split(' ')
 
 /**
- * Every tool whose output may be parsed gets this, so that gettext translates nothing, even in a temporary server with another
- * `lc_messages`. LC_ALL would also change the locale that initdb gives a cluster. The member's own server does not get it, because its
- * messages are for its users.
+ * Every tool whose output may be parsed gets this variable, so that gettext translates nothing, even in a temporary server with another
+ * `lc_messages`. LC_ALL is not used, because it would also change the locale that initdb gives a cluster. The member's own server does not get the
+ * variable, because its messages are for its users.
  */
 export const UNTRANSLATED = { LANGUAGE: 'C' } as const
 

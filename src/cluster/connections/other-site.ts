@@ -10,7 +10,7 @@ import { fields, hostNetwork, hostsIn, rulesIn } from './listed-hosts.ts'
 
 /** The slot has the same name in both sites, as `swap-clusters` expects. */
 export const OTHER_SITE_SLOT = 'other_site'
-/** `matriarchctl` on a server of the second site uses this file, which lies beside the certificates. */
+/** With this configuration file, `matriarchctl` on a server of the second site reaches the first site. It lies beside the certificates. */
 export const OTHER_SITE_FILE = 'other-site.yml'
 const MARK = ' # other site'
 

@@ -16,7 +16,7 @@ export interface FailoverRequest {
   readonly scheduledAt: string | null
   /** The leader refuses the switchover rather than end a client's transaction. Patroni ignores the field. */
   readonly gentle?: true
-  /** The candidate may lack logical slots. Patroni ignores the field. */
+  /** The switchover goes ahead even if the candidate lacks logical slots. Patroni ignores the field. */
   readonly allowSlotLoss?: true
   /** `matriarchctl recover` wrote the request. Only `matriarchctl why` uses this field. */
   readonly recovery?: true

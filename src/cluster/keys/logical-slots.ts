@@ -59,7 +59,10 @@ export function ofSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined
   return bySlot && Object.hasOwn(bySlot, name) ? bySlot[name] : undefined
 }
 
-/** Whether the primary lacks a slot from which the consumer could get every change. Only a copy of the slot on another member may still have them. */
+/**
+ * Whether the slot has a gap because the primary lacks the slot or has lost it. Only a copy of the slot on another member may then still deliver the
+ * missing changes.
+ */
 export function isInterrupted(record: SlotRecord | undefined): boolean {
   return record?.gap !== undefined && record.gap.cause !== 'ahead'
 }

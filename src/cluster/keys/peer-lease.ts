@@ -10,7 +10,7 @@ export const VOTERS_MAX = 16
 
 export const isPeerLeaseMs = (ms: number): boolean => ms >= PEER_LEASE_MS.min && ms <= PEER_LEASE_MS.max
 
-/** A short timeout needs a synchronous mode, because in such a mode no commit is lost if the lease guard fences too late. */
+/** A `fast_failover_timeout` below 1 s is allowed only in a synchronous mode, where no commit is lost even if the lease guard fences too late. */
 export const isShortTimeout = (ms: number): boolean => ms < 1000
 
 /**

@@ -48,7 +48,10 @@ export interface LastLeader {
   readonly hasPeerLease?: boolean
   /** The leader relies on the lock for this long after a renewal. */
   readonly leaseMs: number
-  /** This changes with each renewal. It costs a write per cycle, so it is written only to a DCS that may end a session before its time. */
+  /**
+   * This changes with each renewal of the leader lock. That costs a write per cycle, so it is written only to a DCS that may end a session before its
+   * `ttl` has passed.
+   */
   readonly renewal?: number
   /** The oldest WAL segment that the leader has not archived. It is absent if the leader does not archive. */
   readonly unarchived?: string

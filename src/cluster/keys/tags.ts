@@ -62,7 +62,10 @@ export function replicatefrom(tags: Tags): string | null {
   return isTruthy(value) ? textForm(value) : null
 }
 
-/** One warning for each flag that contradicts its priority; the flag wins. Outside tools match the text literally. */
+/**
+ * Returns a warning for each flag that contradicts its priority tag, such as `nofailover: true` with `failover_priority: 1`. The flag wins. Outside
+ * tools match the text literally.
+ */
 export function tagConflicts(tags: Tags): string[] {
   return Object.entries(PRIORITY_OF).flatMap(([flag, priorityName]) => {
     const priority = parseInteger(tags[priorityName])

@@ -17,7 +17,7 @@ export interface WorkerEvent {
   readonly cooldownMs: number
 }
 
-/** `citus_update_node` takes a 32-bit number of milliseconds. */
+/** The upper limit for the times in an event. One day fits into the 32-bit number of milliseconds that `citus_update_node` takes. */
 const SECONDS_MAX = 86_400
 
 /** @returns the event, or what is wrong with the body */

@@ -25,7 +25,10 @@ export type Seen = {
    * read has failed. Since release 5.4.
    */
   readonly 'last leader': { readonly member: string; readonly hasKey: boolean }
-  /** A primary in a synchronous mode records when its commits begin or cease to wait. `doWait` considers every setting that the agent can see. */
+  /**
+   * A primary in a synchronous mode records when its commits begin or cease to wait. `doWait` is derived from the server's settings, as far as the
+   * agent can see them.
+   */
   readonly 'commits wait for a standby': { readonly timeline: number; readonly doWait: boolean }
   /** `stalledMs` counts from the first cycle that saw the stall, which may be up to `loop_wait` after it began. */
   readonly 'synchronous standby stalled': {
@@ -89,7 +92,10 @@ export type Asked = {
   readonly 'renew lock': StoreAnswer
 }
 
-/** `asSynchronous`: the `sync` key named this candidate, and no operator's request for a failover was pending. */
+/**
+ * The DCS's answer to a request for the leader lock. `asSynchronous` means that the `sync` key named this member when it acquired the lock, and that
+ * no manual failover or switchover was pending.
+ */
 type StoreAnswer =
   | { readonly answer: 'done'; readonly tookMs: number; readonly asSynchronous?: true }
   | { readonly answer: 'refused' | 'unknown'; readonly reason: string }

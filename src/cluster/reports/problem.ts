@@ -16,7 +16,7 @@ export interface Loss {
 /** One possible remedy for a problem. */
 export interface Way {
   readonly action: Action
-  /** The member to act on; `null`: the cluster, or the text names it. */
+  /** The member to act on. It is `null` if the remedy concerns the whole cluster, or if `text` says which member is meant. */
   readonly member: string | null
   /** The remedy in whole sentences, including the condition under which it is the right one. */
   readonly text: string

@@ -4,8 +4,8 @@ import type { Instant } from '../time.ts'
 const STARTING: readonly InstanceState[] = ['starting', 'starting after custom bootstrap']
 
 /**
- * The server can enter each of these states only from the states listed for it, and otherwise its state stays unchanged. For example, stopping a
- * server during its restart is no failed restart, and a server that was not running cannot crash.
+ * The server can enter each of these states only from the states listed for it, and otherwise its state stays unchanged. For example, a server that
+ * was deliberately stopped during its restart does not become `restart failed`, and a stopped server does not become `crashed`.
  */
 const ONLY_AFTER: Readonly<Partial<Record<InstanceState, readonly InstanceState[]>>> = {
   'start failed': STARTING,

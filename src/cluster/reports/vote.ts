@@ -43,8 +43,8 @@ export interface Voter {
 }
 
 /**
- * One SQL statement reads both the WAL position and the server that the standby streams from. So the position includes all WAL that the standby
- * confirmed to an earlier primary.
+ * Builds a standby's vote. One SQL statement has read both its WAL position and the server that it streams from. So if the vote names a new leader in
+ * `follows`, the position includes all WAL that the standby confirmed to the earlier primary.
  */
 export function voteOf(seen: Standby, { view, proof, isIncomplete, heardTimeline }: Voter): Vote {
   return {

@@ -59,9 +59,9 @@ export class ProgressMeter {
     }
     if (!amount) return
     const { doneBytes, totalBytes } = amount
-    // A retry starts from zero again.
+    // If the count has fallen, the step was retried from the beginning, and the earlier samples no longer apply.
     if (doneBytes < (this.#amount?.doneBytes ?? 0)) this.#samples = []
-    // An estimate that has been exceeded says nothing about the rest.
+    // Once the estimated total has been exceeded, the total counts as unknown.
     this.#amount = { ...amount, totalBytes: totalBytes && doneBytes <= totalBytes ? totalBytes : null }
     const last = this.#samples.at(-1)
     if (!last || (doneBytes > last.doneBytes && elapsedMs(last.at, now) >= SAMPLE_EVERY_MS))

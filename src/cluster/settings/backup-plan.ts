@@ -5,8 +5,8 @@ import { type Cron, nearestMs, parseCron } from './cron.ts'
 import { BOOLEAN, type Kind, optional, setting, table } from './setting.ts'
 
 /**
- * A recurring due time. All due times lie on one grid in UTC that starts in 1970, so every host computes the same ones, whatever has
- * happened in between. Daylight saving time neither moves nor doubles them.
+ * A recurring due time. Intervals are counted in UTC from the start of 1970, not from the last run, so every host computes the same due times.
+ * Daylight saving time neither moves nor doubles them.
  */
 export type Schedule = { readonly everyMs: number; readonly offsetMs: number } | Cron
 
@@ -51,7 +51,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   day: DAY_MS,
   week: 7 * DAY_MS,
 }
-/** 1970 began on a Thursday. */
+/** The list begins with Thursday, because schedules count from 1 January 1970, which was a Thursday. */
 const WEEKDAYS = ['thursday', 'friday', 'saturday', 'sunday', 'monday', 'tuesday', 'wednesday']
 
 export const SCHEDULE_FORMS = '`daily 02:00`, `sunday 02:00` (UTC), `every 6 hours`, or a cron expression'

@@ -14,12 +14,15 @@ export interface Cron {
 const DAY_MS = 86_400_000
 /** How many days are searched for a due time. February 29 may come only once in eight years. */
 const DAYS_MAX = 8 * 366
-/** Enough to list every value of every field. */
+/** The longest cron expression that is accepted. It is enough to list every value of every field. */
 const LENGTH_MAX = 1000
 const THURSDAY = 4
 /** How many values each field has, from the seconds to the weekdays. */
 const FIELD_SIZES = [60, 60, 24, 31, 12, 7]
-/** Numbers, names, lists, ranges and steps. The library's `L`, `W`, `#`, `?` and `+` are no part of cron. */
+/**
+ * Matches one item of a field's list: `*`, a number, a name or a range, with an optional step. The cron library also knows `L`, `W`, `#`, `?` and
+ * `+`, which are refused because standard cron lacks them.
+ */
 const PLAIN_PART = /^(?:\*|(?:\d+|[a-z]{3})(?:-(?:\d+|[a-z]{3}))?)(?:\/\d+)?$/i
 
 /** Returns the last due time up to `nowMs` for direction -1, or the next one after it for 1. It is infinite for a date that never comes. */

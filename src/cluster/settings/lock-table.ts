@@ -1,9 +1,9 @@
 /*
  * PostgreSQL 19 needs twice the `max_locks_per_transaction` for the same number of locks, and has doubled its own default.
  *
- * The agents' default stays 64 on every version: Patroni and earlier releases start the other members of a cluster with it, and a
- * standby may not have less than its primary. So the higher value goes into the dynamic configuration, which all of them obey, and only
- * when no server of that version runs yet.
+ * The agents' default stays 64 on every version: Patroni and earlier releases start the other members of a cluster with 64, and a standby must not
+ * have a lower value than its primary. So the doubled value goes into the dynamic configuration, which all of these agents obey. It is written only
+ * before the cluster's first server of version 19 or later starts.
  */
 import { type JsonObject, sectionOf } from '../text/json.ts'
 import { parseInteger } from '../text/values.ts'

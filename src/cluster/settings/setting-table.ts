@@ -14,7 +14,10 @@ import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './site
 type SyncMode = 'off' | 'on' | 'quorum'
 
 export const LEAST_SECONDS = { ttl: 20, loopWait: 1, retryTimeout: 3 } as const
-/** Seconds. Storage snapshots and migrations of virtual machines stall a healthy primary for several seconds. */
+/**
+ * The lowest ordinary `primary_stall_timeout`, in seconds. It is this high because storage snapshots and migrations of virtual machines stall a
+ * healthy primary for several seconds.
+ */
 export const MINIMUM_STALL_TIMEOUT = 20
 const MINIMUM_QUICK_STALL_TIMEOUT = 5
 /** This is 68 years. No DCS accepts a longer lease. */
@@ -52,7 +55,7 @@ const STALL_TIMEOUT = seconds(
   (given) => Number.isInteger(given) && (given === 0 || (given >= MINIMUM_QUICK_STALL_TIMEOUT && given <= SECONDS_MAX)),
 )
 
-/** @returns `undefined` if the timeout is unset, or is invalid together with the other settings */
+/** @returns `primary_stall_timeout`, or `undefined` if it is unset, invalid, or shorter than the other settings allow */
 export function stallTimeout(document: JsonObject): number | undefined {
   const given = STALL_TIMEOUT.parse(document['primary_stall_timeout'])
   if (!given || given >= MINIMUM_STALL_TIMEOUT) return given
@@ -66,7 +69,7 @@ const PEER_LEASE = seconds('a number of seconds from 1 to 10 (from 0.5 with sync
   isPeerLeaseMs(Math.round(given * 1000)),
 )
 
-/** @returns `undefined` if the timeout is unset, or is invalid together with the other settings */
+/** @returns `fast_failover_timeout`, or `undefined` if it is unset, invalid, or below 1 s without a synchronous mode */
 export function peerLeaseTimeout(document: JsonObject): number | undefined {
   const given = PEER_LEASE.parse(document['fast_failover_timeout'])
   if (given === undefined || !isShortTimeout(Math.round(given * 1000))) return given

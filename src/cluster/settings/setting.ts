@@ -15,7 +15,7 @@ export interface Kind<T> {
   readonly schema: JsonObject
 }
 
-/** What `--validate-config` demands under `bootstrap.dcs`. It is stricter than a running agent, as Patroni's is. */
+/** What `--validate-config` demands under `bootstrap.dcs`. Like Patroni's validation, it is stricter than a running agent. */
 export type FileRule =
   | { readonly kind: 'whole'; readonly least: number; readonly unit?: string }
   | { readonly kind: 'boolean' }
@@ -23,7 +23,7 @@ export type FileRule =
   | { readonly kind: 'text' }
 
 interface Notes {
-  /** A sentence for the reference. */
+  /** The sentence that describes the setting in docs/configuration.md. */
   readonly meaning: string
   /** The default in words, where it depends on something else. */
   readonly otherwise?: string

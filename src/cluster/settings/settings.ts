@@ -39,7 +39,7 @@ export interface ClusterSettings {
   readonly checkUnconfirmedLag: boolean
   /** 0: no limit. */
   readonly restoreCommandTimeoutMs: number
-  /** Bytes; 0 or less: no limit. */
+  /** A standby that lags by more bytes than this is not chosen as a synchronous standby. With 0 or less there is no limit. */
   readonly maximumLagOnSyncnode: number
   readonly checkTimeline: boolean
   readonly primaryStartTimeoutMs: number
@@ -114,7 +114,9 @@ export const DEFAULT_TIMING: Timing = /* @__PURE__ */ table(() => ({
   retryTimeout: SETTINGS.retry_timeout.read(undefined),
 }))
 export const MINIMUM_TIMING: Timing = LEAST_SECONDS
-/** The lease guard makes a short lease safe, and a short lease lets another member take over sooner. */
+/**
+ * The lowest timings of a member with a lease guard. The guard makes so short a lease safe, and a short lease lets another member take over sooner.
+ */
 export const MINIMUM_GUARDED_TIMING: Timing = { ttl: 5, loopWait: 1, retryTimeout: 1 }
 
 /** The keys of the timings in the document. */
@@ -222,7 +224,7 @@ export function clusterSettings(
   }
 }
 
-/** The value of each row that has a default. */
+/** For a table of settings, the type of the value of each setting that has a default. */
 type Values<Rows> = {
   readonly [K in keyof Rows as Rows[K] extends { readonly read: unknown } ? K : never]: Rows[K] extends {
     readonly read: (value: never) => infer T
@@ -246,7 +248,7 @@ export function peerLeaseMs(document: JsonObject): number | null {
     : null
 }
 
-/** The older spelling counts only where the newer key is absent. */
+/** Reads `primary_<name>`. Its older spelling `master_<name>` is used only if `primary_<name>` is absent. */
 function renamed(document: JsonObject, name: 'start_timeout' | 'stop_timeout'): Json | undefined {
   return document[`primary_${name}` in document ? `primary_${name}` : `master_${name}`]
 }

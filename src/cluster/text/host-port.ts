@@ -33,7 +33,7 @@ export function isOneHost(text: string): boolean {
   return /^(\[[\da-f:.]+\]|[^\s,/@]+)$/i.test(splitHostPort(text, null).host)
 }
 
-/** `conn_url` and `proxy_url` use this host where no address is configured for clients. */
+/** Picks the host for `conn_url` and `proxy_url` from `listen_addresses`, for a member that has no address configured for clients. */
 export function tcpHost(listenAddresses: string): string {
   const addresses = listenAddresses.split(',').map((one) => one.trim())
   const everywhere = ['*', 'localhost', '0.0.0.0', '127.0.0.1']
