@@ -146,7 +146,7 @@ told(
 )
 
 told(
-  'a clean restart keeps the role, the timeline and unlogged tables, even if it interrupts a commit that no standby has',
+  'a clean restart of the primary keeps its role, its timeline and its unlogged tables, even if it interrupts a commit that no standby has',
   async () => {
     const [leader, standby] = await pair()
     const state = "SELECT (SELECT count(*) FROM cache) || ' on ' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
@@ -198,31 +198,34 @@ told(
   },
 )
 
-told('commits wait after a promotion although the checkpointer handles no reload', async () => {
-  const [leader, standby] = await pair()
-  await until('the copy may lead', LIMIT_MS, async () =>
-    /"wal_end": ?\d/.test((await standby.rest('GET', '/patroni'))?.text ?? ''),
-  )
-  const thaw = await freeze(standby, 'checkpointer')
-  try {
-    await leader.stop(LIMIT_MS)
-    await until('the promotion', LIMIT_MS, () => value(standby, 'SELECT NOT pg_is_in_recovery()'))
-    let outcome: string | null = null
-    void standby.sql('INSERT INTO orders DEFAULT VALUES').then(() => (outcome = 'acknowledged'), String)
-    const seen = await until(
-      'the commit',
-      LIMIT_MS,
-      async () => outcome ?? ((await value(standby, WAITING)) && 'waits'),
+told(
+  'in strict mode, commits wait after a promotion although the checkpointer handles no reload because it is suspended',
+  async () => {
+    const [leader, standby] = await pair()
+    await until('the copy may lead', LIMIT_MS, async () =>
+      /"wal_end": ?\d/.test((await standby.rest('GET', '/patroni'))?.text ?? ''),
     )
-    assert.equal(seen, 'waits')
-  } finally {
-    thaw()
-  }
-  await leader.start()
-})
+    const thaw = await freeze(standby, 'checkpointer')
+    try {
+      await leader.stop(LIMIT_MS)
+      await until('the promotion', LIMIT_MS, () => value(standby, 'SELECT NOT pg_is_in_recovery()'))
+      let outcome: string | null = null
+      void standby.sql('INSERT INTO orders DEFAULT VALUES').then(() => (outcome = 'acknowledged'), String)
+      const seen = await until(
+        'the commit',
+        LIMIT_MS,
+        async () => outcome ?? ((await value(standby, WAITING)) && 'waits'),
+      )
+      assert.equal(seen, 'waits')
+    } finally {
+      thaw()
+    }
+    await leader.start()
+  },
+)
 
 told(
-  "the user's pg_hba.conf is never written, may include files, and may be rewritten while a leader waits for admission",
+  'a pg_hba.conf that the user manages can include other files and can be edited while a crashed leader keeps clients read-only, and the agent never writes to it',
   async () => {
     const [leader, standby] = await pair()
     for (const member of cluster.members) {
@@ -280,17 +283,20 @@ told(
   },
 )
 
-told('after a switchover no commit is acknowledged without a standby', async () => {
-  const [leader, standby] = await pair()
-  const switchover = leader.rest('POST', '/switchover', { leader: leader.name, candidate: standby.name }, LIMIT_MS)
-  const names = await until('the promotion', LIMIT_MS, async () => {
-    const sql = "SELECT current_setting('synchronous_standby_names') AS names WHERE NOT pg_is_in_recovery()"
-    return (await standby.sql(sql))[0]
-  })
-  assert.equal(names['names'], leader.name)
-  await switchover
-  await admitted(standby)
-})
+told(
+  'in synchronous mode, the new primary of a switchover has the old primary in synchronous_standby_names as soon as it is promoted',
+  async () => {
+    const [leader, standby] = await pair()
+    const switchover = leader.rest('POST', '/switchover', { leader: leader.name, candidate: standby.name }, LIMIT_MS)
+    const names = await until('the promotion', LIMIT_MS, async () => {
+      const sql = "SELECT current_setting('synchronous_standby_names') AS names WHERE NOT pg_is_in_recovery()"
+      return (await standby.sql(sql))[0]
+    })
+    assert.equal(names['names'], leader.name)
+    await switchover
+    await admitted(standby)
+  },
+)
 
 told(
   'without strict mode a new primary whose checkpointer is busy accepts commits, and reports no standby as synchronous meanwhile',
@@ -315,36 +321,42 @@ told(
   },
 )
 
-told('a returning standby enters the sync key only when commits really wait for it', async () => {
-  const [leader, standby] = await pair()
-  await standby.stop(LIMIT_MS)
-  await leader.sql('INSERT INTO orders DEFAULT VALUES')
-  const thaw = await freeze(leader, 'checkpointer')
-  try {
-    await standby.start()
-    await until('the name is shown', LIMIT_MS, () =>
-      value(leader, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
-    )
-    const from = leader.logSize()
-    await until('three cycles', LIMIT_MS, () => leader.logSince(from).split('the leader with the lock').length > 3)
-    assert.equal(await code(standby, '/sync'), 503)
-  } finally {
-    thaw()
-  }
-  await pair()
-})
+told(
+  'a returning standby is not reported as synchronous while the checkpointer of the primary is suspended, although pg_stat_replication already says sync',
+  async () => {
+    const [leader, standby] = await pair()
+    await standby.stop(LIMIT_MS)
+    await leader.sql('INSERT INTO orders DEFAULT VALUES')
+    const thaw = await freeze(leader, 'checkpointer')
+    try {
+      await standby.start()
+      await until('the name is shown', LIMIT_MS, () =>
+        value(leader, "SELECT sync_state = 'sync' FROM pg_stat_replication"),
+      )
+      const from = leader.logSize()
+      await until('three cycles', LIMIT_MS, () => leader.logSince(from).split('the leader with the lock').length > 3)
+      assert.equal(await code(standby, '/sync'), 503)
+    } finally {
+      thaw()
+    }
+    await pair()
+  },
+)
 
-told('an agent removes the block that release 5.1 left in the pg_hba.conf of a running primary', async () => {
-  const [leader] = await pair()
-  const rules = hba(leader)
-  leader.signalAgent('SIGKILL')
-  await leader.agentEnd()
-  const begin =
-    '# BEGIN Matriarch: no clients until the synchronous standbys have the WAL. The agent removes this block.'
-  writeFileSync(join(leader.dataDir, 'pg_hba.conf'), `${begin}\nhost all app all reject\n# END Matriarch\n${rules}`)
-  await leader.sql('SELECT pg_reload_conf()')
-  await until('the block works', LIMIT_MS, async () => (await asClient(leader)).includes('pg_hba.conf rejects'))
-  await leader.start()
-  await admitted(leader)
-  assert.equal(hba(leader), rules)
-})
+told(
+  'a starting agent removes the rules that Matriarch 5.1 put into the pg_hba.conf of a running primary to keep clients out',
+  async () => {
+    const [leader] = await pair()
+    const rules = hba(leader)
+    leader.signalAgent('SIGKILL')
+    await leader.agentEnd()
+    const begin =
+      '# BEGIN Matriarch: no clients until the synchronous standbys have the WAL. The agent removes this block.'
+    writeFileSync(join(leader.dataDir, 'pg_hba.conf'), `${begin}\nhost all app all reject\n# END Matriarch\n${rules}`)
+    await leader.sql('SELECT pg_reload_conf()')
+    await until('the block works', LIMIT_MS, async () => (await asClient(leader)).includes('pg_hba.conf rejects'))
+    await leader.start()
+    await admitted(leader)
+    assert.equal(hba(leader), rules)
+  },
+)

@@ -172,7 +172,7 @@ async function insert(server: ServerAddress, seq: number): Promise<void> {
   await session.query('INSERT INTO ledger VALUES ($1)', [seq], WRITE_MS).finally(() => session.destroy())
 }
 
-/** A client that knows all hosts, as an application does. */
+/** A client that has the addresses of all hosts, as an application would. */
 class Application {
   readonly acknowledged: number[] = []
   readonly failures: string[] = []

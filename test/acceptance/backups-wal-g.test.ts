@@ -10,7 +10,7 @@ import { withoutWalG } from '../support/wal-g.ts'
 
 const skip = withoutWalG()
 
-if (skip) test('backups with WAL-G', { skip }, () => {})
+if (skip) test('the backup tests with WAL-G, which are skipped because it is not available', { skip }, () => {})
 else {
   backupStories({
     section: { tool: 'wal-g' },
@@ -40,7 +40,7 @@ else {
   )
 
   told(
-    'old backups are deleted, a damaged backup does not hide the others, and a delta backup is restored',
+    'backups beyond keep_full are deleted, and a new delta backup can be restored although an older backup has lost its metadata file',
     async (cluster) => {
       const leader = cluster.member('n2')
       const folder = join(cluster.folder, 'repository/basebackups_005')

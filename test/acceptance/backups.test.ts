@@ -4,7 +4,7 @@ import { backupFile, shareRepository, withoutPgBackRest } from '../support/pgbac
 
 const skip = withoutPgBackRest(process.env['PGBIN'])
 
-if (skip) test('backups', { skip }, () => {})
+if (skip) test('the backup tests with pgBackRest, which are skipped because it is not available', { skip }, () => {})
 else
   backupStories({
     section: {},

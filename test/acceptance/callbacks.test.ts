@@ -50,24 +50,30 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('postgres 9.1 on_start gets the role of a new primary and of a new replica', async () => {
-  await cluster.healthy(LIMIT_MS)
-  assert.deepEqual(await eventually('n1', 1), ['on_start primary'])
-  assert.deepEqual((await eventually('n2', 1))[0], 'on_start replica')
-  assert.deepEqual(callbacks.get(cluster.member('n1'))?.calls()[0], ['first word', 'on_start', 'primary', 'calls'])
-})
+told(
+  'postgres 9.1 the on_start callback gets the role primary on a new primary, and the role replica on a new replica',
+  async () => {
+    await cluster.healthy(LIMIT_MS)
+    assert.deepEqual(await eventually('n1', 1), ['on_start primary'])
+    assert.deepEqual((await eventually('n2', 1))[0], 'on_start replica')
+    assert.deepEqual(callbacks.get(cluster.member('n1'))?.calls()[0], ['first word', 'on_start', 'primary', 'calls'])
+  },
+)
 
-told('postgres 9.1 a reload and a restart each run their own callback, with the role', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const seen = count(leader)
-  const change = { postgresql: { parameters: { log_min_duration_statement: 4711 } } }
-  assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)
-  assert.deepEqual(await eventually(leader.name, seen + 1, seen), ['on_reload primary'])
-  await cluster.healthy(LIMIT_MS)
-  const now = count(leader)
-  assert.equal((await leader.rest('POST', '/restart', {}, 30_000))?.status, 200)
-  assert.deepEqual(await eventually(leader.name, now + 1, now), ['on_restart primary'])
-})
+told(
+  'postgres 9.1 a reload of the primary runs on_reload and a restart runs on_restart, each with the role primary',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const seen = count(leader)
+    const change = { postgresql: { parameters: { log_min_duration_statement: 4711 } } }
+    assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)
+    assert.deepEqual(await eventually(leader.name, seen + 1, seen), ['on_reload primary'])
+    await cluster.healthy(LIMIT_MS)
+    const now = count(leader)
+    assert.equal((await leader.rest('POST', '/restart', {}, 30_000))?.status, 200)
+    assert.deepEqual(await eventually(leader.name, now + 1, now), ['on_restart primary'])
+  },
+)
 
 told(
   'postgres 9.1 a switchover runs on_stop and then on_role_change on the old primary, and on_role_change on the new one',
@@ -96,7 +102,7 @@ told(
     writeFileSync(broken(leader), '')
     leader.killPostmaster()
     await until('the other one leads', LIMIT_MS, async () => (await cluster.leader()) === next)
-    // The next callback runs when the member starts to follow the new leader, which may already have happened.
+    // Only the first callback is compared: a second one runs when the member starts to follow the new leader, which may already have happened.
     const [first] = withoutReload(await eventually(leader.name, seen + 1, seen))
     assert.equal(first, 'on_role_change demoted')
     await until('it is told', LIMIT_MS, () =>

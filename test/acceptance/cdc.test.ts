@@ -20,7 +20,7 @@ after(async () => {
 })
 
 story(
-  'pg_recvlogical and a subscription miss no change through a failover and switchovers, some of them while both consumers are off',
+  'pg_recvlogical and a subscription miss no change across a failover and three switchovers, although both consumers are stopped during two of the switchovers',
   () => cluster,
   async () => {
     await cluster.bootstrap(CDC_LIMIT_MS)

@@ -5,7 +5,7 @@ import { formationStory, LIMIT_MS, open, order, seconds, switchOver, withClients
 import { testStore } from '../support/store.ts'
 
 const skip = hasCitus() ? false : 'Citus is not installed'
-/** How often a worker is switched over. More rounds give a better measure of how long clients wait. */
+/** How many switchovers of a worker the first test makes. More rounds give a better measure of how long clients wait. */
 const ROUNDS = Number(process.env['ROUNDS'] ?? 2)
 
 let formation: Formation
@@ -13,7 +13,7 @@ const told = skip
   ? (): void => {}
   : (title: string, tell: Parameters<typeof formationStory>[2]): void => formationStory(title, () => formation, tell)
 
-if (skip) test('a Citus formation', { skip }, () => {})
+if (skip) test('the tests of a Citus cluster, which are skipped because Citus is not installed', { skip }, () => {})
 
 before(async () => {
   if (skip) return
@@ -56,23 +56,26 @@ told('a worker is switched over and restarted: clients of the coordinator wait, 
   assert.deepEqual(errors, [])
 })
 
-told('the host of a worker is lost: the coordinator finds the new primary, and clients go on', async (t) => {
-  const lost = await formation.healthy(2, LIMIT_MS)
-  const { errors } = await withClients(formation, async (clients) => {
-    clients.newRound()
-    await lost.killHost()
-    await formation.leader(2, LIMIT_MS, lost)
-    await clients.goOn(LIMIT_MS)
-    t.diagnostic(`longest time without a commit of one client: ${seconds(clients.longestMs())}`)
-  })
-  t.diagnostic(`${errors.length} errors, such as: ${[...new Set(errors)].slice(0, 3).join(' | ')}`)
-  await formation.knows([2], LIMIT_MS)
-  await lost.start()
-  await formation.knows([2], LIMIT_MS)
-})
+told(
+  "after the host of a worker's primary is lost, the coordinator finds that worker's new primary, and clients commit again",
+  async (t) => {
+    const lost = await formation.healthy(2, LIMIT_MS)
+    const { errors } = await withClients(formation, async (clients) => {
+      clients.newRound()
+      await lost.killHost()
+      await formation.leader(2, LIMIT_MS, lost)
+      await clients.goOn(LIMIT_MS)
+      t.diagnostic(`longest time without a commit of one client: ${seconds(clients.longestMs())}`)
+    })
+    t.diagnostic(`${errors.length} errors, such as: ${[...new Set(errors)].slice(0, 3).join(' | ')}`)
+    await formation.knows([2], LIMIT_MS)
+    await lost.start()
+    await formation.knows([2], LIMIT_MS)
+  },
+)
 
 told(
-  'requests to /citus that come from no worker cause no client error, and hold clients for at most ttl',
+  "invalid or forged requests to the coordinator's /citus endpoint cause no client error, and clients resume even if a request asks to hold them for a day",
   async (t) => {
     const coordinator = await formation.leader(0, LIMIT_MS)
     const { name } = await formation.leader(1, LIMIT_MS)
@@ -111,11 +114,14 @@ told(
   },
 )
 
-told('the coordinator is switched over: the new one knows all workers', async () => {
-  await switchOver(formation, 0)
-  await formation.knows([0, 1, 2], LIMIT_MS)
-  assert.deepEqual((await withClients(formation, async () => {})).errors, [])
-})
+told(
+  'after a switchover of the coordinator, its new primary has the addresses of all workers, and clients see no error',
+  async () => {
+    await switchOver(formation, 0)
+    await formation.knows([0, 1, 2], LIMIT_MS)
+    assert.deepEqual((await withClients(formation, async () => {})).errors, [])
+  },
+)
 
 told('the coordinator learns of a new replica of a worker, and matriarchctl list shows all groups', async () => {
   await (await formation.add('w4', 2)).start()

@@ -57,19 +57,22 @@ async function problems(member: Member): Promise<readonly string[]> {
 const other = (member: Member): Member =>
   cluster.members.find((one) => one !== member) ?? assert.fail('there are two members')
 
-told('a pg_hba entry that is only a comment is no rule, and all members restart with the other rules', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  assert.equal((await edit({ postgresql: { pg_hba: [null, '# ours', ...rules] } })).code, 0)
-  for (const member of cluster.members) {
-    await until(`${member.name} has the rules`, LIMIT_MS, () => writtenRules(member).includes('# ours'))
-    assert.doesNotMatch(writtenRules(member), /None/)
-  }
-  const restart = await ctl(cluster, ['restart', 'mistakes', other(leader).name, '--force'])
-  assert.match(restart.stdout, /Success: restart on member/)
-  await assertLeads(cluster, leader)
-})
+told(
+  'a pg_hba entry that is empty or only a comment does not become a rule in pg_hba.conf, and a replica restarts with that file',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    assert.equal((await edit({ postgresql: { pg_hba: [null, '# ours', ...rules] } })).code, 0)
+    for (const member of cluster.members) {
+      await until(`${member.name} has the rules`, LIMIT_MS, () => writtenRules(member).includes('# ours'))
+      assert.doesNotMatch(writtenRules(member), /None/)
+    }
+    const restart = await ctl(cluster, ['restart', 'mistakes', other(leader).name, '--force'])
+    assert.match(restart.stdout, /Success: restart on member/)
+    await assertLeads(cluster, leader)
+  },
+)
 
-told('every member reports a mistyped rule, and a switchover still works', async () => {
+told('every member reports a mistyped pg_hba rule as a problem, and a switchover still works', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const next = other(leader)
   assert.equal((await edit({ postgresql: { pg_hba: [...rules, 'hostsll all all 127.0.0.1/32 md5'] } })).code, 0)
@@ -91,7 +94,7 @@ told('every member reports a mistyped rule, and a switchover still works', async
 })
 
 told(
-  'an invalid value is refused; if it is forced, the other settings still apply, also after a restart of the agent',
+  'edit-config refuses an invalid ttl; if that value is forced into the DCS, the other settings still apply, also after a restart of the agent',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const refused = await ctl(cluster, ['edit-config', '-q', '-s', 'ttl=30s'])
@@ -122,19 +125,22 @@ told(
 
 // Each DCS has its own size limit and error message. The limit of etcd is 1.5 MiB.
 if (testStore() === 'etcd3')
-  told('a configuration that is too large for etcd is rejected with its reason, not as a conflict', async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    // On a busy machine etcd needs seconds to decode the request, and a timeout would hide its answer.
-    assert.equal((await edit({ ttl: 90, retry_timeout: 40 })).code, 0)
-    await until('the leader uses the longer timeout', LIMIT_MS, async () =>
-      (await leader.rest('GET', '/config'))?.text.includes('"retry_timeout": 40'),
-    )
-    const large = { padding: 'x'.repeat(1_900_000) }
-    const answer = await leader.rest('PATCH', '/config', large, LIMIT_MS)
-    assert.equal(answer?.status, 413)
-    assert.match(answer.text, /request is too large/)
-    const edited = await edit(large)
-    assert.equal(edited.code, 1)
-    assert.match(edited.stderr, /rejected the configuration: .*request is too large/)
-    assert.doesNotMatch((await leader.rest('GET', '/config'))?.text ?? 'padding', /padding/)
-  })
+  told(
+    'a dynamic configuration that is too large for etcd is rejected as too large, by the REST API and by edit-config, and is not stored',
+    async () => {
+      const leader = await cluster.healthy(LIMIT_MS)
+      // On a busy machine etcd needs seconds to decode the request, and a timeout would hide its answer.
+      assert.equal((await edit({ ttl: 90, retry_timeout: 40 })).code, 0)
+      await until('the leader uses the longer timeout', LIMIT_MS, async () =>
+        (await leader.rest('GET', '/config'))?.text.includes('"retry_timeout": 40'),
+      )
+      const large = { padding: 'x'.repeat(1_900_000) }
+      const answer = await leader.rest('PATCH', '/config', large, LIMIT_MS)
+      assert.equal(answer?.status, 413)
+      assert.match(answer.text, /request is too large/)
+      const edited = await edit(large)
+      assert.equal(edited.code, 1)
+      assert.match(edited.stderr, /rejected the configuration: .*request is too large/)
+      assert.doesNotMatch((await leader.rest('GET', '/config'))?.text ?? 'padding', /padding/)
+    },
+  )

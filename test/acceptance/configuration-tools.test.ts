@@ -81,35 +81,38 @@ const read = (path: string): JsonObject => {
 const at = (document: JsonObject, path: string): unknown =>
   path.split('.').reduce<unknown>((inner, key) => (inner as JsonObject | undefined)?.[key], document)
 
-told('a configuration is made from a running server', async () => {
-  const generated = await agentCommand(cluster, ['--generate-config', '--dsn', dsn(), file], {
-    env: {
-      PATRONI_SCOPE: cluster.scope,
-      PATRONI_NAME: 'n1',
-      PATRONI_REPLICATION_USERNAME: REPLICATION.username,
-      PATRONI_REPLICATION_PASSWORD: REPLICATION.password,
-    },
-  })
-  assert.deepEqual(generated, { code: 0, stdout: '', stderr: '' })
-  // The file holds passwords.
-  assert.equal(statSync(file).mode & 0o777, 0o600)
-  const document = read(file)
-  const expected: Readonly<Record<string, unknown>> = {
-    scope: cluster.scope,
-    'postgresql.data_dir': member.dataDir,
-    'postgresql.listen': `127.0.0.1:${member.pgPort}`,
-    'postgresql.bin_dir': cluster.programs.postgresBin,
-    'postgresql.authentication.superuser.username': 'postgres',
-    'postgresql.authentication.superuser.password': SUPERUSER.password,
-    'postgresql.authentication.replication': { ...REPLICATION },
-    'bootstrap.dcs.postgresql.parameters.max_connections': '57',
-    'bootstrap.dcs.postgresql.parameters.work_mem': '7MB',
-    'bootstrap.dcs.postgresql.parameters.wal_log_hints': 'on',
-    'postgresql.parameters.hba_file': join(member.dataDir, 'pg_hba.conf'),
-  }
-  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, at(document, key)])), expected)
-  assert.ok((at(document, 'postgresql.pg_hba') as string[]).some((line) => line.startsWith('host ')))
-})
+told(
+  '--generate-config with --dsn writes the settings of the running server into a file that only its owner can read',
+  async () => {
+    const generated = await agentCommand(cluster, ['--generate-config', '--dsn', dsn(), file], {
+      env: {
+        PATRONI_SCOPE: cluster.scope,
+        PATRONI_NAME: 'n1',
+        PATRONI_REPLICATION_USERNAME: REPLICATION.username,
+        PATRONI_REPLICATION_PASSWORD: REPLICATION.password,
+      },
+    })
+    assert.deepEqual(generated, { code: 0, stdout: '', stderr: '' })
+    // The file holds passwords.
+    assert.equal(statSync(file).mode & 0o777, 0o600)
+    const document = read(file)
+    const expected: Readonly<Record<string, unknown>> = {
+      scope: cluster.scope,
+      'postgresql.data_dir': member.dataDir,
+      'postgresql.listen': `127.0.0.1:${member.pgPort}`,
+      'postgresql.bin_dir': cluster.programs.postgresBin,
+      'postgresql.authentication.superuser.username': 'postgres',
+      'postgresql.authentication.superuser.password': SUPERUSER.password,
+      'postgresql.authentication.replication': { ...REPLICATION },
+      'bootstrap.dcs.postgresql.parameters.max_connections': '57',
+      'bootstrap.dcs.postgresql.parameters.work_mem': '7MB',
+      'bootstrap.dcs.postgresql.parameters.wal_log_hints': 'on',
+      'postgresql.parameters.hba_file': join(member.dataDir, 'pg_hba.conf'),
+    }
+    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, at(document, key)])), expected)
+    assert.ok((at(document, 'postgresql.pg_hba') as string[]).some((line) => line.startsWith('host ')))
+  },
+)
 
 told('--generate-config reports each failure in one line', async () => {
   const failures: readonly (readonly [args: readonly string[], line: RegExp])[] = [
@@ -140,83 +143,95 @@ told('--generate-config reports each failure in one line', async () => {
   }
 })
 
-told('the generated file is valid once an administrator has added the DCS and the addresses', async () => {
-  const document = read(file)
-  const completed: ConfigDocument = {
-    ...document,
-    ...(await cluster.store.sectionFor(member.folder)),
-    restapi: { listen: `127.0.0.1:${member.apiPort}`, connect_address: `127.0.0.2:${member.apiPort}` },
-    postgresql: {
-      ...(document['postgresql'] as JsonObject),
-      connect_address: `127.0.0.2:${member.pgPort}`,
-      pgpass: join(member.folder, 'pgpass'),
-    },
-  }
-  asUser(serverUser(), () =>
-    writeFileSync(file, stringify(completed, { version: '1.1', lineWidth: 0 }), { mode: 0o600 }),
-  )
-  // The server is running, so it is no error that its own port is in use.
-  for (const words of [['-i'], []])
-    assert.deepEqual(await agentCommand(cluster, ['--validate-config', ...words, file]), {
-      code: 0,
-      stdout: '',
-      stderr: '',
+told(
+  'the file from --generate-config passes --validate-config once an administrator has added the DCS and the addresses',
+  async () => {
+    const document = read(file)
+    const completed: ConfigDocument = {
+      ...document,
+      ...(await cluster.store.sectionFor(member.folder)),
+      restapi: { listen: `127.0.0.1:${member.apiPort}`, connect_address: `127.0.0.2:${member.apiPort}` },
+      postgresql: {
+        ...(document['postgresql'] as JsonObject),
+        connect_address: `127.0.0.2:${member.pgPort}`,
+        pgpass: join(member.folder, 'pgpass'),
+      },
+    }
+    asUser(serverUser(), () =>
+      writeFileSync(file, stringify(completed, { version: '1.1', lineWidth: 0 }), { mode: 0o600 }),
+    )
+    // The server is running, so it is no error that its own port is in use.
+    for (const words of [['-i'], []])
+      assert.deepEqual(await agentCommand(cluster, ['--validate-config', ...words, file]), {
+        code: 0,
+        stdout: '',
+        stderr: '',
+      })
+  },
+)
+
+told(
+  'a member that is started with the file from --generate-config adopts the running server without a restart',
+  async () => {
+    const postmaster = member.postmasterPid()
+    const generated = read(file) as ConfigDocument
+    for (const key of Object.keys(member.config)) delete member.config[key]
+    Object.assign(member.config, generated, {
+      restapi: { listen: `127.0.0.1:${member.apiPort}`, connect_address: `127.0.0.1:${member.apiPort}` },
     })
-})
+    await member.start()
+    await until('the server is the primary of a cluster', HEAL_MS, async () => {
+      const [row] = (await member.sql('SHOW max_connections').catch(() => [])) as readonly { max_connections: string }[]
+      const stored = await cluster.store.get(cluster.key('config'))
+      return (await cluster.leader()) === member && row?.max_connections === '57' && stored !== null
+    })
+    assert.equal(member.postmasterPid(), postmaster, 'the server was restarted')
+    const stored = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as JsonObject
+    assert.equal(at(stored, 'postgresql.parameters.max_connections'), '57')
+    assert.deepEqual(await member.sql('SELECT answer, current_setting($1) AS work_mem FROM kept', ['work_mem']), [
+      { answer: 42, work_mem: '7MB' },
+    ])
+    // The agent changes only one parameter that needs a restart: `cluster_name`.
+    const list = JSON.parse((await ctl(cluster, ['list', '-f', 'json'])).stdout) as readonly JsonObject[]
+    assert.deepEqual(
+      list.map((row) => row['Pending restart reason']),
+      ['cluster_name: ->adopted'],
+    )
+  },
+)
 
-told('a member that is started with the generated file adopts the running server without a restart', async () => {
-  const postmaster = member.postmasterPid()
-  const generated = read(file) as ConfigDocument
-  for (const key of Object.keys(member.config)) delete member.config[key]
-  Object.assign(member.config, generated, {
-    restapi: { listen: `127.0.0.1:${member.apiPort}`, connect_address: `127.0.0.1:${member.apiPort}` },
-  })
-  await member.start()
-  await until('the server is the primary of a cluster', HEAL_MS, async () => {
-    const [row] = (await member.sql('SHOW max_connections').catch(() => [])) as readonly { max_connections: string }[]
-    const stored = await cluster.store.get(cluster.key('config'))
-    return (await cluster.leader()) === member && row?.max_connections === '57' && stored !== null
-  })
-  assert.equal(member.postmasterPid(), postmaster, 'the server was restarted')
-  const stored = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as JsonObject
-  assert.equal(at(stored, 'postgresql.parameters.max_connections'), '57')
-  assert.deepEqual(await member.sql('SELECT answer, current_setting($1) AS work_mem FROM kept', ['work_mem']), [
-    { answer: 42, work_mem: '7MB' },
-  ])
-  // Only `cluster_name` changes for the server.
-  const list = JSON.parse((await ctl(cluster, ['list', '-f', 'json'])).stdout) as readonly JsonObject[]
-  assert.deepEqual(
-    list.map((row) => row['Pending restart reason']),
-    ['cluster_name: ->adopted'],
-  )
-})
-
-told('config explain tells what the store says, and where bootstrap.dcs says something else', async () => {
-  const answer = await member.rest('PATCH', '/config', {
-    loop_wait: 3,
-    postgresql: { parameters: { max_connections: 61 } },
-  })
-  assert.equal(answer?.status, 200, answer?.text)
-  const { code, stdout, stderr } = await agentCommand(cluster, ['config', 'explain', member.configFile])
-  assert.equal(code, 0)
-  const lines = new Map(stdout.split('\n').map((line) => [line.split(' = ')[0], line.split(' = ')[1]]))
-  assert.equal(lines.get('loop_wait'), '3    # the DCS')
-  assert.equal(lines.get('ttl'), '30    # the DCS')
-  assert.equal(
-    lines.get('postgresql.parameters.max_connections'),
-    '61    # the DCS, a change needs a restart of PostgreSQL',
-  )
-  assert.match(lines.get('scope') ?? '', /^"adopted" {4}# \S*patroni\.yml:\d+, a change needs a restart of the agent$/)
-  assert.equal(lines.get('maximum_lag_on_failover'), '1048576    # default')
-  assert.equal(lines.get('postgresql.authentication.superuser.password')?.startsWith('"***"') ?? false, false)
-  assert.match(lines.get('postgresql.authentication.superuser.password') ?? '', /^\*\*\* /)
-  assert.match(
-    stderr,
-    /^warning: bootstrap\.dcs\.loop_wait is 10, the DCS has 3: only the DCS counts \(edit-config\)$/m,
-  )
-  assert.match(stderr, /^warning: bootstrap\.dcs\.postgresql\.parameters\.max_connections is "57", the DCS has 61: /m)
-  assert.doesNotMatch(`${stdout}${stderr}`, new RegExp(`${SUPERUSER.password}"|${REPLICATION.password}`))
-})
+told(
+  'config explain prints each setting with its value and its source, and warns where bootstrap.dcs differs from the configuration in the DCS',
+  async () => {
+    const answer = await member.rest('PATCH', '/config', {
+      loop_wait: 3,
+      postgresql: { parameters: { max_connections: 61 } },
+    })
+    assert.equal(answer?.status, 200, answer?.text)
+    const { code, stdout, stderr } = await agentCommand(cluster, ['config', 'explain', member.configFile])
+    assert.equal(code, 0)
+    const lines = new Map(stdout.split('\n').map((line) => [line.split(' = ')[0], line.split(' = ')[1]]))
+    assert.equal(lines.get('loop_wait'), '3    # the DCS')
+    assert.equal(lines.get('ttl'), '30    # the DCS')
+    assert.equal(
+      lines.get('postgresql.parameters.max_connections'),
+      '61    # the DCS, a change needs a restart of PostgreSQL',
+    )
+    assert.match(
+      lines.get('scope') ?? '',
+      /^"adopted" {4}# \S*patroni\.yml:\d+, a change needs a restart of the agent$/,
+    )
+    assert.equal(lines.get('maximum_lag_on_failover'), '1048576    # default')
+    assert.equal(lines.get('postgresql.authentication.superuser.password')?.startsWith('"***"') ?? false, false)
+    assert.match(lines.get('postgresql.authentication.superuser.password') ?? '', /^\*\*\* /)
+    assert.match(
+      stderr,
+      /^warning: bootstrap\.dcs\.loop_wait is 10, the DCS has 3: only the DCS counts \(edit-config\)$/m,
+    )
+    assert.match(stderr, /^warning: bootstrap\.dcs\.postgresql\.parameters\.max_connections is "57", the DCS has 61: /m)
+    assert.doesNotMatch(`${stdout}${stderr}`, new RegExp(`${SUPERUSER.password}"|${REPLICATION.password}`))
+  },
+)
 
 told(
   'config explain warns when the DCS does not answer, and uses the saved copy of the dynamic configuration',

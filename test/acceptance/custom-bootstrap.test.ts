@@ -60,67 +60,76 @@ before(async () => {
 
 after(() => origin?.destroy())
 
-told('postgres 4.1 initdb takes its options as a map too, here a WAL directory elsewhere', async () => {
-  const first = origin.member('n1')
-  assert.equal(readlinkSync(join(first.dataDir, 'pg_wal')), join(origin.folder, 'wal', 'n1'))
-  const [row] = await first.sql('SHOW server_encoding')
-  assert.equal(row?.['server_encoding'], 'UTF8')
-})
-
-told('postgres 4.4 post_bootstrap gets one connection string without password, and its environment', async () => {
-  const first = origin.member('n1')
-  const [call, ...more] = postBootstrap.calls()
-  assert.deepEqual(more, [], 'once')
-  assert.equal(call?.length, 1)
-  assert.match(call?.[0] ?? '', /(^| )user=postgres( |$)/)
-  assert.match(call?.[0] ?? '', new RegExp(`(^| )port=${first.pgPort}( |$)`))
-  assert.doesNotMatch(call?.[0] ?? '', /password/)
-  const env = postBootstrap.environment()
-  assert.equal(env['PGOPTIONS'], '-c synchronous_commit=local -c statement_timeout=0')
-  assert.ok(env['PGPASSFILE'], 'a password file')
-  assert.deepEqual(await first.sql('SELECT "by" FROM made_by_script'), [{ by: 'postgres' }])
-})
-
-told('a custom method with recovery_conf makes a new cluster from a backup up to a point in time', async () => {
-  const first = origin.member('n1')
-  await first.sql('CREATE TABLE kept AS SELECT 1 AS id')
-  await first.sql("SELECT pg_create_restore_point('here')")
-  await first.sql('CREATE TABLE too_late AS SELECT 1 AS id')
-  await archived(first)
-  const restored = await clusterFrom('pitr', (cluster) => {
-    const restore = script(cluster, 'restore', restoreBody())
-    const bootstrap = {
-      method: 'from_backup',
-      from_backup: {
-        command: `${restore.path} first`,
-        recovery_conf: {
-          restore_command: `cp ${archive}/%f %p`,
-          recovery_target_name: 'here',
-          recovery_target_action: 'promote',
-          recovery_target_timeline: 'latest',
-        },
-        speed: 'fast',
-      },
-    }
-    return { bootstrap, restore }
-  })
-  try {
-    const { cluster, member, restore } = restored
-    assert.deepEqual(restore.calls(), [['first', '--scope=pitr', `--datadir=${member.dataDir}`, '--speed=fast']])
-    assert.deepEqual(await tables(member), ['kept', 'made_by_script'])
-    assert.equal(await timeline(member), 2)
-    assert.ok(!existsSync(join(member.dataDir, 'recovery.signal')))
-    const written = readFileSync(join(member.dataDir, 'postgresql.conf'), 'utf8')
-    assert.doesNotMatch(written, /recovery_target_name/, 'the target is not kept for later')
-    await assertLeads(cluster, member)
-    assertNoBug(cluster)
-  } finally {
-    await restored.cluster.destroy()
-  }
-})
+told(
+  'postgres 4.1 bootstrap.initdb also accepts its options as a map, here an encoding and a WAL directory outside the data directory',
+  async () => {
+    const first = origin.member('n1')
+    assert.equal(readlinkSync(join(first.dataDir, 'pg_wal')), join(origin.folder, 'wal', 'n1'))
+    const [row] = await first.sql('SHOW server_encoding')
+    assert.equal(row?.['server_encoding'], 'UTF8')
+  },
+)
 
 told(
-  'no_params omits the arguments that the agent would add; keep_existing_recovery_conf leaves the recovery to the script',
+  'postgres 4.4 post_bootstrap is called once, with a connection string that has no password, and with PGPASSFILE and PGOPTIONS set',
+  async () => {
+    const first = origin.member('n1')
+    const [call, ...more] = postBootstrap.calls()
+    assert.deepEqual(more, [], 'once')
+    assert.equal(call?.length, 1)
+    assert.match(call?.[0] ?? '', /(^| )user=postgres( |$)/)
+    assert.match(call?.[0] ?? '', new RegExp(`(^| )port=${first.pgPort}( |$)`))
+    assert.doesNotMatch(call?.[0] ?? '', /password/)
+    const env = postBootstrap.environment()
+    assert.equal(env['PGOPTIONS'], '-c synchronous_commit=local -c statement_timeout=0')
+    assert.ok(env['PGPASSFILE'], 'a password file')
+    assert.deepEqual(await first.sql('SELECT "by" FROM made_by_script'), [{ by: 'postgres' }])
+  },
+)
+
+told(
+  'a custom bootstrap method with recovery_conf creates a new cluster from a backup, recovered to a point in time',
+  async () => {
+    const first = origin.member('n1')
+    await first.sql('CREATE TABLE kept AS SELECT 1 AS id')
+    await first.sql("SELECT pg_create_restore_point('here')")
+    await first.sql('CREATE TABLE too_late AS SELECT 1 AS id')
+    await archived(first)
+    const restored = await clusterFrom('pitr', (cluster) => {
+      const restore = script(cluster, 'restore', restoreBody())
+      const bootstrap = {
+        method: 'from_backup',
+        from_backup: {
+          command: `${restore.path} first`,
+          recovery_conf: {
+            restore_command: `cp ${archive}/%f %p`,
+            recovery_target_name: 'here',
+            recovery_target_action: 'promote',
+            recovery_target_timeline: 'latest',
+          },
+          speed: 'fast',
+        },
+      }
+      return { bootstrap, restore }
+    })
+    try {
+      const { cluster, member, restore } = restored
+      assert.deepEqual(restore.calls(), [['first', '--scope=pitr', `--datadir=${member.dataDir}`, '--speed=fast']])
+      assert.deepEqual(await tables(member), ['kept', 'made_by_script'])
+      assert.equal(await timeline(member), 2)
+      assert.ok(!existsSync(join(member.dataDir, 'recovery.signal')))
+      const written = readFileSync(join(member.dataDir, 'postgresql.conf'), 'utf8')
+      assert.doesNotMatch(written, /recovery_target_name/, 'the target is not kept for later')
+      await assertLeads(cluster, member)
+      assertNoBug(cluster)
+    } finally {
+      await restored.cluster.destroy()
+    }
+  },
+)
+
+told(
+  'with no_params a custom bootstrap script gets only its own options, and with keep_existing_recovery_conf the recovery settings that it wrote are used',
   async () => {
     const restored = await clusterFrom('kept', (cluster, member) => {
       const own = [
@@ -149,7 +158,7 @@ told(
 )
 
 told(
-  'a custom method that fails leaves neither a DCS key nor a server, and the agent ends with a failure',
+  'a custom bootstrap method that fails leaves neither a DCS key nor a running server, and the agent exits with an error',
   async () => {
     await failingBootstrap('failing', (cluster) => ({
       bootstrap: { method: 'mine', mine: { command: script(cluster, 'restore', 'exit 7').path } },
@@ -157,16 +166,19 @@ told(
   },
 )
 
-told('a post_bootstrap that fails ends the bootstrap too, and the data directory is moved aside', async () => {
-  await failingBootstrap(
-    'post-failing',
-    (cluster) => ({ bootstrap: { post_bootstrap: script(cluster, 'post', 'exit 3').path } }),
-    (member) => {
-      assert.ok(existsSync(join(`${member.dataDir}.failed`, 'PG_VERSION')), 'kept for a look')
-      assert.ok(!existsSync(member.dataDir))
-    },
-  )
-})
+told(
+  'a post_bootstrap script that fails makes the bootstrap fail, and the data directory is renamed with the suffix .failed',
+  async () => {
+    await failingBootstrap(
+      'post-failing',
+      (cluster) => ({ bootstrap: { post_bootstrap: script(cluster, 'post', 'exit 3').path } }),
+      (member) => {
+        assert.ok(existsSync(join(`${member.dataDir}.failed`, 'PG_VERSION')), 'kept for a look')
+        assert.ok(!existsSync(member.dataDir))
+      },
+    )
+  },
+)
 
 function section(member: Member, name: string): ConfigDocument {
   return member.config[name] as ConfigDocument
@@ -179,7 +191,7 @@ function folder(cluster: Cluster, name: string): string {
   return path
 }
 
-/** Waits until what was written so far is in the archive. */
+/** Waits until all WAL that the member has written so far is in the archive. */
 async function archived(member: Member): Promise<void> {
   const [row] = await member.sql('SELECT pg_walfile_name(pg_switch_wal()) AS file')
   await until('the WAL is archived', LIMIT_MS, () => existsSync(join(archive, String(row?.['file']))))

@@ -45,8 +45,8 @@ async function opened(changes: object, width = 1280): Promise<Page> {
   }
   const page = await browser.newPage({ viewport: { width, height: 900 } })
   page.setDefaultTimeout(60_000)
-  // The page uses this clock to measure how long its member has not answered. The clock is stopped, so that a slow machine does not look like a
-  // silent member.
+  // The page uses `performance.now` to measure how long the member that serves it has not answered. That clock is stopped here, so that a
+  // slow machine does not look like a silent member.
   await page.addInitScript('performance.now = () => 0')
   const html = gunzipSync(readFileSync('dist/dashboard.html.gz')).toString()
   await page.route('**/*', (route) => {
@@ -77,7 +77,9 @@ function brokenWords(page: Page): Promise<readonly string[]> {
   })()`)
 }
 
-test('a healthy cluster is green, and shows its routers and the age of its last backup', { skip }, async () => {
+test('a healthy cluster has a green banner, and the page shows its routers and the age of its last backup', {
+  skip,
+}, async () => {
   const problems = [{ severity: 'note', member: 'db2', text: 'a restart is pending', todo: '' }]
   const page = await opened({ problems, routers: ['app1', 'app2'], backups: { lastMsAgo: 3 * 3_600_000 } })
   assert.equal(await banner(page).getAttribute('class'), 'verdict good')
@@ -86,7 +88,7 @@ test('a healthy cluster is green, and shows its routers and the age of its last 
   await page.close()
 })
 
-test('without a possible failover the banner is not green, a problem of two members is one item, and no word is split across lines', {
+test('when both replicas fail with the same error, the banner warns that no failover is possible, the error is listed once, and no word is split across lines', {
   skip,
 }, async () => {
   const words = 'has not streamed from the leader, and is more than maximum_lag_on_failover behind. '.repeat(4)
@@ -105,7 +107,9 @@ test('without a possible failover the banner is not green, a problem of two memb
   await page.close()
 })
 
-test('a cluster that is too small to fail over is not green, although it has no problem', { skip }, async () => {
+test('a cluster of one member has no green banner although it reports no problem, because it cannot fail over', {
+  skip,
+}, async () => {
   const forecasts = [{ host: 'db1', leaders: [], writes: 'stop' }]
   const page = await opened({ members: [LEADER], forecasts, lacksFailover: true })
   assert.equal(await banner(page).getAttribute('class'), 'verdict degraded')

@@ -112,27 +112,30 @@ told("a full etcd is reported with etcd's own reason, in the log and by status, 
   await until('status is clean', LIMIT_MS, async () => !(await ctl(cluster, ['status'])).stdout.includes('space'))
 })
 
-told('a DCS that is restored from a snapshot does not promote the member that lacks commits', async () => {
-  const [behind, ahead] = await synchronousPair()
-  const snapshot = join(cluster.folder, 'etcd.snapshot')
-  await etcdctl('snapshot', 'save', snapshot)
-  const switched = await ctl(cluster, ['switchover', '--candidate', ahead.name, '--force'])
-  assert.equal(switched.code, 0, switched.stderr)
-  await synchronousPair()
-  await behind.stop(LIMIT_MS)
-  await ahead.sql('INSERT INTO orders SELECT generate_series(1, 500)')
-  await ahead.stop(LIMIT_MS)
-  await restore(snapshot)
+told(
+  'after the DCS is restored from a snapshot taken before a switchover, the former leader, which lacks later commits, is not promoted',
+  async () => {
+    const [behind, ahead] = await synchronousPair()
+    const snapshot = join(cluster.folder, 'etcd.snapshot')
+    await etcdctl('snapshot', 'save', snapshot)
+    const switched = await ctl(cluster, ['switchover', '--candidate', ahead.name, '--force'])
+    assert.equal(switched.code, 0, switched.stderr)
+    await synchronousPair()
+    await behind.stop(LIMIT_MS)
+    await ahead.sql('INSERT INTO orders SELECT generate_series(1, 500)')
+    await ahead.stop(LIMIT_MS)
+    await restore(snapshot)
 
-  const from = behind.logSize()
-  await behind.start()
-  await until(`${behind.name} has decided`, LIMIT_MS, () =>
-    /Not taking the lock|promoted self/.test(behind.logSince(from)),
-  )
-  assert.doesNotMatch(behind.logSince(from), /promoted self/)
-  await statusSays(new RegExp(`DCS is older than the data .* position of ${ahead.name} is unknown`))
-  await ahead.start()
-  const leader = await cluster.healthy(LIMIT_MS)
-  assert.deepEqual(await leader.sql('SELECT count(*)::int AS n FROM orders WHERE id > 0'), [{ n: 500 }])
-  assertNoBug(cluster)
-})
+    const from = behind.logSize()
+    await behind.start()
+    await until(`${behind.name} has decided`, LIMIT_MS, () =>
+      /Not taking the lock|promoted self/.test(behind.logSince(from)),
+    )
+    assert.doesNotMatch(behind.logSince(from), /promoted self/)
+    await statusSays(new RegExp(`DCS is older than the data .* position of ${ahead.name} is unknown`))
+    await ahead.start()
+    const leader = await cluster.healthy(LIMIT_MS)
+    assert.deepEqual(await leader.sql('SELECT count(*)::int AS n FROM orders WHERE id > 0'), [{ n: 500 }])
+    assertNoBug(cluster)
+  },
+)

@@ -14,7 +14,7 @@ const PROGRAM = '.build/tools/demo.cjs'
 const folder = mkdtempSync(join(tmpdir(), 'demo-test-'))
 const started: ChildProcess[] = []
 after(async () => {
-  // The demo of a failed test is still running, and would keep this process from exiting.
+  // If a test has failed, its demo is still running, and would keep this process from exiting.
   await Promise.all(started.filter((child) => child.exitCode === null && child.signalCode === null).map(interrupted))
   rmSync(folder, { recursive: true, force: true })
 })
@@ -58,7 +58,7 @@ function workersIn(path: string): readonly string[] {
   })
 }
 
-test('the demo needs no etcd, shows three members, and Ctrl-C leaves nothing behind', {
+test('the demo runs without etcd and shows three members, and Ctrl-C leaves no process or file behind', {
   timeout: LIMIT_MS,
 }, async () => {
   const { child, said } = demo()
@@ -76,7 +76,9 @@ test('the demo needs no etcd, shows three members, and Ctrl-C leaves nothing beh
   assert.deepEqual([workersIn(place), existsSync(place)], [[], false])
 })
 
-test('closing the window of the demo ends everything and leaves nothing behind', { timeout: LIMIT_MS }, async () => {
+test('closing the terminal of the demo ends all its processes and removes its files', {
+  timeout: LIMIT_MS,
+}, async () => {
   // `script` gives the demo a terminal, which closes when `script` is killed.
   const { child, said } = start('script', ['-qec', `${process.execPath} ${PROGRAM}`, '/dev/null'])
   await until('three members are shown', LIMIT_MS, () => {
@@ -91,7 +93,7 @@ test('closing the window of the demo ends everything and leaves nothing behind',
   assert.deepEqual(leases.filter(existsSync), [])
 })
 
-test('Ctrl-C while the demo begins leaves nothing behind either', { timeout: LIMIT_MS }, async () => {
+test('Ctrl-C while the demo is still starting leaves no process or file behind', { timeout: LIMIT_MS }, async () => {
   const { child, said } = demo()
   const end = ended(child)
   await until('it begins', LIMIT_MS, () => /(?<=below )\S+\n/.test(said()))
@@ -101,7 +103,7 @@ test('Ctrl-C while the demo begins leaves nothing behind either', { timeout: LIM
   assert.deepEqual([workersIn(place), existsSync(place)], [[], false])
 })
 
-test('a store that does not exist is refused in one line', async () => {
+test('an unknown value of --dcs is refused in one line that lists the valid values', async () => {
   const { child, said } = demo('--dcs', 'paper')
   assert.equal(await ended(child), 1)
   assert.equal(said(), 'demo: --dcs paper: choose one of etcd3, raft\n')

@@ -42,40 +42,43 @@ before(async () => {
 beforeEach(() => cluster.revive())
 after(() => cluster?.destroy())
 
-told('commits lost in a failover are in status, why and the metrics, and the saved WAL gives their rows', async () => {
-  const backup = join(cluster.folder, 'backup')
-  const { folder, server } = await cluster.healthy(LIMIT_MS)
-  await tool('pg_basebackup', '-h', folder, '-p', `${server.port}`, '-U', server.user, '-D', backup, '-Ncfast')
-  const old = await loseCommits(3)
-  await old.start()
-  await cluster.healthy(LIMIT_MS)
-  const words =
-    /3 commits of timeline 1 are missing on the leader \(pg_rewind\), made .* UTC, in postgres.public.orders \(3\)/
-  await shows('status', words)
-  await shows('why', new RegExp(`Failover at .* Lost on ${old.name}: ${words.source}`))
-  assert.match((await old.rest('GET', '/metrics'))?.text ?? '', /^matriarch_diverged_commits\{.*\} 3$/m)
+told(
+  'commits lost in a failover are reported by matriarchctl status, matriarchctl why and the metrics, and the saved WAL gives their rows back in a PITR',
+  async () => {
+    const backup = join(cluster.folder, 'backup')
+    const { folder, server } = await cluster.healthy(LIMIT_MS)
+    await tool('pg_basebackup', '-h', folder, '-p', `${server.port}`, '-U', server.user, '-D', backup, '-Ncfast')
+    const old = await loseCommits(3)
+    await old.start()
+    await cluster.healthy(LIMIT_MS)
+    const words =
+      /3 commits of timeline 1 are missing on the leader \(pg_rewind\), made .* UTC, in postgres.public.orders \(3\)/
+    await shows('status', words)
+    await shows('why', new RegExp(`Failover at .* Lost on ${old.name}: ${words.source}`))
+    assert.match((await old.rest('GET', '/metrics'))?.text ?? '', /^matriarch_diverged_commits\{.*\} 3$/m)
 
-  const report = await divergenceReport(old, 0)
-  assert.ok(report)
-  const [port = 0] = await freePorts(1)
-  const settings = `port = ${port}\nrecovery_target_timeline = '1'\nrestore_command = 'cp ${report.directory}/%f %p'\n`
-  asUser(serverUser(), () => {
-    writeFileSync(join(backup, 'recovery.signal'), '')
-    writeFileSync(join(backup, 'postgresql.auto.conf'), settings)
-  })
-  await tool('pg_ctl', 'start', '-D', backup, '-l', join(backup, 'log'))
-  try {
-    await until(
-      'the rows are back',
-      LIMIT_MS,
-      async () => (await query({ ...server, port }, 'TABLE orders')).length === 3,
-    )
-  } finally {
-    await tool('pg_ctl', 'stop', '-D', backup, '-m', 'immediate')
-  }
-  rmSync(report.directory, { recursive: true })
-  await shows('status', /Nothing to do/)
-})
+    const report = await divergenceReport(old, 0)
+    assert.ok(report)
+    const [port = 0] = await freePorts(1)
+    const settings = `port = ${port}\nrecovery_target_timeline = '1'\nrestore_command = 'cp ${report.directory}/%f %p'\n`
+    asUser(serverUser(), () => {
+      writeFileSync(join(backup, 'recovery.signal'), '')
+      writeFileSync(join(backup, 'postgresql.auto.conf'), settings)
+    })
+    await tool('pg_ctl', 'start', '-D', backup, '-l', join(backup, 'log'))
+    try {
+      await until(
+        'the rows are back',
+        LIMIT_MS,
+        async () => (await query({ ...server, port }, 'TABLE orders')).length === 3,
+      )
+    } finally {
+      await tool('pg_ctl', 'stop', '-D', backup, '-m', 'immediate')
+    }
+    rmSync(report.directory, { recursive: true })
+    await shows('status', /Nothing to do/)
+  },
+)
 
 told(
   'remove_data_directory_on_rewind_failure also works if it is set after the rewind has failed, and even if the diverged WAL cannot be saved',
@@ -94,27 +97,30 @@ told(
   },
 )
 
-told('status shows the FATAL line of a failed start; empty lock files are removed', async () => {
-  const replica = other(await cluster.healthy(LIMIT_MS))
-  await replica.killHost()
-  for (const path of [
-    join(replica.dataDir, 'postmaster.pid'),
-    join(replica.folder, `.s.PGSQL.${replica.server.port}.lock`),
-  ])
-    asUser(serverUser(), () => writeFileSync(path, ''))
-  const needed = join(replica.dataDir, 'pg_twophase')
-  renameSync(needed, `${needed}.away`)
-  await replica.start()
-  await shows('status', /FATAL: could not open directory "pg_twophase"/)
-  renameSync(`${needed}.away`, needed)
-  await cluster.healthy(LIMIT_MS)
-  replica.signalAgent('SIGKILL')
-  await replica.agentEnd()
-  for (const word of ['first', 'second']) await assert.rejects(replica.sql(`SELECT ${word}_mistake`))
-  await until('PostgreSQL logs without its agent', LIMIT_MS, () => replica.logSince().includes('second_mistake'))
-})
+told(
+  'status shows the FATAL line of a failed start of PostgreSQL, and empty lock files left by a crash do not prevent the next start',
+  async () => {
+    const replica = other(await cluster.healthy(LIMIT_MS))
+    await replica.killHost()
+    for (const path of [
+      join(replica.dataDir, 'postmaster.pid'),
+      join(replica.folder, `.s.PGSQL.${replica.server.port}.lock`),
+    ])
+      asUser(serverUser(), () => writeFileSync(path, ''))
+    const needed = join(replica.dataDir, 'pg_twophase')
+    renameSync(needed, `${needed}.away`)
+    await replica.start()
+    await shows('status', /FATAL: could not open directory "pg_twophase"/)
+    renameSync(`${needed}.away`, needed)
+    await cluster.healthy(LIMIT_MS)
+    replica.signalAgent('SIGKILL')
+    await replica.agentEnd()
+    for (const word of ['first', 'second']) await assert.rejects(replica.sql(`SELECT ${word}_mistake`))
+    await until('PostgreSQL logs without its agent', LIMIT_MS, () => replica.logSince().includes('second_mistake'))
+  },
+)
 
-told('reinit keeps a pg_wal that is a link', async () => {
+told('if pg_wal is a symbolic link, it still points to the same directory after a reinitialization', async () => {
   const replica = other(await cluster.healthy(LIMIT_MS))
   const [link, target] = [join(replica.dataDir, 'pg_wal'), join(replica.folder, 'wal')]
   await replica.stop(LIMIT_MS)
@@ -130,35 +136,41 @@ told('reinit keeps a pg_wal that is a link', async () => {
   assert.equal(await divergenceReport(replica, since), null)
 })
 
-told('a new copy sets the tablespace of a lost data directory aside', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const replica = other(leader)
-  const [theirs, own] = [join(leader.folder, 'space'), join(replica.folder, 'space')]
-  await replica.stop(LIMIT_MS)
-  rmSync(replica.dataDir, { recursive: true })
-  const remains = 'PG_15_202209061'
-  for (const path of [theirs, join(own, remains)]) asUser(serverUser(), () => mkdirSync(path, { recursive: true }))
-  await leader.sql(`CREATE TABLESPACE space LOCATION '${theirs}'`)
-  section(replica)['basebackup'] = [{ checkpoint: 'fast' }, { 'tablespace-mapping': `${theirs}=${own}` }]
-  await replica.start()
-  await cluster.healthy(LIMIT_MS)
-  assert.ok(existsSync(join(`${own}.failed`, remains)))
-})
+told(
+  'when a replica that has lost its data directory is copied anew, its leftover tablespace directory is renamed with the suffix .failed',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const replica = other(leader)
+    const [theirs, own] = [join(leader.folder, 'space'), join(replica.folder, 'space')]
+    await replica.stop(LIMIT_MS)
+    rmSync(replica.dataDir, { recursive: true })
+    const remains = 'PG_15_202209061'
+    for (const path of [theirs, join(own, remains)]) asUser(serverUser(), () => mkdirSync(path, { recursive: true }))
+    await leader.sql(`CREATE TABLESPACE space LOCATION '${theirs}'`)
+    section(replica)['basebackup'] = [{ checkpoint: 'fast' }, { 'tablespace-mapping': `${theirs}=${own}` }]
+    await replica.start()
+    await cluster.healthy(LIMIT_MS)
+    assert.ok(existsSync(join(`${own}.failed`, remains)))
+  },
+)
 
-told('a delayed replica that has lost its stream waits for its delay, and status says so', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const replica = other(leader)
-  section(replica)['recovery_conf'] = { recovery_min_apply_delay: '1h' }
-  replica.writeConfig()
-  replica.signalAgent('SIGHUP')
-  await until('it delays a commit', LIMIT_MS, async () => {
-    await leader.sql('INSERT INTO orders VALUES (0)')
-    return (await replica.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay'")).length === 1
-  })
-  await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
-  await shows('status', new RegExp(`- ${replica.name}: it waits for its recovery_min_apply_delay`))
-  assertNoBug(cluster)
-})
+told(
+  'when a delayed replica loses its replication connection, status says that it is waiting for its recovery_min_apply_delay',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const replica = other(leader)
+    section(replica)['recovery_conf'] = { recovery_min_apply_delay: '1h' }
+    replica.writeConfig()
+    replica.signalAgent('SIGHUP')
+    await until('it delays a commit', LIMIT_MS, async () => {
+      await leader.sql('INSERT INTO orders VALUES (0)')
+      return (await replica.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay'")).length === 1
+    })
+    await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
+    await shows('status', new RegExp(`- ${replica.name}: it waits for its recovery_min_apply_delay`))
+    assertNoBug(cluster)
+  },
+)
 
 function other(than: Member): Member {
   return cluster.member(than.name === 'n1' ? 'n2' : 'n1')

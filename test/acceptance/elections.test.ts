@@ -72,26 +72,29 @@ function expireLock(): Promise<void> {
   return cluster.store.delete(cluster.key('leader'))
 }
 
-told('a restarted standby that has not replayed its WAL does not vote for a member without the commits', async () => {
-  const [a, b] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
-  assert.ok(a && b)
-  // The apply delay simulates a long replay after the start.
-  Object.assign(b.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
-  await start('b,c')
-  a.signalAgent('SIGSTOP')
-  const [sender] = await a.sql("SELECT pid FROM pg_stat_replication WHERE application_name = 'c'")
-  signalAll([Number(sender?.['pid'])], 'SIGSTOP')
-  await commitRows(a)
-  await a.killHost()
-  await b.killHost()
-  await expireLock()
-  await b.start()
-  assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
-  assertNoBug(cluster)
-})
+told(
+  'in quorum mode, a failover loses no commit although the only standby that has the commits was restarted and has not replayed them yet',
+  async () => {
+    const [a, b] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+    assert.ok(a && b)
+    // The apply delay simulates a long replay after the start.
+    Object.assign(b.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
+    await start('b,c')
+    a.signalAgent('SIGSTOP')
+    const [sender] = await a.sql("SELECT pid FROM pg_stat_replication WHERE application_name = 'c'")
+    signalAll([Number(sender?.['pid'])], 'SIGSTOP')
+    await commitRows(a)
+    await a.killHost()
+    await b.killHost()
+    await expireLock()
+    await b.start()
+    assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
+    assertNoBug(cluster)
+  },
+)
 
 told(
-  'after a freeze of its host, a paused primary that resumes acknowledges no commit that its successor lacks',
+  'in quorum mode, when a frozen host thaws during an election, a paused primary that resumes acknowledges no commit that its successor lacks',
   async () => {
     const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
     assert.ok(a && b && c)
@@ -126,51 +129,60 @@ told(
   },
 )
 
-told('a voter whose replay is delayed stops streaming from a silent primary at once', async () => {
-  const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
-  assert.ok(a && b && c)
-  b.config['tags'] = { failover_priority: 2 }
-  Object.assign(c.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
-  Object.assign((c.config['postgresql'] as { parameters: object }).parameters, { wal_receiver_timeout: 0 })
-  await start('b,c')
-  await commitRows(a)
-  await freezeWhenLevel(a)
-  await expireLock()
-  await until('b is promoted', STEP_MS, async () => (await b.report())?.role === 'primary')
-  assert.match(c.logSince(), /Ending the WAL receiver that is still connected/)
-})
+told(
+  'in a quorum election, a voter whose replay is delayed ends its WAL receiver that is still connected to the frozen primary, and the other standby is promoted',
+  async () => {
+    const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+    assert.ok(a && b && c)
+    b.config['tags'] = { failover_priority: 2 }
+    Object.assign(c.config['postgresql'] as object, { recovery_conf: { recovery_min_apply_delay: '1h' } })
+    Object.assign((c.config['postgresql'] as { parameters: object }).parameters, { wal_receiver_timeout: 0 })
+    await start('b,c')
+    await commitRows(a)
+    await freezeWhenLevel(a)
+    await expireLock()
+    await until('b is promoted', STEP_MS, async () => (await b.report())?.role === 'primary')
+    assert.match(c.logSince(), /Ending the WAL receiver that is still connected/)
+  },
+)
 
-told('a standby catches up from a member with the tag nofailover, gets its vote and leads', async () => {
-  const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
-  assert.ok(a && b && c)
-  c.config['tags'] = { nofailover: true }
-  await start('b')
-  await b.killHost()
-  await awaitVoters('c')
-  await commitRows(a)
-  await a.killHost()
-  await expireLock()
-  await b.start()
-  assert.equal(await cluster.writable(STEP_MS), b)
-  assert.equal(await rowsOn(b), ROWS)
-  assertNoBug(cluster)
-})
+told(
+  'in quorum mode, if only a member tagged nofailover has the last commits of the lost primary, another standby fetches them from it and becomes the leader',
+  async () => {
+    const [a, b, c] = await create(['a', 'b', 'c'], { synchronous_mode: 'quorum' })
+    assert.ok(a && b && c)
+    c.config['tags'] = { nofailover: true }
+    await start('b')
+    await b.killHost()
+    await awaitVoters('c')
+    await commitRows(a)
+    await a.killHost()
+    await expireLock()
+    await b.start()
+    assert.equal(await cluster.writable(STEP_MS), b)
+    assert.equal(await rowsOn(b), ROWS)
+    assertNoBug(cluster)
+  },
+)
 
-told('a primary that returns with an older disk follows the standby that has the commits', async () => {
-  const [a, b] = await create(['a', 'b'], { synchronous_mode: true })
-  assert.ok(a && b)
-  await start('b')
-  const server = serverProcesses(a)
-  signalAll(server, 'SIGSTOP')
-  execFileSync('cp', ['-a', a.dataDir, `${a.dataDir}.snapshot`])
-  signalAll(server, 'SIGCONT')
-  await commitRows(a)
-  await a.killHost()
-  execFileSync('mv', [a.dataDir, `${a.dataDir}.lost`])
-  execFileSync('mv', [`${a.dataDir}.snapshot`, a.dataDir])
-  await a.start()
-  assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
-  assert.equal(await cluster.healthy(STEP_MS), b)
-  await until('a has the rows again', STEP_MS, async () => (await rowsOn(a)) === ROWS)
-  assertNoBug(cluster)
-})
+told(
+  'in synchronous mode, a primary that returns with an older snapshot of its data directory becomes a replica of the standby that has all commits',
+  async () => {
+    const [a, b] = await create(['a', 'b'], { synchronous_mode: true })
+    assert.ok(a && b)
+    await start('b')
+    const server = serverProcesses(a)
+    signalAll(server, 'SIGSTOP')
+    execFileSync('cp', ['-a', a.dataDir, `${a.dataDir}.snapshot`])
+    signalAll(server, 'SIGCONT')
+    await commitRows(a)
+    await a.killHost()
+    execFileSync('mv', [a.dataDir, `${a.dataDir}.lost`])
+    execFileSync('mv', [`${a.dataDir}.snapshot`, a.dataDir])
+    await a.start()
+    assert.equal(await rowsOn(await cluster.writable(STEP_MS)), ROWS)
+    assert.equal(await cluster.healthy(STEP_MS), b)
+    await until('a has the rows again', STEP_MS, async () => (await rowsOn(a)) === ROWS)
+    assertNoBug(cluster)
+  },
+)

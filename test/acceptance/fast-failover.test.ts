@@ -17,10 +17,10 @@ import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 import { backElsewhere, whileWriting } from '../support/writing.ts'
 
-/** With this ttl, a failover that waits for the DCS lease cannot pass. */
+/** The ttl is so long that a test would time out if its failover waited for the DCS lease to expire. */
 const TIMING = { ttl: 120, loopWait: 2, retryTimeout: 20 }
 const LIMIT_MS = 60_000
-/** Twice the default, for a machine that runs other tests too. */
+/** The `fast_failover_timeout`: twice the default, because the machine runs other tests too. */
 const TIMEOUT_MS = 3000
 
 const binDir = await postgresBinDir()
@@ -49,7 +49,7 @@ async function assertReplaced(
   await until('a standby is synchronous', LIMIT_MS, async () =>
     (await cluster.rows()).some(({ role }) => role === 'sync_standby'),
   )
-  // Waits for the arming again: on a loaded machine a late heartbeat may have disarmed fast failover while the writer started.
+  // Waits once more until fast failover is armed: on a loaded machine a late heartbeat may have disarmed it while the writer started.
   const loseArmed = async (): Promise<void> => {
     assert.equal(await armed(), old)
     await lose(old)
@@ -85,31 +85,37 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('status says that fast failover is armed; a heartbeat without the password is refused', async () => {
-  const primary = await armed()
-  await until('status says so', LIMIT_MS, async () => (await said('status')).includes('fast failover is armed'))
-  await until('doctor shows the silences', LIMIT_MS, async () =>
-    /longest silence [\d.]+ s in /.test(await said('doctor')),
-  )
-  const metrics = await primary.rest('GET', '/metrics', undefined, LIMIT_MS)
-  assert.match(metrics?.text ?? '', /^matriarch_heartbeat_longest_silence_seconds\{/m)
-  for (const replica of replicasOf(primary))
-    assert.equal((await replica.rest('POST', '/peer-lease', { kind: 'heartbeat' }))?.status, 401)
-})
-
-told('a silent host is replaced long before ttl, no commit is lost, and why names the revocation', async () => {
-  await assertReplaced(
-    (primary) => primary.freezeHost(),
-    async (old) => {
-      await old.killHost()
-      assert.match(await said('why'), new RegExp(`Fast failover: n\\d revoked the leader key of ${old.name} after`))
-      await old.start()
-    },
-  )
-})
+told(
+  "status says that fast failover is armed, and replicas refuse a heartbeat that is sent without the REST API's password",
+  async () => {
+    const primary = await armed()
+    await until('status says so', LIMIT_MS, async () => (await said('status')).includes('fast failover is armed'))
+    await until('doctor shows the silences', LIMIT_MS, async () =>
+      /longest silence [\d.]+ s in /.test(await said('doctor')),
+    )
+    const metrics = await primary.rest('GET', '/metrics', undefined, LIMIT_MS)
+    assert.match(metrics?.text ?? '', /^matriarch_heartbeat_longest_silence_seconds\{/m)
+    for (const replica of replicasOf(primary))
+      assert.equal((await replica.rest('POST', '/peer-lease', { kind: 'heartbeat' }))?.status, 401)
+  },
+)
 
 told(
-  'a frozen agent: its server is suspended before a replica is promoted, and killed when the agent returns',
+  'a primary whose host freezes is replaced long before ttl without losing a commit, and matriarchctl why names the member that revoked its leader key',
+  async () => {
+    await assertReplaced(
+      (primary) => primary.freezeHost(),
+      async (old) => {
+        await old.killHost()
+        assert.match(await said('why'), new RegExp(`Fast failover: n\\d revoked the leader key of ${old.name} after`))
+        await old.start()
+      },
+    )
+  },
+)
+
+told(
+  "when the primary's agent freezes, its server is suspended before a replica is promoted, and is killed when the agent runs again",
   async () => {
     await assertReplaced(
       (primary) => primary.signalAgent('SIGSTOP'),
@@ -128,30 +134,33 @@ told(
   },
 )
 
-told('after the crash of a backend, with much WAL to replay, the synchronous standby takes over', async () => {
-  const primary = await armed()
-  await primary.sql('CHECKPOINT')
-  await primary.sql("SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 32 * 1024 * 1024))")
-  const pidOf = async (type: string): Promise<number> =>
-    Number((await primary.sql(`SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`))[0]?.['pid'])
-  const [checkpointer, walWriter] = [await pidOf('checkpointer'), await pidOf('walwriter')]
-  await assertReplaced(
-    async () => {
-      // On a fast machine crash recovery would end before the agent has decided on a failover. Suspending the WAL writer delays the recovery,
-      // because the postmaster first waits 5 s for that process to exit.
-      process.kill(walWriter, 'SIGSTOP')
-      await until('the WAL writer is suspended', LIMIT_MS, () => isSuspended(walWriter))
-      process.kill(checkpointer, 'SIGKILL')
-      await until('the agent decides', LIMIT_MS, () =>
-        /crash recovery has \d+ MB of WAL to replay, failing over/.test(primary.logSince()),
-      )
-      signalAll([walWriter], 'SIGCONT')
-    },
-    async () => void (await armed()),
-  )
-})
+told(
+  'when a process of the primary crashes and crash recovery would have much WAL to replay, the synchronous standby takes over',
+  async () => {
+    const primary = await armed()
+    await primary.sql('CHECKPOINT')
+    await primary.sql("SELECT pg_logical_emit_message(true, 'ballast', repeat('x', 32 * 1024 * 1024))")
+    const pidOf = async (type: string): Promise<number> =>
+      Number((await primary.sql(`SELECT pid FROM pg_stat_activity WHERE backend_type = '${type}'`))[0]?.['pid'])
+    const [checkpointer, walWriter] = [await pidOf('checkpointer'), await pidOf('walwriter')]
+    await assertReplaced(
+      async () => {
+        // On a fast machine crash recovery would end before the agent has decided on a failover. Suspending the WAL writer delays the recovery,
+        // because the postmaster first waits 5 s for that process to exit.
+        process.kill(walWriter, 'SIGSTOP')
+        await until('the WAL writer is suspended', LIMIT_MS, () => isSuspended(walWriter))
+        process.kill(checkpointer, 'SIGKILL')
+        await until('the agent decides', LIMIT_MS, () =>
+          /crash recovery has \d+ MB of WAL to replay, failing over/.test(primary.logSince()),
+        )
+        signalAll([walWriter], 'SIGCONT')
+      },
+      async () => void (await armed()),
+    )
+  },
+)
 
-told('a DCS stall does not stop writes', async () => {
+told('the primary keeps taking writes while the DCS is frozen for longer than fast_failover_timeout', async () => {
   const primary = await armed()
   cluster.store.freeze()
   try {
@@ -164,7 +173,7 @@ told('a DCS stall does not stop writes', async () => {
 })
 
 told(
-  'if an agent is killed and its leader key is not revoked, the next agent resumes the suspended server',
+  "if the primary's agent is killed and no replica revokes its leader key, its server is suspended, and the restarted agent resumes that server",
   async () => {
     const primary = await armed()
     const postmaster = primary.postmasterPid()
@@ -183,20 +192,23 @@ told(
   },
 )
 
-told('after SIGURG, as in a package upgrade, the agent can be killed without a failover', async () => {
-  const primary = await armed()
-  assert.ok(isArmed(primary))
-  primary.signalAgent('SIGURG')
-  await until('it is disarmed', LIMIT_MS, () => !isArmed(primary))
-  primary.signalAgent('SIGKILL')
-  await sleep(TIMEOUT_MS + 500)
-  await primary.sql('CREATE TABLE between_two_agents ()')
-  await primary.start()
-  assert.equal(await armed(), primary)
-})
+told(
+  "SIGURG, which a package upgrade sends, disarms fast failover, so that the primary's agent can then be killed without a failover",
+  async () => {
+    const primary = await armed()
+    assert.ok(isArmed(primary))
+    primary.signalAgent('SIGURG')
+    await until('it is disarmed', LIMIT_MS, () => !isArmed(primary))
+    primary.signalAgent('SIGKILL')
+    await sleep(TIMEOUT_MS + 500)
+    await primary.sql('CREATE TABLE between_two_agents ()')
+    await primary.start()
+    assert.equal(await armed(), primary)
+  },
+)
 
 told(
-  'replicas withdraw as voters before a package upgrade, so the primary keeps taking writes while they and the DCS are down',
+  "after the replicas' agents get SIGURG, as in a package upgrade, the primary keeps taking writes while those agents and the DCS are down",
   async () => {
     const primary = await armed()
     const replicas = replicasOf(primary)
@@ -216,11 +228,14 @@ told(
   },
 )
 
-told('in pause the agent can stop, and its server keeps taking writes', async () => {
-  const primary = await armed()
-  assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
-  assert.equal((await primary.stop(LIMIT_MS))?.code, 0)
-  await sleep(TIMEOUT_MS + 500)
-  await primary.sql('CREATE TABLE without_an_agent ()')
-  assertNoBug(cluster)
-})
+told(
+  "in a paused cluster the primary's agent can be stopped, and its server keeps taking writes beyond fast_failover_timeout",
+  async () => {
+    const primary = await armed()
+    assert.equal((await ctl(cluster, ['pause', cluster.scope, '--wait'])).code, 0)
+    assert.equal((await primary.stop(LIMIT_MS))?.code, 0)
+    await sleep(TIMEOUT_MS + 500)
+    await primary.sql('CREATE TABLE without_an_agent ()')
+    assertNoBug(cluster)
+  },
+)

@@ -49,7 +49,7 @@ async function whileForeignStreams(leader: Member, name: string, act: () => Prom
 }
 
 story(
-  'a foreign WAL sender does not confirm commits in place of a member that is down',
+  'a foreign standby that streams under the name of the lost synchronous standby is reported, and cannot confirm commits in its place',
   () => cluster,
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
@@ -75,7 +75,7 @@ story(
 )
 
 story(
-  "without slots a standby's connection is identified by its member key, and a foreign standby of the same name keeps it out of the sync key",
+  'with use_slots off, a standby is left out of the sync key for as long as a foreign standby streams under the same application_name',
   () => cluster,
   async () => {
     await cluster.revive()

@@ -14,7 +14,7 @@ import {
 } from '../support/small-disks.ts'
 
 test(
-  'the slot of a lost replica fills the disk of neither the primary nor the other standby',
+  'the WAL that the slot of a lost replica retains is reported and then given up, so that it fills the disk of neither the primary nor the other standby',
   {
     skip: withoutLoopDevices,
     timeout: 4 * DISK_LIMIT_MS,

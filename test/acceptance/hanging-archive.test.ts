@@ -13,7 +13,7 @@ before(async () => {
 after(() => site?.cluster.destroy())
 
 story(
-  'a switchover does not wait for a hanging restore_command, and reports success when writes work',
+  'a switchover completes although restore_command hangs, and reports success only when the new primary takes writes',
   () => site.cluster,
   async () => {
     const { cluster } = site

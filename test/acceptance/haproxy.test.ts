@@ -14,7 +14,7 @@ import { withLogs } from '../support/story.ts'
 
 const LIMIT_MS = 60_000
 const EVERY_MS = 50
-/** How much longer writes may be down through HAProxy than for a client that looks for the primary itself. */
+/** How much longer writes are allowed to be down through HAProxy than for a client that looks for the primary itself. */
 const ADDED_MS = 1500
 const EXAMPLE = process.env['MATRIARCH_TEST_HAPROXY_CFG'] ?? 'examples/haproxy.cfg'
 const skip = spawnSync('haproxy', ['-v']).status === 0 ? false : 'haproxy is not installed'
@@ -105,7 +105,7 @@ async function writing(happens: () => Promise<unknown>): Promise<Interruption> {
   return { gapMs, directMs: longestGap(direct.acknowledged, since).ms, errors }
 }
 
-test('clients behind HAProxy as in examples/haproxy.cfg are at the new primary after a switchover', {
+test('after a switchover, clients that connect through HAProxy with the settings of examples/haproxy.cfg write to the new primary', {
   skip,
   timeout: 3 * LIMIT_MS,
 }, async (t) => {
@@ -123,7 +123,7 @@ test('clients behind HAProxy as in examples/haproxy.cfg are at the new primary a
   }
 })
 
-test('the checks of examples/haproxy.cfg drop the old primary and find the new one within 1.5 s', () => {
+test('the health check intervals in examples/haproxy.cfg add up to less than 1.5 s for dropping the old primary and finding the new one', () => {
   const line =
     /^listen primary$.*?^ +default-server (.*?)$/ms.exec(readFileSync('examples/haproxy.cfg', 'utf8'))?.[1] ?? ''
   const setting = (name: string, unit = ''): number => Number(new RegExp(`\\b${name} (\\d+)${unit}\\b`).exec(line)?.[1])

@@ -12,7 +12,7 @@ import { writesGoOn } from '../support/writing.ts'
 
 const TIMING = { ttl: 20, loopWait: 1, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** In this time every member runs a cycle or two on each value. */
+/** How long each bad value is left in the DCS: long enough for every member to run a cycle or two. */
 const EACH_MS = 1300
 
 /** Values that no agent would write. They are tried in every key. */
@@ -29,7 +29,7 @@ const ANYWHERE: readonly (string | Uint8Array)[] = [
   Uint8Array.from([0xff, 0xfe, 0x00, 0x80, 0x7b, 0x7d]),
 ]
 
-/** Values that look valid but are not, by key. */
+/** For each DCS key, values that are well-formed but have wrong contents. */
 const CUNNING: Readonly<Record<string, readonly unknown[]>> = {
   config: [
     { ttl: 'soon', loop_wait: [], retry_timeout: {} },
@@ -125,7 +125,7 @@ async function assertUnharmed(): Promise<void> {
 
 for (const [key, cunning] of Object.entries(CUNNING)) {
   told(
-    `hostile values in the key ${key}: the primary and its clients do not notice, and the cluster is healthy afterwards`,
+    `malformed and misleading values in the DCS key ${key} disturb neither the primary nor its clients, and the cluster is healthy afterwards`,
     async () => {
       const before = { postmaster: primary().postmasterPid(), value: await cluster.store.get(cluster.key(key)) }
       const texts = cunning.map((value) => (typeof value === 'string' ? value : JSON.stringify(value)))
@@ -143,7 +143,7 @@ for (const [key, cunning] of Object.entries(CUNNING)) {
   )
 }
 
-/** What each key must contain a few cycles later. */
+/** For each DCS key, waits until the agents have replaced the last bad value with a correct one. */
 const HEALED: Readonly<Record<string, (before: string | null) => Promise<void>>> = {
   initialize: (before) => becomes('initialize', (text) => text === before),
   status: () => becomes('status', (text) => Number((JSON.parse(text) as { optime: unknown }).optime) < 1e12),

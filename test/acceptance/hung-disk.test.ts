@@ -13,7 +13,7 @@ import { withLogs } from '../support/story.ts'
 const LIMIT_MS = 60_000
 const skip = (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) && 'needs root and loop devices'
 
-test('a manual failover fences a primary on a frozen disk, which rejoins only when its processes are gone', {
+test('a manual failover replaces a primary whose disk is frozen, and that member rejoins only once its killed PostgreSQL processes have exited', {
   skip,
   timeout: 4 * LIMIT_MS,
 }, async () => {

@@ -29,7 +29,7 @@ for (const lock of ['.container.lock', '.data.lock']) {
     const holder = spawn('flock', ['-s', join(root, lock), 'sh', '-c', 'echo held; cat'], as)
     t.after(() => holder.stdin.end())
     await once(holder.stdout, 'data')
-    // Outside the image the entry point fails later, when it looks for its configuration program.
+    // Outside the container image the entry point fails in the end, but only after the steps that this test checks.
     const entry = spawn('bash', [script], {
       ...as,
       env: { PATH: process.env['PATH'], PGROOT: root, PGDATA: data, RW_DIR: folder },

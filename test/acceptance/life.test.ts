@@ -16,7 +16,7 @@ import { testStore } from '../support/store.ts'
 import { story, withLogs } from '../support/story.ts'
 import { backElsewhere, replicated, type Written, writesGoOn, whileWriting as written } from '../support/writing.ts'
 
-/** These are the shortest times that a patroni.yml may set. */
+/** Short timings keep the tests quick. `ttl` and `retry_timeout` are at the lowest values that Patroni allows. */
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const HEAL_MS = 60_000
 /** pg_rewind syncs the whole data directory, whatever `fsync` says: on a saturated disk it has taken more than 22 s. */
@@ -49,38 +49,41 @@ beforeEach(() => cluster.revive())
 
 after(() => cluster?.destroy())
 
-told('three members bootstrap: one primary, two streaming replicas, and the store says so', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  // With the embedded Raft store, several members must run before any of them can bootstrap.
-  if (cluster.store.membersNeeded === 1) assert.equal(leader.name, 'n1', 'the first one started')
-  const others = ['n1', 'n2', 'n3'].filter((name) => name !== leader.name)
-  await assertLeads(cluster, leader)
-  const [row] = await leader.sql('SELECT system_identifier::text AS id FROM pg_control_system()')
-  assert.equal(await cluster.store.get(cluster.key('initialize')), row?.['id'])
-  const config = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as { ttl?: number }
-  assert.equal(config.ttl, TIMING.ttl)
-  // A replica's key says that it streams only after its next cycle.
-  await until('the member keys show the replication', HEAL_MS, async () => {
+told(
+  'three new members form a cluster of one primary and two streaming replicas, which the DCS keys and matriarchctl list show',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    // With the embedded Raft store, several members must run before any of them can bootstrap.
+    if (cluster.store.membersNeeded === 1) assert.equal(leader.name, 'n1', 'the first one started')
+    const others = ['n1', 'n2', 'n3'].filter((name) => name !== leader.name)
+    await assertLeads(cluster, leader)
+    const [row] = await leader.sql('SELECT system_identifier::text AS id FROM pg_control_system()')
+    assert.equal(await cluster.store.get(cluster.key('initialize')), row?.['id'])
+    const config = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as { ttl?: number }
+    assert.equal(config.ttl, TIMING.ttl)
+    // A replica's key says that it streams only after its next cycle.
+    await until('the member keys show the replication', HEAL_MS, async () => {
+      assert.deepEqual(
+        (await cluster.rows()).map(({ name, role, state, timeline }) => [name, role, state, timeline]),
+        ['n1', 'n2', 'n3'].map((name) =>
+          name === leader.name ? [name, 'leader', 'running', 1] : [name, 'replica', 'streaming', 1],
+        ),
+      )
+      return true
+    })
+    const slots = await leader.sql('SELECT slot_name, active FROM pg_replication_slots ORDER BY 1')
     assert.deepEqual(
-      (await cluster.rows()).map(({ name, role, state, timeline }) => [name, role, state, timeline]),
-      ['n1', 'n2', 'n3'].map((name) =>
-        name === leader.name ? [name, 'leader', 'running', 1] : [name, 'replica', 'streaming', 1],
-      ),
+      slots,
+      others.map((slot_name) => ({ slot_name, active: true })),
     )
-    return true
-  })
-  const slots = await leader.sql('SELECT slot_name, active FROM pg_replication_slots ORDER BY 1')
-  assert.deepEqual(
-    slots,
-    others.map((slot_name) => ({ slot_name, active: true })),
-  )
-  const list = await ctl(cluster, ['list'])
-  assert.equal(list.code, 0, list.stderr)
-  assert.match(
-    list.stdout,
-    new RegExp(`\\| ${leader.name} +\\| 127\\.0\\.0\\.1:\\d+ +\\| Leader +\\| running +\\| +1 \\|`),
-  )
-})
+    const list = await ctl(cluster, ['list'])
+    assert.equal(list.code, 0, list.stderr)
+    assert.match(
+      list.stdout,
+      new RegExp(`\\| ${leader.name} +\\| 127\\.0\\.0\\.1:\\d+ +\\| Leader +\\| running +\\| +1 \\|`),
+    )
+  },
+)
 
 told(
   'a switchover by REST moves the primary to the candidate, loses nothing, and does not wait for the lease',
@@ -105,7 +108,7 @@ told(
   },
 )
 
-told('a switchover by matriarchctl ends with exit code 0 and says who leads now', async () => {
+told('a switchover by matriarchctl loses no commit, exits with code 0 and names the new leader', async () => {
   const [from, to] = await leaderAndOther()
   const { writer, result } = await whileWriting(
     () => ctl(cluster, ['switchover', cluster.scope, '--leader', from.name, '--candidate', to.name, '--force']),
@@ -118,27 +121,33 @@ told('a switchover by matriarchctl ends with exit code 0 and says who leads now'
   assert.deepEqual(reigns(writer.acknowledged, 0), [from.name, to.name])
 })
 
-told('a switchover is refused with a reason while nothing changes', async () => {
-  const [leader, other] = await leaderAndOther()
-  const wrong = await leader.rest('POST', '/switchover', { leader: other.name, candidate: leader.name })
-  assert.deepEqual([wrong?.status, wrong?.text], [412, 'leader name does not match'])
-  const absent = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: 'nobody' })
-  assert.deepEqual([absent?.status, absent?.text], [412, 'candidate does not exists'])
-  const same = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: leader.name })
-  assert.deepEqual([same?.status, same?.text], [400, 'Switchover target and source are the same'])
-  await assertLeads(cluster, leader)
-})
+told(
+  'a switchover request with the wrong leader, an unknown candidate or the leader as candidate is refused with the reason, and the leader stays',
+  async () => {
+    const [leader, other] = await leaderAndOther()
+    const wrong = await leader.rest('POST', '/switchover', { leader: other.name, candidate: leader.name })
+    assert.deepEqual([wrong?.status, wrong?.text], [412, 'leader name does not match'])
+    const absent = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: 'nobody' })
+    assert.deepEqual([absent?.status, absent?.text], [412, 'candidate does not exists'])
+    const same = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: leader.name })
+    assert.deepEqual([same?.status, same?.text], [400, 'Switchover target and source are the same'])
+    await assertLeads(cluster, leader)
+  },
+)
 
-told('a killed postmaster is started again in place, on the same timeline', async () => {
-  const [leader] = await leaderAndOther()
-  const before = await timeline(leader)
-  const { writer } = await whileWriting(async () => leader.killPostmaster(), backOn(leader))
-  assert.equal(await cluster.healthy(HEAL_MS), leader)
-  assertNothingLost(await writer.account())
-  assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
-  assert.equal(await timeline(leader), before)
-  await assertLeads(cluster, leader)
-})
+told(
+  'when the postmaster of the primary is killed, it is started again on the same member and timeline, and no commit is lost',
+  async () => {
+    const [leader] = await leaderAndOther()
+    const before = await timeline(leader)
+    const { writer } = await whileWriting(async () => leader.killPostmaster(), backOn(leader))
+    assert.equal(await cluster.healthy(HEAL_MS), leader)
+    assertNothingLost(await writer.account())
+    assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
+    assert.equal(await timeline(leader), before)
+    await assertLeads(cluster, leader)
+  },
+)
 
 told('with primary_start_timeout 0 a killed postmaster leads to a failover at once', async () => {
   const [leader] = await leaderAndOther()
@@ -185,7 +194,7 @@ told(
 
 if (testStore() === 'consul' || testStore() === 'zookeeper')
   told(
-    'the DCS ends the lock of a leader whose agent hangs: the standbys stream from it until it is fenced, and at most its last writes are lost',
+    'when the DCS ends the session of a leader whose agent hangs, the standbys stream from that leader until it is fenced, and at most its last 500 ms of writes are lost',
     async () => {
       const { store } = cluster
       assert.ok(store instanceof ConsulStore || store instanceof ZooKeeperStore)
@@ -209,58 +218,66 @@ if (testStore() === 'consul' || testStore() === 'zookeeper')
     },
   )
 
-told('an old primary with rows that nobody else has is rewound, and only those rows are gone', async () => {
-  const [leader] = await leaderAndOther()
-  const writer = await Writer.start(cluster)
-  await until('the writer writes', HEAL_MS, () => writer.acknowledged.length > 20)
-  await writer.stop()
-  await replicated(cluster, leader, HEAL_MS)
-  // The WAL senders are suspended, so what is written now stays on this primary.
-  const senders = walSenders(leader)
-  assert.equal(senders.length, cluster.members.length - 1)
-  signalAll(senders, 'SIGSTOP')
-  await leader.sql('CREATE TABLE only_here AS SELECT generate_series(1, 1000) AS id')
-  const logFrom = leader.logSize()
-  await leader.killHost()
-  const next = await cluster.writable(HEAL_MS, { otherThan: leader })
-  await next.sql('CREATE TABLE after_failover AS SELECT 1 AS id')
-  await leader.start()
-  assert.equal(await cluster.healthy(REWIND_MS), next)
-  const log = leader.logSince(logFrom)
-  assert.match(log, new RegExp(`running pg_rewind from ${next.name}`))
-  assertNothingLost(await writer.account())
-  for (const member of cluster.members) {
-    await until(`${member.name} has the history of the new primary`, 10_000, async () => {
-      const [row] = await member.sql("SELECT to_regclass('only_here') AS gone, to_regclass('after_failover') AS there")
-      return row?.['gone'] === null && row['there'] !== null
-    })
-  }
-  await assertLeads(cluster, next)
-})
-
-told('an agent killed and started again under a running primary leaves PostgreSQL and its clients alone', async () => {
-  const [leader] = await leaderAndOther()
-  const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
-  const { writer } = await whileWriting(async () => {
-    leader.signalAgent('SIGKILL')
-    await leader.agentEnd()
+told(
+  'a former primary with rows that no other member has is rewound when it returns, and only those rows are gone',
+  async () => {
+    const [leader] = await leaderAndOther()
+    const writer = await Writer.start(cluster)
+    await until('the writer writes', HEAL_MS, () => writer.acknowledged.length > 20)
+    await writer.stop()
+    await replicated(cluster, leader, HEAL_MS)
+    // The WAL senders are suspended, so what is written now stays on this primary.
+    const senders = walSenders(leader)
+    assert.equal(senders.length, cluster.members.length - 1)
+    signalAll(senders, 'SIGSTOP')
+    await leader.sql('CREATE TABLE only_here AS SELECT generate_series(1, 1000) AS id')
+    const logFrom = leader.logSize()
+    await leader.killHost()
+    const next = await cluster.writable(HEAL_MS, { otherThan: leader })
+    await next.sql('CREATE TABLE after_failover AS SELECT 1 AS id')
     await leader.start()
-    await until(
-      'its REST server answers as primary',
-      HEAL_MS,
-      async () => (await leader.rest('GET', '/primary'))?.status === 200,
-    )
-  })
-  assert.equal(await cluster.healthy(HEAL_MS), leader)
-  assert.deepEqual({ postmaster: leader.postmasterPid(), timeline: await timeline(leader) }, before)
-  assert.deepEqual(writer.interruptions, [])
-  assertNothingLost(await writer.account())
-  assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
-  await assertLeads(cluster, leader)
-})
+    assert.equal(await cluster.healthy(REWIND_MS), next)
+    const log = leader.logSince(logFrom)
+    assert.match(log, new RegExp(`running pg_rewind from ${next.name}`))
+    assertNothingLost(await writer.account())
+    for (const member of cluster.members) {
+      await until(`${member.name} has the history of the new primary`, 10_000, async () => {
+        const [row] = await member.sql(
+          "SELECT to_regclass('only_here') AS gone, to_regclass('after_failover') AS there",
+        )
+        return row?.['gone'] === null && row['there'] !== null
+      })
+    }
+    await assertLeads(cluster, next)
+  },
+)
 
 told(
-  'without the store the primary stops taking writes before its lease ends; a primary returns with the store',
+  "when the primary's agent is killed and started again, PostgreSQL is not restarted and its clients see no interruption",
+  async () => {
+    const [leader] = await leaderAndOther()
+    const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
+    const { writer } = await whileWriting(async () => {
+      leader.signalAgent('SIGKILL')
+      await leader.agentEnd()
+      await leader.start()
+      await until(
+        'its REST server answers as primary',
+        HEAL_MS,
+        async () => (await leader.rest('GET', '/primary'))?.status === 200,
+      )
+    })
+    assert.equal(await cluster.healthy(HEAL_MS), leader)
+    assert.deepEqual({ postmaster: leader.postmasterPid(), timeline: await timeline(leader) }, before)
+    assert.deepEqual(writer.interruptions, [])
+    assertNothingLost(await writer.account())
+    assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name])
+    await assertLeads(cluster, leader)
+  },
+)
+
+told(
+  'when the DCS is down the primary stops taking writes before its lease ends, and when the DCS is back the cluster has a primary again',
   async () => {
     const writer = await Writer.start(cluster)
     await writesGoOn(writer, HEAL_MS)
@@ -270,7 +287,7 @@ told(
       const last = writer.acknowledged.at(-1)?.at ?? 0
       return performance.now() - last > 3000 && (await cluster.leader()) === null
     })
-    // This check is safe on a slow machine: the lease runs in real time, and such a machine only sends fewer writes.
+    // A slow machine cannot make this check fail: the lease runs out in real time, and slowness only means that fewer writes are sent.
     const lastWrite = Math.max(0, ...writer.acknowledged.map(({ sentAt }) => sentAt))
     assert.ok(lastWrite - cutAt < TIMING.ttl * 1000, `${Math.round(lastWrite - cutAt)} ms after the store was lost`)
     for (const member of cluster.members) {
@@ -307,24 +324,27 @@ told('a member added while the cluster is written to is copied, streams, and has
   await assertLeads(cluster, leader)
 })
 
-told('an agent that is asked to exit stops its PostgreSQL, and a leader releases its lock at once', async () => {
-  const [leader] = await leaderAndOther()
-  const { writer } = await whileWriting(
-    async () => {
-      assert.deepEqual(await leader.stop(30_000), { code: 0, signal: null })
-      const { holder } = await until('the store answers', HEAL_MS, async () => ({
-        holder: await cluster.store.get(cluster.key('leader')),
-      }))
-      assert.notEqual(holder, leader.name, 'the lock is left to expire')
-    },
-    backElsewhere(leader.name, HEAL_MS),
-  )
-  assert.equal(leader.postmasterPid(), null)
-  const next = await cluster.healthy(HEAL_MS)
-  assertNothingLost(await writer.account())
-  await leader.start()
-  assert.equal(await cluster.healthy(HEAL_MS), next)
-})
+told(
+  "when the leader's agent is asked to exit, it stops PostgreSQL and releases the leader lock at once, and no commit is lost",
+  async () => {
+    const [leader] = await leaderAndOther()
+    const { writer } = await whileWriting(
+      async () => {
+        assert.deepEqual(await leader.stop(30_000), { code: 0, signal: null })
+        const { holder } = await until('the store answers', HEAL_MS, async () => ({
+          holder: await cluster.store.get(cluster.key('leader')),
+        }))
+        assert.notEqual(holder, leader.name, 'the lock is left to expire')
+      },
+      backElsewhere(leader.name, HEAL_MS),
+    )
+    assert.equal(leader.postmasterPid(), null)
+    const next = await cluster.healthy(HEAL_MS)
+    assertNothingLost(await writer.account())
+    await leader.start()
+    assert.equal(await cluster.healthy(HEAL_MS), next)
+  },
+)
 
 told('no agent has logged a bug report or a stack trace', async () => {
   assertNoBug(cluster)

@@ -88,7 +88,7 @@ after(async () => {
   await Promise.all(clusters.map((cluster) => cluster.remove()))
 })
 
-test('a table that is written to all the time is found equal, and replicated writes do not count as local writes', async () => {
+test('a table that is written to all the time is found equal on publisher and subscriber, and replicated writes are not reported as direct writes to the subscriber', async () => {
   const done = new AbortController()
   const writers = [1, 2, 3].map(async (id) => {
     const writer = await session(0)
@@ -106,7 +106,7 @@ test('a table that is written to all the time is found equal, and replicated wri
   }
 })
 
-test('a direct write to the subscriber stays reported after the slot has skipped it, until the clusters were found equal', async () => {
+test('a direct write to the subscriber is still reported after the slot that detects such writes has advanced past it, until a later comparison finds the clusters equal', async () => {
   const { follower } = pair
   assert.deepEqual(await localWrites(follower, SLOTS, 1), ['postgres: public.hot'])
   const start = await startOf(follower)
@@ -118,7 +118,7 @@ test('a direct write to the subscriber stays reported after the slot has skipped
   assert.deepEqual(await localWrites(follower, SLOTS, 1), [`postgres: ${ODD}`])
 })
 
-test('a table that cannot be locked in time is reported as unchecked, and its writers go on', async () => {
+test('a table that cannot be locked in time for the comparison is reported as unchecked, and the transaction that writes to it can still commit', async () => {
   const writer = await session(0)
   await writer.rows(DB, 'BEGIN; UPDATE public.hot SET n = 1 WHERE id = 0')
   assert.match(JSON.stringify(await compare('public.hot', 400)), /"unchecked".*lock timeout/)
@@ -126,7 +126,7 @@ test('a table that cannot be locked in time is reported as unchecked, and its wr
   assert.equal((await compare('public.hot')).kind, 'equal')
 })
 
-test('in a table without a key, a difference is found in the scale of a number, in NULL, and in how often a row occurs', async () => {
+test('in a table without a primary key, the comparison tells 1.0 from 1.00, NULL from an empty string, and one row from several identical rows', async () => {
   for (const change of [
     `UPDATE ${ODD} SET hash = 1.00`,
     `UPDATE ${ODD} SET note = ''`,
@@ -140,14 +140,14 @@ test('in a table without a key, a difference is found in the scale of a number, 
   }
 })
 
-test('a table that is read in several parts has each row read exactly once', async () => {
+test('a table that is compared in several parts has each row counted exactly once, and a missing last row is found', async () => {
   assert.deepEqual(await compare('public.long'), { kind: 'equal', rows: 4100 })
   await pair.follower.rows(DB, 'DELETE FROM public.long WHERE id = 4100')
   const reason = 'old has 4100 rows, with a difference at (id) = (4100); new has 4099 rows'
   assert.deepEqual(await compare('public.long'), { kind: 'different', reason })
 })
 
-test('an index that lacks rows is found, and no extension is installed for that', async () => {
+test('an index that lacks entries for some rows is found with amcheck, without that extension being installed in the database', async () => {
   const { follower } = pair
   const wanted = (body: string): string =>
     `CREATE OR REPLACE FUNCTION public.wanted(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN ${body}; END'`
@@ -163,7 +163,7 @@ test('an index that lacks rows is found, and no extension is installed for that'
   assert.deepEqual(await follower.rows(DB, 'SELECT extname FROM pg_extension'), [['plpgsql']])
 })
 
-test('what clients wrote before their cluster was closed to them is not reported as a local write, even if the slot has not skipped it yet', {
+test('once a cluster has been closed to clients, only later writes are reported as direct writes to it, even if the slot that detects them still has the earlier ones', {
   timeout: 120_000,
 }, async (t) => {
   const { source, follower } = pair
@@ -176,7 +176,9 @@ test('what clients wrote before their cluster was closed to them is not reported
   assert.deepEqual(await localWrites(source, SLOTS, 2), ['postgres: public.long'])
 })
 
-test('a subscriber that is ahead of its publisher is noticed', { timeout: 120_000 }, async (t) => {
+test('a subscriber whose replication origin is past the WAL position of its publisher is detected as being ahead', {
+  timeout: 120_000,
+}, async (t) => {
   const { source, follower } = pair
   assert.equal(await isFollowerAhead(source, follower), false)
   const advance = "SELECT pg_replication_origin_advance(roname, 'F/0') FROM pg_replication_origin"

@@ -82,7 +82,7 @@ function measure(program: string, options: readonly string[]): () => (column: st
 }
 
 story(
-  'a busy backend stands out by its CPU, and the figures agree with pidstat and iostat',
+  'the dashboard lists a busy backend first, and its figures for CPU and disk writes agree with pidstat and iostat within 10%',
   () => cluster,
   async () => {
     // This idle session has the oldest transaction, so it would come first in a list that is sorted by age instead of CPU.
@@ -122,8 +122,8 @@ story(
     agrees('CPU', pidstat('%CPU'), ({ shownCpu }) => shownCpu)
     agrees('writes', 1024 * pidstat('kB_wr/s'), ({ found }) => backend(found)?.writtenBytesPerSecond)
     agrees('device', 1024 * iostat('wkB/s'), ({ found }) => found?.devices[1]?.rates?.writtenBytesPerSecond)
-    // Memory is compared with /proc, because pidstat's RSS includes the shared buffers, and for the idle session, because the busy one's memory keeps
-    // changing.
+    // Memory is compared with /proc, because pidstat's RSS includes the shared buffers. The idle session is used for this, because the memory
+    // of the busy session keeps changing.
     const resting = (await activity()).sessions?.sessions.find((one) => one.pid === idlePid)
     const anonymous = /^Anonymous:\s+(\d+)/m.exec(await command(['cat', `/proc/${idlePid}/smaps_rollup`]))?.[1]
     agrees('memory', 1024 * Number(anonymous), () => resting?.memoryBytes)
@@ -139,7 +139,7 @@ story(
 )
 
 story(
-  'the agent goes on answering while the disk hangs, and shows that nothing is written',
+  "while the data disk is frozen, the agent still answers requests for the host's activity, and reports a write rate of zero",
   () => cluster,
   async () => {
     const thaw = await disk.freeze()

@@ -41,7 +41,7 @@ function folder(...names: readonly string[]): string {
   return path
 }
 
-/** The directory that this member sees as `host`, which simulates its local disk. matriarchctl runs on the host of n1. */
+/** The directory that simulates this member's local disk. Each member sees its own at the path `host`. matriarchctl runs on the host of n1. */
 const diskOf = (name: string): string => folder(name === 'n1' ? 'host' : `host-${name}`)
 
 /** Starts n1 and n2, and creates a table. The host n3 joins later. */
@@ -143,30 +143,33 @@ describe('backups --setup for a directory', { skip }, () => {
   before(() => startCluster())
   after(() => cluster?.destroy())
 
-  told('what cannot work is refused with the reason, and nothing is changed', async () => {
-    await assertRefused(
-      join(cluster.folder, 'missing'),
-      /n1, n2: .*expected a directory that the agent's user can write/,
-    )
-    for (const name of ['n1', 'n2']) folder(name === 'n1' ? 'host' : 'host-n2', 'local')
-    await assertRefused(join(diskOf('n1'), 'local'), /is not the same storage on every member: a file written by n2/)
-    const foreign = folder('foreign')
-    await stanzaOfAnotherCluster(foreign)
-    const files = contentOf(foreign)
-    await assertRefused(foreign, /has the backups of another cluster named orders/)
-    assert.deepEqual(contentOf(foreign), files)
-    await assertRefused(folder('shared'), /needs a restart of n1, n2, and for n\d a switchover/, { stdin: 'n\n' })
-    assert.deepEqual(readdirSync(folder('shared')), [])
-    writeFileSync(join(diskOf('n2'), FILE), '[global]\n')
-    await assertRefused(folder('shared'), /n2: \S+ exists, and Matriarch has not written it/)
-    rmSync(join(diskOf('n2'), FILE))
-    const n2 = cluster.member('n2')
-    await n2.sql("ALTER SYSTEM SET archive_command = 'cp %p /elsewhere'")
-    await n2.sql('SELECT pg_reload_conf()')
-    await assertRefused(folder('shared'), /n2: archive_command is set already/)
-    await n2.sql('ALTER SYSTEM RESET archive_command')
-    await n2.sql('SELECT pg_reload_conf()')
-  })
+  told(
+    'an unusable or foreign repository, an existing archiving setup and a declined restart each end the command with the reason, and nothing is changed',
+    async () => {
+      await assertRefused(
+        join(cluster.folder, 'missing'),
+        /n1, n2: .*expected a directory that the agent's user can write/,
+      )
+      for (const name of ['n1', 'n2']) folder(name === 'n1' ? 'host' : 'host-n2', 'local')
+      await assertRefused(join(diskOf('n1'), 'local'), /is not the same storage on every member: a file written by n2/)
+      const foreign = folder('foreign')
+      await stanzaOfAnotherCluster(foreign)
+      const files = contentOf(foreign)
+      await assertRefused(foreign, /has the backups of another cluster named orders/)
+      assert.deepEqual(contentOf(foreign), files)
+      await assertRefused(folder('shared'), /needs a restart of n1, n2, and for n\d a switchover/, { stdin: 'n\n' })
+      assert.deepEqual(readdirSync(folder('shared')), [])
+      writeFileSync(join(diskOf('n2'), FILE), '[global]\n')
+      await assertRefused(folder('shared'), /n2: \S+ exists, and Matriarch has not written it/)
+      rmSync(join(diskOf('n2'), FILE))
+      const n2 = cluster.member('n2')
+      await n2.sql("ALTER SYSTEM SET archive_command = 'cp %p /elsewhere'")
+      await n2.sql('SELECT pg_reload_conf()')
+      await assertRefused(folder('shared'), /n2: archive_command is set already/)
+      await n2.sql('ALTER SYSTEM RESET archive_command')
+      await n2.sql('SELECT pg_reload_conf()')
+    },
+  )
 
   told('a setup that is killed at several steps is finished by repeating the command', async () => {
     for (const killAt of [/can use/, /has the WAL archiving/, /Restarting/, /Switching over/])
@@ -197,7 +200,7 @@ describe('backups --setup for a directory', { skip }, () => {
   )
 
   told(
-    'a setup for another location takes a backup there without a restart, and keeps the backups in the old location',
+    'a second setup with another repository takes a backup there without restarting PostgreSQL, and keeps the backups in the old repository',
     async () => {
       const old = contentOf(folder('shared', 'backup'))
       const said = await setUp(folder('second'))
@@ -239,33 +242,52 @@ describe('backups --setup for S3', { skip: skip || withoutS3 }, () => {
     await cluster?.destroy()
   })
 
-  told('one command leads to a tested backup, and fails with wrong S3 keys', async () => {
-    await assertRefused(location, /S3 refuses the keys/, { env: { ...SECRETS, AWS_SECRET_ACCESS_KEY: 'wrong-secret' } })
-    assert.match(await setUp(`${location} --replicas-from-backup`, { env: SECRETS }), SUCCESS)
-    const env = { ...SECRETS, PGBACKREST_REPO1_CIPHER_PASS: 'another one' }
-    await assertRefused(location, /the passphrase is wrong or missing/, { env })
-    await assertRefused(location, /the passphrase is wrong or missing/, {
-      env: { ...env, PGBACKREST_REPO1_CIPHER_PASS: '' },
-    })
-  })
+  told(
+    'with the right S3 keys one command leads to a tested backup; wrong keys, or a wrong passphrase for the existing repository, are refused',
+    async () => {
+      await assertRefused(location, /S3 refuses the keys/, {
+        env: { ...SECRETS, AWS_SECRET_ACCESS_KEY: 'wrong-secret' },
+      })
+      assert.match(await setUp(`${location} --replicas-from-backup`, { env: SECRETS }), SUCCESS)
+      const env = { ...SECRETS, PGBACKREST_REPO1_CIPHER_PASS: 'another one' }
+      await assertRefused(location, /the passphrase is wrong or missing/, { env })
+      await assertRefused(location, /the passphrase is wrong or missing/, {
+        env: { ...env, PGBACKREST_REPO1_CIPHER_PASS: '' },
+      })
+    },
+  )
 
-  told('a host that joins later gets the secrets from a member, and its data from the backup', async () => {
-    const n3 = cluster.member('n3')
-    await n3.start()
-    await cluster.healthy(LIMIT_MS)
-    assert.match(n3.logSince(), /replica has been created using pgbackrest/)
-    assert.deepEqual(await n3.sql('TABLE kept'), [{ id: 1 }])
-    await assertLaterHostArchives()
-  })
+  told(
+    'a host that joins later gets the S3 key and the passphrase from another member, and its data from the backup',
+    async () => {
+      const n3 = cluster.member('n3')
+      await n3.start()
+      await cluster.healthy(LIMIT_MS)
+      assert.match(n3.logSince(), /replica has been created using pgbackrest/)
+      assert.deepEqual(await n3.sql('TABLE kept'), [{ id: 1 }])
+      await assertLaterHostArchives()
+    },
+  )
 
-  told("only each member's own file has the secrets", async () => {
-    const id = /storage_id: '?(\w+)/.exec(await ctl('show-config'))?.[1]
-    assert.equal((await cluster.member('n1').rest('GET', `/backup-storage?id=${id}`))?.status, 401)
-    const found = await run(cluster, 'grep', ['-rlsF', '-e', S3_KEYS.secret, '-e', PASSPHRASE, '--exclude-dir=s3', '.'])
-    const expected = ['host', 'host-n2', 'host-n3'].map((name) => `./${name}/${FILE}`)
-    assert.deepEqual(found.stdout.trim().split('\n').sort(), expected.sort())
-    for (const path of expected) assert.equal(statSync(join(cluster.folder, path)).mode & 0o777, 0o600)
-  })
+  told(
+    "the S3 secret key and the passphrase are stored only in each member's pgBackRest file, with mode 0600, and the REST API does not give them out without a login",
+    async () => {
+      const id = /storage_id: '?(\w+)/.exec(await ctl('show-config'))?.[1]
+      assert.equal((await cluster.member('n1').rest('GET', `/backup-storage?id=${id}`))?.status, 401)
+      const found = await run(cluster, 'grep', [
+        '-rlsF',
+        '-e',
+        S3_KEYS.secret,
+        '-e',
+        PASSPHRASE,
+        '--exclude-dir=s3',
+        '.',
+      ])
+      const expected = ['host', 'host-n2', 'host-n3'].map((name) => `./${name}/${FILE}`)
+      assert.deepEqual(found.stdout.trim().split('\n').sort(), expected.sort())
+      for (const path of expected) assert.equal(statSync(join(cluster.folder, path)).mode & 0o777, 0o600)
+    },
+  )
 
   told('when all hosts are lost, recover --repository --at restores the cluster and its archiving', async () => {
     const [n1, n2, n3] = [cluster.member('n1'), cluster.member('n2'), cluster.member('n3')]
@@ -274,7 +296,7 @@ describe('backups --setup for S3', { skip: skip || withoutS3 }, () => {
     await n3.sql('INSERT INTO kept VALUES (3)')
     const [port] = await freePorts(1)
     const copy = join(folder('copies'), 'one')
-    // The clone also makes the leader archive the last rows.
+    // Making a clone has a side effect that this test needs: the leader archives the WAL with the last rows.
     assert.match(await ctl(`clone --into ${copy} --port ${port}`), /Success/)
     await run(cluster, join(cluster.programs.postgresBin, 'pg_ctl'), ['-D', copy, '-m', 'immediate', 'stop'])
     await Promise.all(cluster.members.map((member) => member.killHost()))

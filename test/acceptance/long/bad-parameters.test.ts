@@ -68,7 +68,7 @@ async function undo(change: Change): Promise<void> {
 
 for (const [change, reason] of CHANGES)
   told(
-    `${JSON.stringify(change)} fails the restart of one replica, which reverts it, and the primary is not restarted`,
+    `with the bad parameters ${JSON.stringify(change)}, restart --pending fails on one replica, which goes back to the last good values, and no other member is restarted`,
     async () => {
       const leader = await cluster.healthy(LIMIT_MS)
       const pids = cluster.members.map((member) => member.postmasterPid())
@@ -116,14 +116,17 @@ told('all members come back from a crash while a parameter change that prevents 
   await undo(change)
 })
 
-told('one command applies a lowered limit and another change on all members', async () => {
-  await configure({ max_connections: 50, shared_buffers: '20MB' }, true)
-  const { code, stderr } = await ctl(cluster, ['restart', 'bad', '--pending', '--force', '--wait'])
-  assert.equal(code, 0, stderr)
-  for (const member of cluster.members)
-    assert.deepEqual(
-      await member.sql("SELECT current_setting('max_connections') c, current_setting('shared_buffers') b"),
-      [{ c: '50', b: '20MB' }],
-    )
-  assertNoBug(cluster)
-})
+told(
+  'one restart --pending applies both a lowered max_connections and a new shared_buffers on all members',
+  async () => {
+    await configure({ max_connections: 50, shared_buffers: '20MB' }, true)
+    const { code, stderr } = await ctl(cluster, ['restart', 'bad', '--pending', '--force', '--wait'])
+    assert.equal(code, 0, stderr)
+    for (const member of cluster.members)
+      assert.deepEqual(
+        await member.sql("SELECT current_setting('max_connections') c, current_setting('shared_buffers') b"),
+        [{ c: '50', b: '20MB' }],
+      )
+    assertNoBug(cluster)
+  },
+)

@@ -35,75 +35,84 @@ for (const [fault, line, words] of [
   ['hangs', HANGS, /restore_command \(sleep\) does not answer/],
   ['exits with 128', FAILS, /restore_command fails with an exit code above 125/],
 ] as const)
-  told(`restore_command ${fault}: a host is lost with WAL still to replay, and a standby crashes`, async () => {
-    const [old, one, other] = await site.whole()
-    const writer = await Writer.start(site.cluster)
-    try {
-      site.before('archive', line)
-      site.before('restore', line)
-      for (const standby of [one, other]) await standby.sql('SELECT pg_wal_replay_pause()')
-      await old.sql('CREATE TABLE bulk AS SELECT repeat(md5(i::text), 30) FROM generate_series(1, 80000) i')
-      await old.killHost()
-      await one.sql('SELECT pg_wal_replay_resume()')
-      other.killPostmaster()
-      const next = await site.cluster.writable(LIMIT_MS, { otherThan: old })
-      await until('a commit is confirmed by a standby', LIMIT_MS, () => writer.firstWrite(next.name, 0))
-      assert.deepEqual(await next.sql('SELECT count(*)::int AS rows FROM bulk'), [{ rows: 80_000 }])
-      assert.match((await problemOf(next, 'restore_hangs')) ?? '', words)
-    } finally {
-      await writer.stop()
-    }
-    assert.deepEqual((await writer.account()).lost, [])
-    for (const member of [one, other]) assert.doesNotMatch(member.logSince(), /could not restore file/)
-  })
-
-told('a promotion waits for an archive that has commits which the member lacks', async () => {
-  const { cluster } = site
-  const [old, next, other] = await site.whole()
-  await old.rest('PATCH', '/config', {
-    synchronous_mode: false,
-    fast_failover: false,
-    maximum_lag_on_failover: 2 ** 30,
-  })
-  await other.stop(LIMIT_MS)
-  await until('commits wait for no standby', LIMIT_MS, async () => {
-    const [row] = await old.sql('SHOW synchronous_standby_names')
-    return row?.['synchronous_standby_names'] === ''
-  })
-  const [sender] = await old.sql('SELECT pid FROM pg_stat_replication WHERE application_name = $1', [next.name])
-  signalAll([Number(sender?.['pid'])], 'SIGSTOP')
-  await old.sql('CREATE TABLE only_archived AS SELECT 1 AS id')
-  const [end] = await old.sql(
-    `SELECT pg_walfile_name(lsn) AS file, (lsn - '0/0')::float8 AS lsn FROM pg_switch_wal() lsn`,
+  told(
+    `while restore_command ${fault}, a failover loses no commit, although the standbys have WAL left to replay and one of them crashes`,
+    async () => {
+      const [old, one, other] = await site.whole()
+      const writer = await Writer.start(site.cluster)
+      try {
+        site.before('archive', line)
+        site.before('restore', line)
+        for (const standby of [one, other]) await standby.sql('SELECT pg_wal_replay_pause()')
+        await old.sql('CREATE TABLE bulk AS SELECT repeat(md5(i::text), 30) FROM generate_series(1, 80000) i')
+        await old.killHost()
+        await one.sql('SELECT pg_wal_replay_resume()')
+        other.killPostmaster()
+        const next = await site.cluster.writable(LIMIT_MS, { otherThan: old })
+        await until('a commit is confirmed by a standby', LIMIT_MS, () => writer.firstWrite(next.name, 0))
+        assert.deepEqual(await next.sql('SELECT count(*)::int AS rows FROM bulk'), [{ rows: 80_000 }])
+        assert.match((await problemOf(next, 'restore_hangs')) ?? '', words)
+      } finally {
+        await writer.stop()
+      }
+      assert.deepEqual((await writer.account()).lost, [])
+      for (const member of [one, other]) assert.doesNotMatch(member.logSince(), /could not restore file/)
+    },
   )
-  await until('the segment is archived and its position published', LIMIT_MS, async () => {
-    const status = JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}') as { optime?: number }
-    return existsSync(join(site.archive, String(end?.['file']))) && (status.optime ?? 0) >= Number(end?.['lsn'])
-  })
-  site.before('restore', FAILS)
-  await old.killHost()
-  const failures = (): number => next.logSince().split('restore_command exited with 128').length
-  await until('the promotion is requested', LIMIT_MS, () => next.logSince().includes('promoted self'))
-  const before = failures()
-  await until('twice restore_command_timeout has passed', LIMIT_MS, () => failures() > before + 6)
-  assert.equal((await next.rest('GET', '/primary?writable=true'))?.status, 503)
-  site.before('restore', ':')
-  assert.equal(await cluster.writable(LIMIT_MS), next)
-  assert.deepEqual(await next.sql('SELECT id FROM only_archived'), [{ id: 1 }])
-})
-
-told('a promotion while the archive hangs skips a foreign timeline that the standbys saw there earlier', async () => {
-  const [old, ...standbys] = await site.whole()
-  const asked = (member: Member): string => join(member.dataDir, 'asked')
-  writeFileSync(join(site.archive, '00000002.history'), FOREIGN_HISTORY)
-  site.before('restore', '[ ! -d base/pgsql_tmp/matriarch_00000003.history ] || : > asked')
-  await until('the standbys have looked beyond it', LIMIT_MS, () => standbys.every((one) => existsSync(asked(one))))
-  site.before('restore', HANGS)
-  assert.equal(await timelineOf(await loseHost(old)), 3)
-})
 
 told(
-  'a foreign timeline that was archived while the archive could not be read is reported until its history file is replaced',
+  'if restore_command fails and only the archive has the last commits of the lost primary, the promotion waits until they can be restored',
+  async () => {
+    const { cluster } = site
+    const [old, next, other] = await site.whole()
+    await old.rest('PATCH', '/config', {
+      synchronous_mode: false,
+      fast_failover: false,
+      maximum_lag_on_failover: 2 ** 30,
+    })
+    await other.stop(LIMIT_MS)
+    await until('commits wait for no standby', LIMIT_MS, async () => {
+      const [row] = await old.sql('SHOW synchronous_standby_names')
+      return row?.['synchronous_standby_names'] === ''
+    })
+    const [sender] = await old.sql('SELECT pid FROM pg_stat_replication WHERE application_name = $1', [next.name])
+    signalAll([Number(sender?.['pid'])], 'SIGSTOP')
+    await old.sql('CREATE TABLE only_archived AS SELECT 1 AS id')
+    const [end] = await old.sql(
+      `SELECT pg_walfile_name(lsn) AS file, (lsn - '0/0')::float8 AS lsn FROM pg_switch_wal() lsn`,
+    )
+    await until('the segment is archived and its position published', LIMIT_MS, async () => {
+      const status = JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}') as { optime?: number }
+      return existsSync(join(site.archive, String(end?.['file']))) && (status.optime ?? 0) >= Number(end?.['lsn'])
+    })
+    site.before('restore', FAILS)
+    await old.killHost()
+    const failures = (): number => next.logSince().split('restore_command exited with 128').length
+    await until('the promotion is requested', LIMIT_MS, () => next.logSince().includes('promoted self'))
+    const before = failures()
+    await until('twice restore_command_timeout has passed', LIMIT_MS, () => failures() > before + 6)
+    assert.equal((await next.rest('GET', '/primary?writable=true'))?.status, 503)
+    site.before('restore', ':')
+    assert.equal(await cluster.writable(LIMIT_MS), next)
+    assert.deepEqual(await next.sql('SELECT id FROM only_archived'), [{ id: 1 }])
+  },
+)
+
+told(
+  'a promotion while restore_command hangs skips the ID of a foreign timeline that the standbys saw in the archive earlier',
+  async () => {
+    const [old, ...standbys] = await site.whole()
+    const asked = (member: Member): string => join(member.dataDir, 'asked')
+    writeFileSync(join(site.archive, '00000002.history'), FOREIGN_HISTORY)
+    site.before('restore', '[ ! -d base/pgsql_tmp/matriarch_00000003.history ] || : > asked')
+    await until('the standbys have looked beyond it', LIMIT_MS, () => standbys.every((one) => existsSync(asked(one))))
+    site.before('restore', HANGS)
+    assert.equal(await timelineOf(await loseHost(old)), 3)
+  },
+)
+
+told(
+  'if a promotion could not read the archive and chose the ID of a foreign timeline, the collision is reported until the archived history file is replaced',
   async () => {
     const [old] = await site.whole()
     site.before('restore', HANGS)
@@ -160,7 +169,7 @@ told('a PITR to the latest timeline gets past a timeline ID that a promotion has
   assert.match(readFileSync(log, 'utf8'), new RegExp(`restored log file "${last}"`))
 })
 
-/** @returns the segments that the primary has finished meanwhile */
+/** Makes the primary finish `count` WAL segments. @returns their names */
 async function writeSegments(primary: Member, count: number): Promise<readonly string[]> {
   const names: string[] = []
   await primary.sql('CREATE TABLE IF NOT EXISTS marks (id int)')

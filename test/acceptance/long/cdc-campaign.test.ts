@@ -26,20 +26,26 @@ function part(title: string, steps: (capture: Capture) => Promise<void>): void {
 }
 
 for (const number of [1, 2])
-  part(`25 switchovers, 8 of them with the consumers off, part ${number}`, async (capture) => {
-    for (let done = 0; done < 25; done++) {
-      if (done === 3 || done === 15) await capture.consumersOff()
-      if (done === 7 || done === 19) await capture.consumersOn()
-      await capture.switchover()
-    }
-  })
+  part(
+    `consumers of logical slots miss no change across 25 switchovers, during 8 of which they are stopped (part ${number})`,
+    async (capture) => {
+      for (let done = 0; done < 25; done++) {
+        if (done === 3 || done === 15) await capture.consumersOff()
+        if (done === 7 || done === 19) await capture.consumersOn()
+        await capture.switchover()
+      }
+    },
+  )
 
 for (const number of [1, 2, 3, 4])
-  part(`5 synchronous failovers, 1 of them with the consumers off, part ${number}`, async (capture) => {
-    for (let done = 0; done < 5; done++) {
-      await capture.recovered()
-      if (done === 2) await capture.consumersOff()
-      await capture.failover()
-      if (done === 2) await capture.consumersOn()
-    }
-  })
+  part(
+    `consumers of logical slots miss no change across 5 failovers in synchronous mode, during 1 of which they are stopped (part ${number})`,
+    async (capture) => {
+      for (let done = 0; done < 5; done++) {
+        await capture.recovered()
+        if (done === 2) await capture.consumersOff()
+        await capture.failover()
+        if (done === 2) await capture.consumersOn()
+      }
+    },
+  )

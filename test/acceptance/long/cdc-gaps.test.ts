@@ -54,7 +54,7 @@ async function switchover(to: Member, ...flags: readonly string[]): Promise<stri
 }
 
 told(
-  'a slot whose database or plugin is missing is named by edit-config and status, and an existing slot of that name is kept',
+  'a configured logical slot whose database or plugin does not exist is reported, and if a slot of that name already exists it keeps its changes',
   async () => {
     const n1 = await slotsReady(cluster, ['cdc'])
     await n1.sql('INSERT INTO t VALUES (1)')
@@ -88,39 +88,42 @@ told(
   },
 )
 
-told('a switchover that would lose a slot is refused; if it is forced, switching back closes the gap', async () => {
-  const [n1, n2] = [await slotsReady(cluster, ['cdc']), cluster.member('n2')]
-  const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
-  await n1.sql(`REVOKE ${right} FROM rewind_user`)
-  // The slot is advanced past the REVOKE. Otherwise it would still need the catalog row that the REVOKE has replaced, and a later primary without
-  // the slot could prune that row and so invalidate the slot.
-  const [revoked] = await n1.sql('SELECT txid_current() AS xid')
-  await until('the slot is past the REVOKE', CDC_LIMIT_MS, async () => {
-    await n1.sql('CHECKPOINT')
-    await consume(n1)
-    return has(n1, 'cdc', `catalog_xmin::text::bigint > ${Number(revoked?.['xid'])}`)
-  })
-  await n1.sql('INSERT INTO t VALUES (2)')
-  await until('the copy is dropped', CDC_LIMIT_MS, () => n2.sql("SELECT pg_drop_replication_slot('cdc')"))
-  await statusSays(/n2: it lacks logical slot cdc.*yes, but lacks logical slot cdc/)
-  assert.match(await switchover(n2), /n2 lacks logical slot cdc.*--allow-slot-loss/)
+told(
+  'a switchover to a member that lacks a logical slot is refused; if it is forced with --allow-slot-loss, switching back closes the slot gap',
+  async () => {
+    const [n1, n2] = [await slotsReady(cluster, ['cdc']), cluster.member('n2')]
+    const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
+    await n1.sql(`REVOKE ${right} FROM rewind_user`)
+    // The slot is advanced past the REVOKE. Otherwise it would still need the catalog row that the REVOKE has replaced, and a later primary without
+    // the slot could prune that row and so invalidate the slot.
+    const [revoked] = await n1.sql('SELECT txid_current() AS xid')
+    await until('the slot is past the REVOKE', CDC_LIMIT_MS, async () => {
+      await n1.sql('CHECKPOINT')
+      await consume(n1)
+      return has(n1, 'cdc', `catalog_xmin::text::bigint > ${Number(revoked?.['xid'])}`)
+    })
+    await n1.sql('INSERT INTO t VALUES (2)')
+    await until('the copy is dropped', CDC_LIMIT_MS, () => n2.sql("SELECT pg_drop_replication_slot('cdc')"))
+    await statusSays(/n2: it lacks logical slot cdc.*yes, but lacks logical slot cdc/)
+    assert.match(await switchover(n2), /n2 lacks logical slot cdc.*--allow-slot-loss/)
 
-  assert.match(await switchover(n2, '--allow-slot-loss'), /Successfully switched over/)
-  await statusSays(/Logical slot cdc has a gap.*n1.*has a copy of logical slot cdc from before the gap/)
-  await assert.rejects(consume(n2), /does not exist/)
-  const refused = await n1.rest('POST', '/reinitialize', {})
-  assert.match(`${refused?.status} ${refused?.text}`, /^503 .*n1 has logical slot cdc, which the primary lacks/)
-  await n2.sql('INSERT INTO t VALUES (3)')
-  assert.match(await switchover(n1), /Successfully switched over/)
-  await statusSays(/gap at/, false)
-  assert.deepEqual(await consume(n1), [2, 3])
+    assert.match(await switchover(n2, '--allow-slot-loss'), /Successfully switched over/)
+    await statusSays(/Logical slot cdc has a gap.*n1.*has a copy of logical slot cdc from before the gap/)
+    await assert.rejects(consume(n2), /does not exist/)
+    const refused = await n1.rest('POST', '/reinitialize', {})
+    assert.match(`${refused?.status} ${refused?.text}`, /^503 .*n1 has logical slot cdc, which the primary lacks/)
+    await n2.sql('INSERT INTO t VALUES (3)')
+    assert.match(await switchover(n1), /Successfully switched over/)
+    await statusSays(/gap at/, false)
+    assert.deepEqual(await consume(n1), [2, 3])
 
-  await n1.sql(`GRANT ${right} TO rewind_user`)
-  await slotsReady(cluster, ['cdc'])
-})
+    await n1.sql(`GRANT ${right} TO rewind_user`)
+    await slotsReady(cluster, ['cdc'])
+  },
+)
 
 told(
-  'an invalidated slot is a gap in status and the metrics, through a switchover, until it is acknowledged',
+  'a logical slot that PostgreSQL has invalidated is reported as a slot gap by status and the metrics, also after a switchover, until the gap is acknowledged',
   async () => {
     const [n1, n2] = [await slotsReady(cluster, ['cdc']), cluster.member('n2')]
     const limits = (size: string | null) => ({
@@ -152,30 +155,33 @@ told(
   },
 )
 
-told('a rewind removes the last copy of a logical slot, and status keeps reporting the slot gap', async () => {
-  const old = await slotsReady(cluster, ['cdc'])
-  const next = cluster.members.find((member) => member !== old) as Member
-  const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
-  await old.sql(`REVOKE ${right} FROM rewind_user`)
-  await until('the copy is dropped', CDC_LIMIT_MS, () => next.sql("SELECT pg_drop_replication_slot('cdc')"))
-  await next.killHost()
-  await old.sql('INSERT INTO t VALUES (8)')
-  await old.killHost()
-  await cluster.store.delete(cluster.key('leader'))
-  await next.start()
-  await cluster.writable(CDC_LIMIT_MS)
-  await next.sql(`GRANT ${right} TO rewind_user`)
-  await old.start()
-  await cluster.healthy(CDC_LIMIT_MS)
-  assert.equal(await has(old, 'cdc'), false)
-  const text = await statusSays(/cdc has a gap.*a primary was promoted without it/)
-  assert.doesNotMatch(text, /has a copy/)
-  const [, ...command] = /matriarchctl (edit-config) (-s) (\S+)/.exec(text) ?? []
-  assert.equal((await ctl(cluster, [...command, '--force'])).code, 0)
-  await slotsReady(cluster, ['cdc'])
-})
+told(
+  'when a rewind of the former primary removes the last copy of a logical slot, status reports the slot gap and names no member with a copy',
+  async () => {
+    const old = await slotsReady(cluster, ['cdc'])
+    const next = cluster.members.find((member) => member !== old) as Member
+    const right = 'EXECUTE ON FUNCTION pg_read_binary_file(text)'
+    await old.sql(`REVOKE ${right} FROM rewind_user`)
+    await until('the copy is dropped', CDC_LIMIT_MS, () => next.sql("SELECT pg_drop_replication_slot('cdc')"))
+    await next.killHost()
+    await old.sql('INSERT INTO t VALUES (8)')
+    await old.killHost()
+    await cluster.store.delete(cluster.key('leader'))
+    await next.start()
+    await cluster.writable(CDC_LIMIT_MS)
+    await next.sql(`GRANT ${right} TO rewind_user`)
+    await old.start()
+    await cluster.healthy(CDC_LIMIT_MS)
+    assert.equal(await has(old, 'cdc'), false)
+    const text = await statusSays(/cdc has a gap.*a primary was promoted without it/)
+    assert.doesNotMatch(text, /has a copy/)
+    const [, ...command] = /matriarchctl (edit-config) (-s) (\S+)/.exec(text) ?? []
+    assert.equal((await ctl(cluster, [...command, '--force'])).code, 0)
+    await slotsReady(cluster, ['cdc'])
+  },
+)
 
-test('the last copy of a failover slot survives the promotion of a member that lacks the slot', {
+test('after a forced switchover to a member that lacks a failover slot, the former primary keeps the slot, and delivers its changes after a switchover back', {
   timeout: 240_000,
 }, async (t) => {
   const first = await cluster.healthy(CDC_LIMIT_MS)

@@ -39,35 +39,39 @@ async function shows(member: Member, parameter: string, value: string): Promise<
   })
 }
 
-told('synchronized_standby_slots', 'a primary never waits for its own slot', async (first) => {
-  const second = cluster.members.find((member) => member !== first) as Member
-  await setParameters({ synchronized_standby_slots: 'n1,n2', sync_replication_slots: 'on' })
-  await shows(first, 'synchronized_standby_slots', second.name)
-  await first.sql("SELECT pg_create_logical_replication_slot('own', 'test_decoding', false, false, true)")
-  await until('the standby has a copy', CDC_LIMIT_MS, async () => {
-    // PostgreSQL keeps a synchronized copy of the slot only once the consumer has advanced.
-    await first.sql('SELECT txid_current(), pg_log_standby_snapshot()')
-    await first.sql("SELECT pg_replication_slot_advance('own', pg_current_wal_lsn())")
-    return (await second.sql('SELECT FROM pg_replication_slots WHERE synced AND NOT temporary')).length === 1
-  })
-  await slotsReady(cluster, ['own'])
-  assert.match((await ctl(cluster, ['switchover', '--force'])).stdout, /Successfully switched over/)
-  await cluster.healthy(CDC_LIMIT_MS)
-  await shows(second, 'synchronized_standby_slots', first.name)
-  await second.sql('CREATE TABLE t (id int); INSERT INTO t VALUES (1)')
-  const changes = await second.sql("SELECT data FROM pg_logical_slot_get_changes('own', NULL, NULL)")
-  assert.ok(changes.some(({ data }) => data === 'table public.t: INSERT: id[integer]:1'))
+told(
+  'synchronized_standby_slots',
+  'each primary leaves its own slot out of this setting, so that logical decoding does not wait for it after a switchover',
+  async (first) => {
+    const second = cluster.members.find((member) => member !== first) as Member
+    await setParameters({ synchronized_standby_slots: 'n1,n2', sync_replication_slots: 'on' })
+    await shows(first, 'synchronized_standby_slots', second.name)
+    await first.sql("SELECT pg_create_logical_replication_slot('own', 'test_decoding', false, false, true)")
+    await until('the standby has a copy', CDC_LIMIT_MS, async () => {
+      // PostgreSQL keeps a synchronized copy of the slot only once the consumer has advanced.
+      await first.sql('SELECT txid_current(), pg_log_standby_snapshot()')
+      await first.sql("SELECT pg_replication_slot_advance('own', pg_current_wal_lsn())")
+      return (await second.sql('SELECT FROM pg_replication_slots WHERE synced AND NOT temporary')).length === 1
+    })
+    await slotsReady(cluster, ['own'])
+    assert.match((await ctl(cluster, ['switchover', '--force'])).stdout, /Successfully switched over/)
+    await cluster.healthy(CDC_LIMIT_MS)
+    await shows(second, 'synchronized_standby_slots', first.name)
+    await second.sql('CREATE TABLE t (id int); INSERT INTO t VALUES (1)')
+    const changes = await second.sql("SELECT data FROM pg_logical_slot_get_changes('own', NULL, NULL)")
+    assert.ok(changes.some(({ data }) => data === 'table public.t: INSERT: id[integer]:1'))
 
-  await setParameters({ synchronized_standby_slots: null })
-  await shows(second, 'synchronized_standby_slots', '')
-  await configure(cluster, { synchronous_mode: true, manage_synchronized_standby_slots: true })
-  await shows(second, 'synchronized_standby_slots', first.name)
-  await second.sql("SELECT pg_drop_replication_slot('own')")
-})
+    await setParameters({ synchronized_standby_slots: null })
+    await shows(second, 'synchronized_standby_slots', '')
+    await configure(cluster, { synchronous_mode: true, manage_synchronized_standby_slots: true })
+    await shows(second, 'synchronized_standby_slots', first.name)
+    await second.sql("SELECT pg_drop_replication_slot('own')")
+  },
+)
 
 told(
   'output_plugin_libraries',
-  'a plugin that is missing from the list is named, and works once the list has it',
+  'status reports a logical slot whose plugin this setting does not list, and the slot is created once the setting is reset',
   async (primary) => {
     await setParameters({ output_plugin_libraries: 'pgoutput' })
     await shows(primary, 'output_plugin_libraries', 'pgoutput')
@@ -78,15 +82,19 @@ told(
   },
 )
 
-told('idle_replication_slot_timeout', 'an invalidated slot is a gap, and is not replaced', async (primary) => {
-  await configure(cluster, { slots: { cdc: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } })
-  await slotsReady(cluster, ['cdc'])
-  await setParameters({ idle_replication_slot_timeout: '1s' })
-  await until('the slot is invalidated', CDC_LIMIT_MS, async () => {
-    await primary.sql('CHECKPOINT')
-    const idle = "SELECT FROM pg_replication_slots WHERE slot_name = 'cdc' AND invalidation_reason = 'idle_timeout'"
-    return (await primary.sql(idle)).length === 1
-  })
-  await statusMatches(cluster, /Logical slot cdc has a gap.*PostgreSQL invalidated it/)
-  await assert.rejects(primary.sql("SELECT pg_logical_slot_get_changes('cdc', NULL, NULL)"), /replication slot "cdc"/)
-})
+told(
+  'idle_replication_slot_timeout',
+  'a logical slot that this timeout has invalidated is reported as a slot gap, and the agent does not create it anew',
+  async (primary) => {
+    await configure(cluster, { slots: { cdc: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } } })
+    await slotsReady(cluster, ['cdc'])
+    await setParameters({ idle_replication_slot_timeout: '1s' })
+    await until('the slot is invalidated', CDC_LIMIT_MS, async () => {
+      await primary.sql('CHECKPOINT')
+      const idle = "SELECT FROM pg_replication_slots WHERE slot_name = 'cdc' AND invalidation_reason = 'idle_timeout'"
+      return (await primary.sql(idle)).length === 1
+    })
+    await statusMatches(cluster, /Logical slot cdc has a gap.*PostgreSQL invalidated it/)
+    await assert.rejects(primary.sql("SELECT pg_logical_slot_get_changes('cdc', NULL, NULL)"), /replication slot "cdc"/)
+  },
+)

@@ -41,7 +41,7 @@ async function failOver(old: Member): Promise<void> {
   await cluster.store.delete(cluster.key('leader'))
 }
 
-/** Runs the command that `status` prints. */
+/** Runs the `edit-config` command that this output of `status` suggests for acknowledging a slot gap. */
 async function acknowledge(status: string): Promise<void> {
   const [, ...command] = /matriarchctl (edit-config) (-s) (\S+)/.exec(status) ?? []
   assert.equal((await ctl(cluster, [...command, '--force'])).code, 0)
@@ -54,7 +54,7 @@ async function slotsOf(member: Member): Promise<readonly unknown[]> {
 }
 
 told(
-  'a lost permanent slot that the DCS never recorded is a gap; a slot with a missing database or plugin is not',
+  'a permanent slot that is lost in a failover before the DCS has recorded its position is reported as a slot gap, unlike a slot whose database or plugin is missing',
   'any version',
   async (old, next) => {
     old.signalAgent('SIGSTOP')
@@ -78,7 +78,7 @@ told(
 )
 
 told(
-  'a former primary that has not diverged reports its failover slot, and a switchover back to it closes the slot gap',
+  'a former primary that has not diverged reports a failover slot that the new primary lacks, and a switchover back to it closes the slot gap',
   '17',
   async (old, next) => {
     old.signalAgent('SIGSTOP')
@@ -109,10 +109,10 @@ told(
 )
 
 told(
-  'a lost failover slot that the DCS never recorded is a gap, even after a rewind and with a new slot of the same name',
+  'a failover slot that is lost before the DCS has recorded it is reported as a slot gap, even after the former primary is rewound and a new slot has the same name',
   '17',
   async (old, next) => {
-    // The DCS records this slot. Its loss is acknowledged while the old primary is down, and must not be reported again when that member returns.
+    // The DCS records the slot `dropped`. Its loss is acknowledged while the old primary is down, and must not be reported again on its return.
     await old.sql(CREATE_FOR_FAILOVER, ['dropped'])
     for (const cycles of [1, 2, 3]) {
       const [{ lsn } = {}] = await old.sql("SELECT pg_logical_emit_message(true, 'a', 'b') - '0/0' AS lsn")

@@ -18,7 +18,7 @@ let site: BackupSite
 let primary: Member
 let marks = 0
 
-/** Commits a row that has a WAL segment and a second of time to itself. */
+/** Commits a row, with a pause of a second before and after it, and then switches the WAL segment, so that a PITR can stop between two rows. */
 async function mark(): Promise<{ readonly id: number; readonly atMs: number; readonly segment: string }> {
   marks += 1
   await sleep(1100)
@@ -66,7 +66,7 @@ const told = (title: string, tell: () => Promise<void>): void => story(title, ()
 
 function missing(): void {
   told(
-    'a missing segment is named; a clone that needs it reports a failure, and a target time after it is refused',
+    'a WAL segment that is missing from the archive is reported as a gap; a clone of the latest state fails, and a target time after the gap is refused',
     async () => {
       await leaveBackupsToOthers(true)
       const [early, lost, late] = [await mark(), await mark(), await mark()]
@@ -106,24 +106,27 @@ function missing(): void {
     },
   )
 
-  told('the restore test finds a truncated segment, which is a gap from then on, and a backup is taken', async () => {
-    const [early, cut, late] = [await mark(), await mark(), await mark()]
-    await archived()
-    const file = fileOf(cut.segment)
-    const content = readFileSync(file)
-    writeFileSync(file, content.subarray(0, content.length >> 1))
-    assert.match(await ordered('--test'), new RegExp(`Failed.*${cut.segment}`))
-    const upToIt = await site.clone(null, MARKS)
-    assert.deepEqual([upToIt.code, upToIt.values], [1, [early.id]], upToIt.stderr)
-    await leaveBackupsToOthers(false)
-    const { gaps } = await site.windowWhen('a backup ends the gap', (one) => one.gaps[0]?.untilMs != null)
-    assert.equal(gaps[0]?.missing, cut.segment)
-    const beforeIt = await site.clone(early.atMs, MARKS)
-    assert.deepEqual(beforeIt.values, [early.id], beforeIt.stderr)
-    assert.match((await site.clone(late.atMs, MARKS)).stderr, /is outside the recovery window.*The next moment/)
-    assert.deepEqual((await site.clone(null, MARKS)).values, [late.id])
-    assert.match(await ordered('--test'), /^Success/)
-  })
+  told(
+    'the restore test finds a truncated WAL segment in the archive, which is then treated as a gap, and the agent takes a new backup to end that gap',
+    async () => {
+      const [early, cut, late] = [await mark(), await mark(), await mark()]
+      await archived()
+      const file = fileOf(cut.segment)
+      const content = readFileSync(file)
+      writeFileSync(file, content.subarray(0, content.length >> 1))
+      assert.match(await ordered('--test'), new RegExp(`Failed.*${cut.segment}`))
+      const upToIt = await site.clone(null, MARKS)
+      assert.deepEqual([upToIt.code, upToIt.values], [1, [early.id]], upToIt.stderr)
+      await leaveBackupsToOthers(false)
+      const { gaps } = await site.windowWhen('a backup ends the gap', (one) => one.gaps[0]?.untilMs != null)
+      assert.equal(gaps[0]?.missing, cut.segment)
+      const beforeIt = await site.clone(early.atMs, MARKS)
+      assert.deepEqual(beforeIt.values, [early.id], beforeIt.stderr)
+      assert.match((await site.clone(late.atMs, MARKS)).stderr, /is outside the recovery window.*The next moment/)
+      assert.deepEqual((await site.clone(null, MARKS)).values, [late.id])
+      assert.match(await ordered('--test'), /^Success/)
+    },
+  )
 }
 
 /** Asserts that nothing is reported as restorable, and that nothing is restored or written. */
@@ -144,25 +147,31 @@ async function refused(folder: string, words: RegExp): Promise<void> {
 }
 
 function unusable(): void {
-  told('a wrong key is named, and nothing is overwritten', async () => {
-    site.configure({ 'repo1-cipher-pass': 'wrong-secret' })
-    await refused(site.repository, /CryptoError|FormatError|unable to load info file/)
-  })
-
-  told("another cluster's repository is named, and nothing is overwritten", async () => {
-    const { cluster } = site
-    const [data, other] = [join(cluster.folder, 'other-data'), join(cluster.folder, 'other-repository')]
-    assert.equal((await run(cluster, join(cluster.programs.postgresBin, 'initdb'), ['--no-sync', data])).code, 0)
-    const words = [`--stanza=${SCOPE}`, `--repo1-path=${other}`, `--pg1-path=${data}`, '--no-online']
-    const env = { PGBACKREST_CONFIG: backupFile(primary.folder) }
-    for (const command of ['stanza-create', 'backup'])
-      assert.equal((await run(cluster, 'pgbackrest', [...words, command], { env, limitMs: LIMIT_MS })).code, 0)
-    site.configure({ 'repo1-path': other })
-    await refused(other, /belongs to another cluster/)
-  })
+  told(
+    'with a wrong encryption passphrase, the backup gives the reason for its failure, a clone fails, and no file of the repository changes',
+    async () => {
+      site.configure({ 'repo1-cipher-pass': 'wrong-secret' })
+      await refused(site.repository, /CryptoError|FormatError|unable to load info file/)
+    },
+  )
 
   told(
-    'a full repository is named, the recovery window ends at the last archived commit, and nothing is overwritten',
+    'with a repository that belongs to another cluster, the backup gives the reason for its failure, a clone fails, and no file of that repository changes',
+    async () => {
+      const { cluster } = site
+      const [data, other] = [join(cluster.folder, 'other-data'), join(cluster.folder, 'other-repository')]
+      assert.equal((await run(cluster, join(cluster.programs.postgresBin, 'initdb'), ['--no-sync', data])).code, 0)
+      const words = [`--stanza=${SCOPE}`, `--repo1-path=${other}`, `--pg1-path=${data}`, '--no-online']
+      const env = { PGBACKREST_CONFIG: backupFile(primary.folder) }
+      for (const command of ['stanza-create', 'backup'])
+        assert.equal((await run(cluster, 'pgbackrest', [...words, command], { env, limitMs: LIMIT_MS })).code, 0)
+      site.configure({ 'repo1-path': other })
+      await refused(other, /belongs to another cluster/)
+    },
+  )
+
+  told(
+    'when the disk of the repository is full, a backup fails with the reason, the recovery window ends at the last archived commit, and existing backups stay intact',
     async () => {
       const early = await mark()
       await archived()

@@ -32,7 +32,7 @@ before(async () => {
 })
 after(() => herd.removeAll())
 
-test('a restored copy without postgresql.conf has the limits and libraries of its cluster', async (t) => {
+test('a restored copy of a data directory that has no postgresql.conf starts, with its prepared transaction and the shared_preload_libraries of its cluster', async (t) => {
   const { root } = member
   const { binDir } = member.config().postgresql
   const [dataDir, logFile] = [join(root, 'copy'), join(root, 'copy.log')]
@@ -44,7 +44,7 @@ test('a restored copy without postgresql.conf has the limits and libraries of it
   assert.deepEqual(await askCopy(place, 'postgres', sql, never), { rows: ['open|pg_stat_statements'] })
 })
 
-test('the temporary server of an upgrade gets the same settings with and without a postgresql.conf', async () => {
+test('the temporary server of an upgrade gets the same settings whether or not its data directory has a postgresql.conf', async () => {
   const settings = { max_replication_slots: '20', output_plugin_libraries: 'wal2json' }
   const { binDir, dataDir, configDir } = member.config().postgresql
   assert.deepEqual(
@@ -53,12 +53,12 @@ test('the temporary server of an upgrade gets the same settings with and without
   )
 })
 
-test('single-user crash recovery reads the files in config_dir', async () => {
+test('single-user crash recovery succeeds when the configuration files are in config_dir instead of the data directory', async () => {
   assert.equal(await member.recovery.recoverAlone(never), 'done', member.log.lines.join('\n'))
   assert.equal((await member.dataDirectory.controlData(never))?.clusterState, 'shut down')
 })
 
-test('a new replica starts with an empty config_dir and another data_dir than its source', async () => {
+test('a new replica starts although its config_dir is empty and its data_dir has another path than that of the primary', async () => {
   assert.equal(await member.lifecycle.startAsPrimary({ timeoutMs: null }, never), 'running')
   const at = await herd.member('node-2')
   const configDir = join(at.root, 'etc')

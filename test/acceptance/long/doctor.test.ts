@@ -126,71 +126,77 @@ async function useSmallDisk({ dataDir }: Member): Promise<void> {
   chmodSync(dataDir, 0o700)
 }
 
-told('identical hosts with extensions and ICU indexes have no finding once there is a backup', async () => {
-  assert.ok(leader)
-  await leader.sql('CREATE DATABASE "the shop"')
-  const shop = { ...leader.server, database: 'the shop' }
-  await query(shop, 'CREATE EXTENSION citext; CREATE TABLE people (mail citext, name text COLLATE "de-x-icu" UNIQUE)')
-  await finds('no_backup cluster', 'archive_fails')
-  await configure(cluster, { backup: { full: 'sunday 02:00' } })
-  assert.equal(await finds(), 0)
-})
-
-told('each difference that the test plants is named, and only on the member that has it', async () => {
-  assert.ok(leader && odd)
-  await useOtherPostgres(odd)
-  await useOtherSystem(odd)
-  useExpiredCertificate(odd)
-  Object.assign(parametersOf(odd), {
-    fsync: 'off',
-    full_page_writes: 'off',
-    shared_buffers: '8MB',
-    archive_command: '',
-  })
-  odd.config['fence'] = { mode: 'off' }
-  const tool = backupFile(odd.folder)
-  writeFileSync(tool, readFileSync(tool, 'utf8').replace(/^repo1-path=.*/m, '$&-elsewhere'))
-  await odd.stop(LIMIT_MS)
-  await useSmallDisk(odd)
-  await odd.start()
-  await cluster.healthy(LIMIT_MS)
-  // The odd member's agent finds the defects by itself, before doctor has run.
-  await until('status calls it unfit', LIMIT_MS, async () =>
-    /no: lacks a library and has other collation versions/.test(
-      (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' '),
-    ),
-  )
-
-  await configure(cluster, { ignore_slots: [{ name: 'by_hand' }] })
-  await leader.sql("CREATE UNLOGGED TABLE cache (); CREATE ROLE app; ALTER ROLE app SET synchronous_commit = 'local'")
-  await leader.sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
-  await leader.sql("SELECT pg_create_physical_replication_slot('by_hand')")
-  const code = await finds(
-    `collation_mismatch ${odd.name}: .*"de-x-icu" in "the shop" \\(.*, here 1\\.1\\)$`,
-    `library_missing ${odd.name}: .*: citext$`,
-    `minor_version ${odd.name}: it runs PostgreSQL \\d+\\.0`,
-    `status ${odd.name}: a restart of PostgreSQL is pending for server_version`,
-    `less_memory ${odd.name}: it has 1.0 GB`,
-    `less_disk ${odd.name}`,
-    `archive_access ${odd.name}: it cannot use the backup repository`,
-    `archive_access ${odd.name}: it is not set up to archive WAL, so PITR has a gap whenever it is the primary`,
-    `certificate_expires ${odd.name}`,
-    `setting_differs ${odd.name}: ssl`,
-    `setting_differs ${odd.name}: shared_buffers is '8MB'`,
-    `unsafe_setting ${odd.name}: fsync`,
-    `unsafe_setting ${odd.name}: full_page_writes`,
-    `not_fenced ${odd.name}`,
-    'unsafe_setting cluster: synchronous_commit .* ALTER ROLE app',
-    'unlogged_tables cluster: .*postgres.public.cache',
-    'slot_unmanaged cluster: .*by_hand',
-    `slot_unmanaged ${leader.name}: .*cdc`,
-  )
-  assert.equal(code, 2)
-  await leader.sql("SELECT pg_drop_replication_slot('cdc')")
-})
+told(
+  'doctor finds nothing on identical hosts with extensions and ICU indexes, once backups are configured',
+  async () => {
+    assert.ok(leader)
+    await leader.sql('CREATE DATABASE "the shop"')
+    const shop = { ...leader.server, database: 'the shop' }
+    await query(shop, 'CREATE EXTENSION citext; CREATE TABLE people (mail citext, name text COLLATE "de-x-icu" UNIQUE)')
+    await finds('no_backup cluster', 'archive_fails')
+    await configure(cluster, { backup: { full: 'sunday 02:00' } })
+    assert.equal(await finds(), 0)
+  },
+)
 
 told(
-  'a switchover avoids the unfit member unless told otherwise, and a failover takes it if there is no other',
+  'when one replica differs in libraries, collations, version, memory, disk and settings, doctor reports each difference for that member only',
+  async () => {
+    assert.ok(leader && odd)
+    await useOtherPostgres(odd)
+    await useOtherSystem(odd)
+    useExpiredCertificate(odd)
+    Object.assign(parametersOf(odd), {
+      fsync: 'off',
+      full_page_writes: 'off',
+      shared_buffers: '8MB',
+      archive_command: '',
+    })
+    odd.config['fence'] = { mode: 'off' }
+    const tool = backupFile(odd.folder)
+    writeFileSync(tool, readFileSync(tool, 'utf8').replace(/^repo1-path=.*/m, '$&-elsewhere'))
+    await odd.stop(LIMIT_MS)
+    await useSmallDisk(odd)
+    await odd.start()
+    await cluster.healthy(LIMIT_MS)
+    // The agent of the differing replica finds the missing library and the collation mismatch by itself, before doctor has run.
+    await until('status calls it unfit', LIMIT_MS, async () =>
+      /no: lacks a library and has other collation versions/.test(
+        (await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' '),
+      ),
+    )
+
+    await configure(cluster, { ignore_slots: [{ name: 'by_hand' }] })
+    await leader.sql("CREATE UNLOGGED TABLE cache (); CREATE ROLE app; ALTER ROLE app SET synchronous_commit = 'local'")
+    await leader.sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
+    await leader.sql("SELECT pg_create_physical_replication_slot('by_hand')")
+    const code = await finds(
+      `collation_mismatch ${odd.name}: .*"de-x-icu" in "the shop" \\(.*, here 1\\.1\\)$`,
+      `library_missing ${odd.name}: .*: citext$`,
+      `minor_version ${odd.name}: it runs PostgreSQL \\d+\\.0`,
+      `status ${odd.name}: a restart of PostgreSQL is pending for server_version`,
+      `less_memory ${odd.name}: it has 1.0 GB`,
+      `less_disk ${odd.name}`,
+      `archive_access ${odd.name}: it cannot use the backup repository`,
+      `archive_access ${odd.name}: it is not set up to archive WAL, so PITR has a gap whenever it is the primary`,
+      `certificate_expires ${odd.name}`,
+      `setting_differs ${odd.name}: ssl`,
+      `setting_differs ${odd.name}: shared_buffers is '8MB'`,
+      `unsafe_setting ${odd.name}: fsync`,
+      `unsafe_setting ${odd.name}: full_page_writes`,
+      `not_fenced ${odd.name}`,
+      'unsafe_setting cluster: synchronous_commit .* ALTER ROLE app',
+      'unlogged_tables cluster: .*postgres.public.cache',
+      'slot_unmanaged cluster: .*by_hand',
+      `slot_unmanaged ${leader.name}: .*cdc`,
+    )
+    assert.equal(code, 2)
+    await leader.sql("SELECT pg_drop_replication_slot('cdc')")
+  },
+)
+
+told(
+  'a switchover goes to an unfit member only with --allow-unfit, but a failover promotes that member if no other is left',
   async () => {
     assert.ok(leader && good && odd)
     const switchover = async (...flags: readonly string[]): Promise<string> => {

@@ -93,13 +93,16 @@ async function staysOut(): Promise<string> {
   return marker
 }
 
-told('a failed bootstrap is repeated where the data directory cannot be renamed', async () => {
-  forbidRenaming()
-  configure('exit 3')
-  await fails()
-  await member.start()
-  assert.deepEqual(await opened(), ['made_by_script'])
-})
+told(
+  'after a failed bootstrap the next agent bootstraps again, even if the data directory cannot be renamed',
+  async () => {
+    forbidRenaming()
+    configure('exit 3')
+    await fails()
+    await member.start()
+    assert.deepEqual(await opened(), ['made_by_script'])
+  },
+)
 
 told(
   'a member that can neither rename nor empty the data directory of a failed bootstrap waits until a DBA has emptied it',
@@ -116,27 +119,33 @@ told(
   },
 )
 
-told('what a custom bootstrap has restored is not deleted, and starts once a DBA has removed the marker', async () => {
-  forbidRenaming()
-  const restore = script(
-    cluster,
-    'restore',
-    `${cluster.programs.postgresBin}/initdb --no-sync -U postgres ${member.dataDir}`,
-  )
-  configure(`${sql('CREATE TABLE precious ()')}; exit 3`, { method: 'mine', mine: { command: restore.path } })
-  await fails()
-  await member.start()
-  rmSync(await staysOut())
-  assert.deepEqual([await opened(), restore.calls().length], [['precious'], 1])
-})
+told(
+  'if post_bootstrap fails after a custom method has restored data that cannot be moved aside, the data are kept, and PostgreSQL starts on them once a DBA has removed the marker',
+  async () => {
+    forbidRenaming()
+    const restore = script(
+      cluster,
+      'restore',
+      `${cluster.programs.postgresBin}/initdb --no-sync -U postgres ${member.dataDir}`,
+    )
+    configure(`${sql('CREATE TABLE precious ()')}; exit 3`, { method: 'mine', mine: { command: restore.path } })
+    await fails()
+    await member.start()
+    rmSync(await staysOut())
+    assert.deepEqual([await opened(), restore.calls().length], [['precious'], 1])
+  },
+)
 
-told('a bootstrap whose agent was killed in post_bootstrap is repeated, and its data are kept', async () => {
-  await killedInScript()
-  await member.start()
-  assert.deepEqual(await opened(), ['made_by_script'])
-  const kept = readdirSync(dirname(member.dataDir)).filter((name) => name.startsWith('data.kept-'))
-  assert.equal(kept.length, 1)
-})
+told(
+  'if the agent is killed during post_bootstrap, the next agent moves the first data directory aside and bootstraps again',
+  async () => {
+    await killedInScript()
+    await member.start()
+    assert.deepEqual(await opened(), ['made_by_script'])
+    const kept = readdirSync(dirname(member.dataDir)).filter((name) => name.startsWith('data.kept-'))
+    assert.equal(kept.length, 1)
+  },
+)
 
 told('the data of an interrupted bootstrap stay in place if a DBA has started PostgreSQL on them since', async () => {
   await killedInScript()

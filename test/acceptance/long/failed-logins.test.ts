@@ -15,7 +15,7 @@ import { testStore } from '../../support/store.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
-/** Longer than `primary_stall_timeout`, which is `ttl`. */
+/** Longer than `primary_stall_timeout` (here `ttl`), so that a wrong failover would have happened by then. */
 const PAST_FAILOVER_MS = 25_000
 
 let cluster: Cluster
@@ -44,22 +44,25 @@ function statusSays(text: RegExp): Promise<unknown> {
   )
 }
 
-told('a changed password is reported, and causes neither a restart nor a failover', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const postmaster = leader.postmasterPid()
-  const session = await Session.open(leader.server, LIMIT_MS)
-  try {
-    await session.query("ALTER ROLE postgres PASSWORD 'another'")
-    await statusSays(/FATAL: password authentication failed/)
-    await sleep(PAST_FAILOVER_MS)
-    assert.equal((await leader.rest('GET', '/primary?writable=true'))?.status, 200)
-    await session.query(`ALTER ROLE postgres PASSWORD '${SUPERUSER.password}'`)
-  } finally {
-    session.destroy()
-  }
-  await until('status is content again', LIMIT_MS, async () => (await ctl(cluster, ['status'])).code === 0)
-  assert.deepEqual([await cluster.healthy(LIMIT_MS), leader.postmasterPid()], [leader, postmaster])
-})
+told(
+  'a superuser password that was changed only in the database is reported by status, and causes neither a restart nor a failover',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const postmaster = leader.postmasterPid()
+    const session = await Session.open(leader.server, LIMIT_MS)
+    try {
+      await session.query("ALTER ROLE postgres PASSWORD 'another'")
+      await statusSays(/FATAL: password authentication failed/)
+      await sleep(PAST_FAILOVER_MS)
+      assert.equal((await leader.rest('GET', '/primary?writable=true'))?.status, 200)
+      await session.query(`ALTER ROLE postgres PASSWORD '${SUPERUSER.password}'`)
+    } finally {
+      session.destroy()
+    }
+    await until('status is content again', LIMIT_MS, async () => (await ctl(cluster, ['status'])).code === 0)
+    assert.deepEqual([await cluster.healthy(LIMIT_MS), leader.postmasterPid()], [leader, postmaster])
+  },
+)
 
 told("a primary that has lost its files in /dev/shm, as by systemd's RemoveIPC, is restarted in place", async () => {
   const leader = await cluster.healthy(LIMIT_MS)
@@ -81,19 +84,22 @@ told("a primary that has lost its files in /dev/shm, as by systemd's RemoveIPC, 
   assert.match((await ctl(cluster, ['why'])).stdout, /FATAL: could not open shared memory segment/)
 })
 
-told('a primary that has lost base/ is not writable, and the standby takes over with every commit', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const writer = await Writer.start(cluster)
-  await until('the writer writes', LIMIT_MS, () => writer.acknowledged.length > 20)
-  await writer.stop()
-  // This flushes the dirty pages. Otherwise a later checkpoint could run into the damage before a login does.
-  await leader.sql('CHECKPOINT')
-  rmSync(join(leader.dataDir, 'base'), { recursive: true })
-  await statusSays(/NOT WRITABLE.*FATAL: database "postgres" does not exist/)
-  assert.equal((await leader.rest('GET', '/primary?writable=true'))?.status, 503)
-  const next = await cluster.writable(LIMIT_MS, { otherThan: leader })
-  const rows = await next.sql('SELECT seq::int AS seq FROM ledger')
-  assertNothingLost(accountFor(writer.acknowledged, new Set(rows.map((row) => Number(row['seq'])))))
-  assert.match((await ctl(cluster, ['why'])).stdout, /refusing every login/)
-  assertNoBug(cluster)
-})
+told(
+  'a primary whose base/ directory was deleted is reported as not writable, and the standby takes over with every commit',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const writer = await Writer.start(cluster)
+    await until('the writer writes', LIMIT_MS, () => writer.acknowledged.length > 20)
+    await writer.stop()
+    // This flushes the dirty pages. Otherwise a later checkpoint could run into the damage before a login does.
+    await leader.sql('CHECKPOINT')
+    rmSync(join(leader.dataDir, 'base'), { recursive: true })
+    await statusSays(/NOT WRITABLE.*FATAL: database "postgres" does not exist/)
+    assert.equal((await leader.rest('GET', '/primary?writable=true'))?.status, 503)
+    const next = await cluster.writable(LIMIT_MS, { otherThan: leader })
+    const rows = await next.sql('SELECT seq::int AS seq FROM ledger')
+    assertNothingLost(accountFor(writer.acknowledged, new Set(rows.map((row) => Number(row['seq'])))))
+    assert.match((await ctl(cluster, ['why'])).stdout, /refusing every login/)
+    assertNoBug(cluster)
+  },
+)

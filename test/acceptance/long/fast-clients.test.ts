@@ -33,7 +33,7 @@ before(async () => {
     scope: 'clients',
     members: MEMBERS,
     store: 'etcd3',
-    // With this ttl, a failover that waits for the DCS lease cannot pass.
+    // The ttl is so long that a test would time out if its failover waited for the DCS lease to expire.
     timing: { ttl: 120, loopWait: 2, retryTimeout: 20 },
     purpose: 'clients',
     dcs: { synchronous_mode: true, fast_failover: true },
@@ -75,7 +75,9 @@ async function firstWriteElsewhere(writer: Writer, old: Member): Promise<number>
   return first.at
 }
 
-test('the virtual IP leaves a host whose agent is frozen, and leads to the new primary', { skip }, async (t) => {
+test("when the primary's agent freezes, its host drops the virtual IP, and clients reach the new primary at that address", {
+  skip,
+}, async (t) => {
   const old = await readyPrimary()
   const reached = async (): Promise<unknown> => {
     const rows = await query({ ...old.server, host: virtualIp() }, 'SELECT 1', [], 1000).catch(() => [])
@@ -97,7 +99,9 @@ test('the virtual IP leaves a host whose agent is frozen, and leads to the new p
   assert.equal(await addressAt(old), '')
 })
 
-test('the virtual IP has no lifetime while fast failover is disarmed for a package upgrade', { skip }, async () => {
+test('the virtual IP, which normally expires within seconds unless renewed, does not expire while fast failover is disarmed for a package upgrade', {
+  skip,
+}, async () => {
   const primary = await readyPrimary()
   await until('it has a lifetime', LIMIT_MS, async () => /valid_lft \dsec/.test(await addressAt(primary)))
   primary.signalAgent('SIGURG')
@@ -106,10 +110,12 @@ test('the virtual IP has no lifetime while fast failover is disarmed for a packa
   assert.equal(await readyPrimary(), primary)
 })
 
-test('clients of the router leave a host that drops all packets, also with a full pool', { skip }, async (t) => {
+test("when the primary's host drops all packets, clients of the router move to the new primary before their own timeout, even if all pooled connections hang", {
+  skip,
+}, async (t) => {
   const old = await readyPrimary()
   const pooler = await Pooler.start(cluster)
-  // More than default_pool_size: every server connection hangs, and other clients wait for one.
+  // There are more clients than `default_pool_size`, so every server connection will hang, and the other clients will wait for a free one.
   const kinds = Array.from({ length: 30 }, (_, i): ClientKind => (i % 3 === 0 ? 'new' : 'keep'))
   const clients = await CountingClients.start(pooler.address, kinds, { perSecond: 150 })
   const writer = await Writer.start(cluster)

@@ -50,15 +50,18 @@ told(
   },
 )
 
-told('a promotion skips a foreign timeline that no agent has seen', async () => {
-  const [old, next] = await site.whole()
-  site.before('restore', '[ -e matriarch.promotion ]')
-  const { id } = await archiveNextTimeline(old)
-  await switchOver(old, next)
-  assert.equal(await timelineOf(next), id + 1)
-  await site.whole()
-  site.before('restore', ':')
-})
+told(
+  'a promotion skips the ID of a foreign timeline in the archive, even if no agent has seen that timeline before',
+  async () => {
+    const [old, next] = await site.whole()
+    site.before('restore', '[ -e matriarch.promotion ]')
+    const { id } = await archiveNextTimeline(old)
+    await switchOver(old, next)
+    assert.equal(await timelineOf(next), id + 1)
+    await site.whole()
+    site.before('restore', ':')
+  },
+)
 
 told('a replica that uses only the archive follows a new leader past a foreign timeline', async () => {
   const [old, next, reader] = await site.whole()

@@ -27,7 +27,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'without use_pg_rewind a crashed primary with a stray file in its data directory gets a new copy by itself, and its old data stay',
+  'without use_pg_rewind, a crashed former primary with a stray file in its data directory is reinitialized automatically, and its old data directory is kept',
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
@@ -46,7 +46,7 @@ story(
 )
 
 story(
-  'the replay of a crashed primary ends by itself when its agent is killed, and the next agent starts the standby',
+  'if the agent is killed while a crashed former primary replays its WAL, that server exits by itself, and the next agent starts it as a standby',
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)
@@ -68,7 +68,7 @@ story(
 )
 
 story(
-  'a primary whose data directory was moved after its agent was killed has ended when another member takes writes',
+  "if the primary's agent is killed and restarted after its data directory was moved, the old postmaster has exited by the time another member takes writes",
   () => cluster,
   async () => {
     const old = await cluster.healthy(LIMIT_MS)

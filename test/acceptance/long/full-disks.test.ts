@@ -31,7 +31,7 @@ async function slotNames(member: Member): Promise<readonly unknown[]> {
 }
 
 test(
-  'WAL of ten times the disk size is written while a quorum standby is lost, and the standby is rebuilt when it returns',
+  'while a quorum standby is down, the primary can write WAL of ten times its disk size, and the standby is reinitialized when it returns',
   OPTIONS,
   (t) =>
     onSmallDisks({}, async (cluster) => {
@@ -59,30 +59,34 @@ test(
     }),
 )
 
-test('WAL of ten times the disk size is written despite expendable slots, whose gaps are reported', OPTIONS, (t) => {
-  const cdc = { type: 'logical', database: 'postgres', plugin: 'test_decoding', expendable: true }
-  const slots = { cdc, stream: { type: 'physical', expendable: true } }
-  return onSmallDisks({ dcs: { slots }, parameters: { wal_level: 'logical' } }, async (cluster) => {
-    const primary = await slotsReady(cluster, ['cdc'])
-    t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
-    const acknowledge = async (name: string, type: string): Promise<void> => {
-      const text = await statusMatches(cluster, new RegExp(`${type} slot ${name} has a gap .* it is expendable`))
-      await configure(cluster, {
-        acknowledged_slot_gaps: { [name]: /acknowledged_slot_gaps\.\w+=(\S+)/.exec(text)?.[1] },
-      })
-    }
-    const standbys = cluster.members.filter((one) => one !== primary).map(({ name }) => name)
-    assert.deepEqual(await slotNames(primary), [...standbys, 'stream'])
-    await acknowledge('cdc', 'Logical')
-    await acknowledge('stream', 'Physical')
-    await statusMatches(cluster, /has a gap/, false)
-    assert.equal(await slotsReady(cluster, ['cdc']), primary)
-  })
-})
+test(
+  'slots marked expendable that no consumer reads do not keep the primary from writing WAL of ten times its disk size, and their gaps are reported',
+  OPTIONS,
+  (t) => {
+    const cdc = { type: 'logical', database: 'postgres', plugin: 'test_decoding', expendable: true }
+    const slots = { cdc, stream: { type: 'physical', expendable: true } }
+    return onSmallDisks({ dcs: { slots }, parameters: { wal_level: 'logical' } }, async (cluster) => {
+      const primary = await slotsReady(cluster, ['cdc'])
+      t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
+      const acknowledge = async (name: string, type: string): Promise<void> => {
+        const text = await statusMatches(cluster, new RegExp(`${type} slot ${name} has a gap .* it is expendable`))
+        await configure(cluster, {
+          acknowledged_slot_gaps: { [name]: /acknowledged_slot_gaps\.\w+=(\S+)/.exec(text)?.[1] },
+        })
+      }
+      const standbys = cluster.members.filter((one) => one !== primary).map(({ name }) => name)
+      assert.deepEqual(await slotNames(primary), [...standbys, 'stream'])
+      await acknowledge('cdc', 'Logical')
+      await acknowledge('stream', 'Physical')
+      await statusMatches(cluster, /has a gap/, false)
+      assert.equal(await slotsReady(cluster, ['cdc']), primary)
+    })
+  },
+)
 
 const ARCHIVING = { archive_mode: 'on', archive_command: 'true' }
 
-/** Tries one step of writes. @returns whether the member accepted it */
+/** Tries to write one batch of WAL. @returns whether the member accepted it */
 async function writes(primary: Member | null): Promise<boolean> {
   if (primary === null) return false
   return writeStep(primary, 300).then(
@@ -158,7 +162,7 @@ test(
 )
 
 test(
-  'in a cluster of three the standbys follow the successor of a primary with a full disk, and all recover',
+  "when a broken archive fills the primary's disk in a cluster of three, a standby takes over, and all members recover once the archive works",
   OPTIONS,
   (t) =>
     onSmallDisks({ parameters: ARCHIVING }, async (cluster) => {
@@ -172,7 +176,7 @@ test(
     }),
 )
 
-/** Follows steps 1 and 4 of the runbook, with `remedy` in between. */
+/** Fills the disk, then runs step 1 (find the cause) of docs/disk-space.md, `remedy`, and step 4 (wait until the server is writable). */
 async function byRunbook(
   cluster: Cluster,
   cause: RegExp,
@@ -193,31 +197,38 @@ async function byRunbook(
   await shows('4. Wait', /: WRITABLE/)
 }
 
-test('the runbook brings back a server that a wrong archive_command has filled', OPTIONS, (t) =>
-  onSmallDisks({ ...ALONE, parameters: ARCHIVING }, async (cluster) => {
-    const { archive } = await fillThroughArchive(cluster, t)
-    const example = 'pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf --stanza=orders archive-push "%p"'
-    const own = { [example]: `test -f %p && touch ${archive}/%f` }
-    await byRunbook(cluster, /the archiver retains/, (runbook, on) => runbook.do('2. Repair', on, own))
-    await recovers(cluster, archive)
-  }),
+test(
+  'when a failing archive_command has filled the disk, the steps in docs/disk-space.md make the server writable again',
+  OPTIONS,
+  (t) =>
+    onSmallDisks({ ...ALONE, parameters: ARCHIVING }, async (cluster) => {
+      const { archive } = await fillThroughArchive(cluster, t)
+      const example = 'pgbackrest --config=/var/lib/matriarch/pgbackrest-orders.conf --stanza=orders archive-push "%p"'
+      const own = { [example]: `test -f %p && touch ${archive}/%f` }
+      await byRunbook(cluster, /the archiver retains/, (runbook, on) => runbook.do('2. Repair', on, own))
+      await recovers(cluster, archive)
+    }),
 )
 
-test('the runbook brings back a server that a permanent slot has filled', OPTIONS, () => {
-  const slots = { analytics: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } }
-  return onSmallDisks(
-    { ...ALONE, dcs: { ...ALONE.dcs, slots }, parameters: { wal_level: 'logical' } },
-    async (cluster) => {
-      const primary = await cluster.healthy(DISK_LIMIT_MS)
-      await until('the slot exists', DISK_LIMIT_MS, async () => (await slotNames(primary)).includes('analytics'))
-      await primary.sql('CREATE TABLE kept AS SELECT 1 AS id')
-      await byRunbook(cluster, /slot analytics retains/, (runbook, on) => runbook.do('3. Give up', on))
-      await statusMatches(cluster, /slot analytics has a gap/)
-      for (let step = 0; step < DISK_MB / STEP_MB; step += 1) await writeStep(primary)
-      assert.deepEqual(await primary.sql('TABLE kept'), [{ id: 1 }])
-    },
-  )
-})
+test(
+  'when the WAL that a permanent slot retains has filled the disk, the steps in docs/disk-space.md make the server writable again',
+  OPTIONS,
+  () => {
+    const slots = { analytics: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } }
+    return onSmallDisks(
+      { ...ALONE, dcs: { ...ALONE.dcs, slots }, parameters: { wal_level: 'logical' } },
+      async (cluster) => {
+        const primary = await cluster.healthy(DISK_LIMIT_MS)
+        await until('the slot exists', DISK_LIMIT_MS, async () => (await slotNames(primary)).includes('analytics'))
+        await primary.sql('CREATE TABLE kept AS SELECT 1 AS id')
+        await byRunbook(cluster, /slot analytics retains/, (runbook, on) => runbook.do('3. Give up', on))
+        await statusMatches(cluster, /slot analytics has a gap/)
+        for (let step = 0; step < DISK_MB / STEP_MB; step += 1) await writeStep(primary)
+        assert.deepEqual(await primary.sql('TABLE kept'), [{ id: 1 }])
+      },
+    )
+  },
+)
 
 /** Appends to a file until its disk takes no more. */
 function fill(path: string): void {
@@ -228,7 +239,7 @@ function fill(path: string): void {
 }
 
 test(
-  'a min_free_wal_space that cannot work is refused, and status reports a disk full of other files only once',
+  'a min_free_wal_space that is too small is refused, one too large for the disk is reported, and status reports a disk filled by other files only once',
   OPTIONS,
   (t) =>
     onSmallDisks(ALONE, async (cluster) => {
@@ -254,46 +265,50 @@ test(
     }),
 )
 
-test('a full disk of the Raft log is reported as a full disk, not as a network fault', OPTIONS, async (t) => {
-  const cluster = await Cluster.create({
-    checkout: process.cwd(),
-    store: 'raft',
-    scope: 'disks',
-    members: ['n1', 'n2', 'n3'],
-    timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
-    purpose: 'disks',
-  })
-  const member = cluster.member('n3')
-  const folder = join(member.folder, 'raft')
-  member.writeConfig()
-  mkdirSync(folder)
-  const disk = await Disk.mount(folder, 100)
-  try {
-    giveTo(serverUser(), folder)
-    Object.assign(member.config['raft'] as object, { data_dir: folder })
+test(
+  "when the disk that holds a member's Raft log is full, status reports the lack of space, not a network fault",
+  OPTIONS,
+  async (t) => {
+    const cluster = await Cluster.create({
+      checkout: process.cwd(),
+      store: 'raft',
+      scope: 'disks',
+      members: ['n1', 'n2', 'n3'],
+      timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
+      purpose: 'disks',
+    })
+    const member = cluster.member('n3')
+    const folder = join(member.folder, 'raft')
     member.writeConfig()
-    await cluster.bootstrap(DISK_LIMIT_MS)
-    fill(join(folder, 'filler'))
-    await statusMatches(cluster, /n3: .*Raft log/)
-    await until(
-      'n3 has lost the DCS',
-      DISK_LIMIT_MS,
-      async () => (await cluster.store.get(cluster.key('members/n3'))) === null,
-    )
-    const text = await statusMatches(
-      cluster,
-      /n3: it can neither vote nor hold the lock, its Raft log fails: no space left/,
-    )
-    t.diagnostic(text)
-    assert.doesNotMatch(text, /Check the network/)
-    rmSync(join(folder, 'filler'))
-    await statusMatches(cluster, /Raft log/, false)
-    await cluster.healthy(DISK_LIMIT_MS)
-  } catch (error) {
-    throw withLogs(error, cluster)
-  } finally {
-    await cluster.kill()
-    await disk.close()
-    await cluster.destroy()
-  }
-})
+    mkdirSync(folder)
+    const disk = await Disk.mount(folder, 100)
+    try {
+      giveTo(serverUser(), folder)
+      Object.assign(member.config['raft'] as object, { data_dir: folder })
+      member.writeConfig()
+      await cluster.bootstrap(DISK_LIMIT_MS)
+      fill(join(folder, 'filler'))
+      await statusMatches(cluster, /n3: .*Raft log/)
+      await until(
+        'n3 has lost the DCS',
+        DISK_LIMIT_MS,
+        async () => (await cluster.store.get(cluster.key('members/n3'))) === null,
+      )
+      const text = await statusMatches(
+        cluster,
+        /n3: it can neither vote nor hold the lock, its Raft log fails: no space left/,
+      )
+      t.diagnostic(text)
+      assert.doesNotMatch(text, /Check the network/)
+      rmSync(join(folder, 'filler'))
+      await statusMatches(cluster, /Raft log/, false)
+      await cluster.healthy(DISK_LIMIT_MS)
+    } catch (error) {
+      throw withLogs(error, cluster)
+    } finally {
+      await cluster.kill()
+      await disk.close()
+      await cluster.destroy()
+    }
+  },
+)

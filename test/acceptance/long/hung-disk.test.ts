@@ -10,35 +10,40 @@ const OPTIONS = { skip: withoutLoopDevices, timeout: 5 * DISK_LIMIT_MS }
 const PARAMETERS = { fsync: 'on', min_dynamic_shared_memory: '16MB' }
 const QUICK = { dcs: { primary_stall_timeout: 5, loop_wait: 10 }, parameters: PARAMETERS }
 
-test('with primary_stall_timeout 5 a slow disk keeps its primary, and a hung one loses no commit', OPTIONS, () =>
-  onSmallDisks(QUICK, async (cluster, diskOf) => {
-    const primary = await armedPrimary(cluster, DISK_LIMIT_MS)
-    const postmaster = primary.postmasterPid()
-    const writer = await Writer.start(cluster)
-    try {
-      // Each write waits for up to 2 s, and this goes on for five times the timeout.
-      for (let i = 0; i < 12; i++) {
-        const thaw = await diskOf(primary).freeze()
-        await sleep(2000)
-        await thaw()
-        await sleep(50)
-      }
-      assert.equal(await armedPrimary(cluster, DISK_LIMIT_MS), primary)
-      assert.equal(primary.postmasterPid(), postmaster)
-      const thaw = await diskOf(primary).freeze()
+test(
+  'with primary_stall_timeout 5, repeated disk freezes of 2 s cause no failover, and a lasting freeze causes a failover that loses no commit',
+  OPTIONS,
+  () =>
+    onSmallDisks(QUICK, async (cluster, diskOf) => {
+      const primary = await armedPrimary(cluster, DISK_LIMIT_MS)
+      const postmaster = primary.postmasterPid()
+      const writer = await Writer.start(cluster)
       try {
-        await until('another member acknowledges a commit', DISK_LIMIT_MS, () =>
-          writer.acknowledged.some(({ node }) => node !== primary.name),
+        // The disk is frozen for 2 s at a time, for about 25 s in all, which is five times `primary_stall_timeout`.
+        for (let i = 0; i < 12; i++) {
+          const thaw = await diskOf(primary).freeze()
+          await sleep(2000)
+          await thaw()
+          await sleep(50)
+        }
+        assert.equal(await armedPrimary(cluster, DISK_LIMIT_MS), primary)
+        assert.equal(primary.postmasterPid(), postmaster)
+        const thaw = await diskOf(primary).freeze()
+        try {
+          await until('another member acknowledges a commit', DISK_LIMIT_MS, () =>
+            writer.acknowledged.some(({ node }) => node !== primary.name),
+          )
+        } finally {
+          await thaw()
+        }
+        const seconds = Number(
+          /Failing over: PostgreSQL has made no progress for (\d+) s/.exec(primary.logSince())?.[1],
         )
+        assert.ok(seconds >= 5 && seconds < 20, `the short timeout decides, not that of other stalls: ${seconds} s`)
       } finally {
-        await thaw()
+        await writer.stop()
       }
-      const seconds = Number(/Failing over: PostgreSQL has made no progress for (\d+) s/.exec(primary.logSince())?.[1])
-      assert.ok(seconds >= 5 && seconds < 20, `the short timeout decides, not that of other stalls: ${seconds} s`)
-    } finally {
-      await writer.stop()
-    }
-    await cluster.healthy(DISK_LIMIT_MS)
-    assert.deepEqual((await writer.account()).lost, [])
-  }),
+      await cluster.healthy(DISK_LIMIT_MS)
+      assert.deepEqual((await writer.account()).lost, [])
+    }),
 )

@@ -8,7 +8,7 @@ import { until } from '../../harness/wait.ts'
 
 const LIMIT_MS = 120_000
 
-test('the last check of a chaos run finds a stale table, a stale index and a flipped bit, on that member only', async (t) => {
+test('the integrity check that ends a chaos run finds an outdated table file, an outdated index file and a flipped bit on a standby, and nothing else', async (t) => {
   const cluster = await Cluster.create({
     checkout: process.cwd(),
     scope: 'integrity',

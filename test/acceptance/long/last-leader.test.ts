@@ -27,7 +27,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
-  "a member that publishes the leader's REST address as its own is named, and a restart of that member does not restart the leader",
+  "status reports a replica that publishes the leader's REST address as its own, and a restart of that replica fails instead of restarting the leader",
   async () => {
     const [leader, replica] = [cluster.member('n1'), cluster.member('n2')]
     const restapi = replica.config['restapi'] as { connect_address: string }
@@ -47,7 +47,7 @@ told(
 )
 
 told(
-  'after the loss of both servers, status says to start the last leader, and a failover to the other member warns of lost commits',
+  'when both servers were lost and only the replica is back, status advises starting the last leader, and a failover to the replica warns of lost commits',
   async () => {
     const [last, first] = [cluster.member('n1'), cluster.member('n2')]
     await first.killHost()
@@ -64,11 +64,14 @@ told(
   },
 )
 
-told('with no data left, status says that the DCS remembers a database', async () => {
-  const only = cluster.member('n2')
-  await only.stop(FAULT_MS)
-  rmSync(only.dataDir, { recursive: true })
-  await only.start()
-  const { text } = await namesFirst(cluster, /^the DCS remembers a database .*matriarchctl remove pair/, /NO PRIMARY/)
-  assert.doesNotMatch(text, /Wait for its agent|Start it again/)
-})
+told(
+  'when the only running member has an empty data directory, status says that the DCS still records a database, and suggests matriarchctl remove',
+  async () => {
+    const only = cluster.member('n2')
+    await only.stop(FAULT_MS)
+    rmSync(only.dataDir, { recursive: true })
+    await only.start()
+    const { text } = await namesFirst(cluster, /^the DCS remembers a database .*matriarchctl remove pair/, /NO PRIMARY/)
+    assert.doesNotMatch(text, /Wait for its agent|Start it again/)
+  },
+)

@@ -51,7 +51,7 @@ function reconfigure(member: Member, change: (postgresql: ConfigDocument) => voi
 }
 
 story(
-  'a rewind role without its grants is named, and the printed command repairs it',
+  'doctor reports a rewind role that lacks its grants, and the GRANT statement that it prints repairs the role',
   () => cluster,
   async () => {
     await finds()
@@ -67,7 +67,7 @@ story(
 )
 
 story(
-  "a replica whose pg_hba.conf would refuse the others' replication is named",
+  'doctor reports a replica whose pg_hba.conf would refuse replication connections from the other members',
   () => cluster,
   async () => {
     const path = join(replica.dataDir, 'pg_hba.conf')
@@ -82,7 +82,7 @@ story(
 )
 
 story(
-  'missing scripts, a read-only file and a closed directory for diverged WAL are named',
+  'doctor reports hook scripts that cannot be run, a read-only file that would make pg_rewind fail, and a diverged_wal directory that is not writable',
   () => cluster,
   async () => {
     const [closed, key] = [join(replica.folder, 'closed'), join(replica.dataDir, 'server.key')]

@@ -66,7 +66,7 @@ async function keysHaveExpired(site: Cluster): Promise<void> {
 const archiveOf = ({ folder }: Cluster): string => join(folder, 'archive')
 
 told(
-  'a site that returns while its partner is down starts and takes writes, as if it had no partner',
+  'a primary site that restarts while its partner site is down starts PostgreSQL and takes writes, as if it had no partner',
   async (sites) => {
     const { east, west } = sites
     await (await east.writable(LIMIT_MS)).sql('CREATE TABLE t AS SELECT 1 AS id')
@@ -98,7 +98,7 @@ told(
 )
 
 told(
-  'the standby site reports a primary site that has gone silent without closing its connections, and names promote-cluster',
+  'when the primary site goes silent without closing its connections, status in the standby site reports that, and suggests promote-cluster',
   async (sites) => {
     await shows(sites.west, /Other site east: primary/, 0)
     for (const member of sites.east.members) member.freezeHost()
@@ -138,7 +138,7 @@ async function reload(site: Cluster): Promise<void> {
 }
 
 told(
-  'a primary site that restarts during a change of passwords says why it waits, and takes writes again',
+  'a restarted primary site that cannot log in to its partner says why it waits, and starts no PostgreSQL until partner_site is removed',
   async (sites) => {
     const { east, west } = sites
     await lose(east)
@@ -164,79 +164,91 @@ told(
   },
 )
 
-told('a site that returns after the promotion of its partner neither starts nor archives', async ({ east, west }) => {
-  await lose(east)
-  const archived = readdirSync(archiveOf(east))
-  const promotion = await ctl(west, ['promote-cluster', '--force'])
-  assertSucceeded(promotion)
-  assert.match(promotion.stderr, /backups --setup/)
-  await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (3)')
-  await shows(west, /has become production, but has no backups/, 1)
-  const mend = spoilPasswords(east, 'rewind', 'replication')
-  await start(east)
-  await isHeld(east)
-  mend()
-  await reload(east)
-  await until('the promotion is proven', LIMIT_MS, async () => /partner site was promoted/.test(await statusOf(east)))
-  const logged = east.members.map((member) => member.logSize())
-  const cycles = (i: number): number =>
-    east.members[i]?.logSince(logged[i]).split('not starting PostgreSQL').length ?? 0
-  await until('both agents have decided several times', LIMIT_MS, () => cycles(0) > 3 && cycles(1) > 3)
-  assert.match(await statusOf(east), /partner site was promoted.*matriarchctl demote-cluster east --rejoin/)
-  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
-  assert.deepEqual(readdirSync(archiveOf(east)), archived)
-})
-
-told('a returning site stays closed while its promoted partner has only a standby', async ({ east, west }) => {
-  await lose(east)
-  await keysHaveExpired(east)
-  const primary = await west.healthy(LIMIT_MS)
-  assertSucceeded(await ctl(west, ['pause', '--wait']))
-  await primary.killHost()
-  await start(east)
-  await until('the east is held', LIMIT_MS, async () =>
-    /is a standby, but has left timeline/.test(await statusOf(east)),
-  )
-  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
-  await primary.start()
-  assertSucceeded(await ctl(west, ['resume', '--wait']))
-  await west.healthy(LIMIT_MS)
-})
-
-told('a returning site waits for a partner that accepts connections but answers late', async ({ east, west }) => {
-  await lose(east)
-  await keysHaveExpired(east)
-  const logged = east.members.map((member) => member.logSize())
-  const haveLogged = (text: string): boolean =>
-    east.members.every((member, i) => member.logSince(logged[i]).includes(text))
-  // All servers of the partner are suspended, because the answer of one standby would be enough to keep the site closed.
-  const postmasters = west.members.flatMap((member) => member.postmasterPid() ?? [])
-  assert.equal(postmasters.length, west.members.length)
-  signalAll(postmasters, 'SIGSTOP')
-  try {
+told(
+  'a lost site that returns after the promotion of its partner neither starts PostgreSQL nor archives WAL',
+  async ({ east, west }) => {
+    await lose(east)
+    const archived = readdirSync(archiveOf(east))
+    const promotion = await ctl(west, ['promote-cluster', '--force'])
+    assertSucceeded(promotion)
+    assert.match(promotion.stderr, /backups --setup/)
+    await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (3)')
+    await shows(west, /has become production, but has no backups/, 1)
+    const mend = spoilPasswords(east, 'rewind', 'replication')
     await start(east)
-    await until('both agents wait for the answer', LIMIT_MS, () => haveLogged('has not said whether it is a primary'))
-  } finally {
-    signalAll(postmasters, 'SIGCONT')
-  }
-  await until('both agents are closed', LIMIT_MS, () => haveLogged('stays closed to prevent split-brain'))
-  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
-})
+    await isHeld(east)
+    mend()
+    await reload(east)
+    await until('the promotion is proven', LIMIT_MS, async () => /partner site was promoted/.test(await statusOf(east)))
+    const logged = east.members.map((member) => member.logSize())
+    const cycles = (i: number): number =>
+      east.members[i]?.logSince(logged[i]).split('not starting PostgreSQL').length ?? 0
+    await until('both agents have decided several times', LIMIT_MS, () => cycles(0) > 3 && cycles(1) > 3)
+    assert.match(await statusOf(east), /partner site was promoted.*matriarchctl demote-cluster east --rejoin/)
+    for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
+    assert.deepEqual(readdirSync(archiveOf(east)), archived)
+  },
+)
 
-told('a site that returns in a pause is closed too, and stays so when it is resumed', async ({ east }) => {
-  assertSucceeded(await ctl(east, ['pause', '--wait']))
-  await lose(east)
-  const logged = east.members.map((member) => member.logSize())
-  await start(east)
-  await until('both agents are closed', LIMIT_MS, () =>
-    east.members.every((member, i) => member.logSince(logged[i]).includes('PAUSE: not starting PostgreSQL')),
-  )
-  const status = await statusOf(east)
-  assert.match(status, /stays closed/)
-  assert.doesNotMatch(status, /before you resume|matriarchctl restart/)
-  assertSucceeded(await ctl(east, ['resume', '--wait']))
-  for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
-})
+told(
+  'a returning site starts no PostgreSQL while the primary of its promoted partner is down and only a standby answers there',
+  async ({ east, west }) => {
+    await lose(east)
+    await keysHaveExpired(east)
+    const primary = await west.healthy(LIMIT_MS)
+    assertSucceeded(await ctl(west, ['pause', '--wait']))
+    await primary.killHost()
+    await start(east)
+    await until('the east is held', LIMIT_MS, async () =>
+      /is a standby, but has left timeline/.test(await statusOf(east)),
+    )
+    for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
+    await primary.start()
+    assertSucceeded(await ctl(west, ['resume', '--wait']))
+    await west.healthy(LIMIT_MS)
+  },
+)
+
+told(
+  'a returning site whose promoted partner accepts connections but answers late waits for the answer, and starts no PostgreSQL',
+  async ({ east, west }) => {
+    await lose(east)
+    await keysHaveExpired(east)
+    const logged = east.members.map((member) => member.logSize())
+    const haveLogged = (text: string): boolean =>
+      east.members.every((member, i) => member.logSince(logged[i]).includes(text))
+    // All servers of the partner are suspended, because the answer of one standby would be enough to keep the site closed.
+    const postmasters = west.members.flatMap((member) => member.postmasterPid() ?? [])
+    assert.equal(postmasters.length, west.members.length)
+    signalAll(postmasters, 'SIGSTOP')
+    try {
+      await start(east)
+      await until('both agents wait for the answer', LIMIT_MS, () => haveLogged('has not said whether it is a primary'))
+    } finally {
+      signalAll(postmasters, 'SIGCONT')
+    }
+    await until('both agents are closed', LIMIT_MS, () => haveLogged('stays closed to prevent split-brain'))
+    for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
+  },
+)
+
+told(
+  'a paused site that returns after the promotion of its partner starts no PostgreSQL, neither in the pause nor after matriarchctl resume',
+  async ({ east }) => {
+    assertSucceeded(await ctl(east, ['pause', '--wait']))
+    await lose(east)
+    const logged = east.members.map((member) => member.logSize())
+    await start(east)
+    await until('both agents are closed', LIMIT_MS, () =>
+      east.members.every((member, i) => member.logSince(logged[i]).includes('PAUSE: not starting PostgreSQL')),
+    )
+    const status = await statusOf(east)
+    assert.match(status, /stays closed/)
+    assert.doesNotMatch(status, /before you resume|matriarchctl restart/)
+    assertSucceeded(await ctl(east, ['resume', '--wait']))
+    for (const member of east.members) assert.equal(existsSync(`/proc/${member.postmasterPid()}`), false)
+  },
+)
 
 told('the promoted site takes writes again after a restart of all its members', async ({ west }) => {
   await lose(west)
@@ -257,58 +269,64 @@ function keptCopies({ members }: Cluster): readonly number[] {
   )
 }
 
-told('a partner with other data is refused before anything changes', async ({ east, west }) => {
-  const timing = { ttl: 20, loopWait: 1, retryTimeout: 3 }
-  const other = await Cluster.create({
-    checkout: process.cwd(),
-    scope: 'other',
-    purpose: 'other',
-    members: ['other1'],
-    timing,
-  })
-  try {
-    await other.bootstrap(LIMIT_MS)
-    const before = await east.store.get(east.key('config'))
-    const { code, stderr } = await ctl(east, [
-      ...REJOIN,
-      '--host',
-      '127.0.0.1',
-      '--port',
-      `${other.member('other1').pgPort}`,
-    ])
-    assert.equal(code, 1)
-    assert.match(stderr, /has other data: its system identifier is \d+/)
-    assert.equal(await east.store.get(east.key('config')), before)
-    await set(west, ...partnerIs(other))
-    await shows(west, /other site other has another system identifier, \d+/, 1)
-    await set(west, ...partnerIs(east))
-  } finally {
-    await other.destroy()
-  }
-})
-
-told('one command brings the site back with its old data kept, also if it and the agents are killed', async (sites) => {
-  const { east } = sites
-  await ctl(east, REJOIN, { killAt: /old data aside|stream yet/ })
-  await lose(east)
-  await start(east)
-  const outcome = await ctl(east, REJOIN, { limitMs: LIMIT_MS })
-  assertSucceeded(outcome)
-  await haveRows(east, '1,2,3,4')
-  assert.deepEqual(keptCopies(east), [1, 1])
-  assert.doesNotMatch((await east.store.get(east.key('config'))) ?? '', /archive_command|restore_command/)
-  assert.match(await statusOf(east), /FOLLOWS/)
-  await sites.healthy(LIMIT_MS)
-  const swap = await sites.swap(east)
-  assertSucceeded(swap)
-  assert.match(swap.stderr, /east has no scheduled backups.*backups --setup/)
-  await shows(east, /has become production, but has no backups/, 1)
-  await (await sites.healthy(LIMIT_MS)).sql('INSERT INTO t VALUES (5)')
-  assert.doesNotMatch((await east.store.get(east.key('config'))) ?? '', /rejoined/)
-})
+told(
+  'demote-cluster --rejoin refuses a source cluster with another system identifier, and leaves the configuration unchanged',
+  async ({ east, west }) => {
+    const timing = { ttl: 20, loopWait: 1, retryTimeout: 3 }
+    const other = await Cluster.create({
+      checkout: process.cwd(),
+      scope: 'other',
+      purpose: 'other',
+      members: ['other1'],
+      timing,
+    })
+    try {
+      await other.bootstrap(LIMIT_MS)
+      const before = await east.store.get(east.key('config'))
+      const { code, stderr } = await ctl(east, [
+        ...REJOIN,
+        '--host',
+        '127.0.0.1',
+        '--port',
+        `${other.member('other1').pgPort}`,
+      ])
+      assert.equal(code, 1)
+      assert.match(stderr, /has other data: its system identifier is \d+/)
+      assert.equal(await east.store.get(east.key('config')), before)
+      await set(west, ...partnerIs(other))
+      await shows(west, /other site other has another system identifier, \d+/, 1)
+      await set(west, ...partnerIs(east))
+    } finally {
+      await other.destroy()
+    }
+  },
+)
 
 told(
-  'a trial promotion of the partner does not block failovers in the primary site, and a site that kept running beside its partner can rejoin',
+  'demote-cluster --rejoin makes the closed site a standby cluster and keeps its old data, even if it has to be repeated after it and the agents were killed',
+  async (sites) => {
+    const { east } = sites
+    await ctl(east, REJOIN, { killAt: /old data aside|stream yet/ })
+    await lose(east)
+    await start(east)
+    const outcome = await ctl(east, REJOIN, { limitMs: LIMIT_MS })
+    assertSucceeded(outcome)
+    await haveRows(east, '1,2,3,4')
+    assert.deepEqual(keptCopies(east), [1, 1])
+    assert.doesNotMatch((await east.store.get(east.key('config'))) ?? '', /archive_command|restore_command/)
+    assert.match(await statusOf(east), /FOLLOWS/)
+    await sites.healthy(LIMIT_MS)
+    const swap = await sites.swap(east)
+    assertSucceeded(swap)
+    assert.match(swap.stderr, /east has no scheduled backups.*backups --setup/)
+    await shows(east, /has become production, but has no backups/, 1)
+    await (await sites.healthy(LIMIT_MS)).sql('INSERT INTO t VALUES (5)')
+    assert.doesNotMatch((await east.store.get(east.key('config'))) ?? '', /rejoined/)
+  },
+)
+
+told(
+  'after the standby site is promoted while the primary site still runs, the primary site can still elect a leader, and can rejoin as a standby cluster',
   async (sites) => {
     const { east, west } = sites
     await haveRows(west, '1,2,3,4,5')
@@ -341,7 +359,7 @@ told(
 )
 
 told(
-  'a site that was shut down with WAL that its partner never got elects a standby leader',
+  'a former primary site that was shut down with WAL that its promoted partner never got can rejoin as a standby cluster, without those commits',
   async ({ east, west }) => {
     await lose(east)
     const primary = await west.healthy(LIMIT_MS)

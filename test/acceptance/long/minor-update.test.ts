@@ -46,7 +46,7 @@ function install({ folder }: Member, binDir: string): void {
   renameSync(join(folder, 'bin.new'), join(folder, 'bin'))
 }
 
-/** A machine has only one minor release, so this copies its `postgres` with another version string into a tree of the same shape. */
+/** Simulates a newer minor release, since only one is installed: mirrors the installation, with another version string in `postgres`. */
 async function laterRelease(member: Member): Promise<typeof update> {
   const root = join(cluster.folder, 'update')
   const rows = await member.sql(
@@ -76,34 +76,37 @@ async function updateHost(member: Member): Promise<void> {
   )
 }
 
-told('a minor update reaches all members with one switchover, although the command is killed twice', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const writer = await Writer.start(cluster)
-  const pids = (): unknown[] => cluster.members.map((member) => member.postmasterPid())
-  const atFirst = pids()
-  assert.match((await rolling()).stderr, /No member has a pending restart/)
-  await updateHost(leader)
-  assert.match((await rolling()).stderr, /no replica runs PostgreSQL \S+ yet/)
-  assert.match((await ctl(cluster, ['status'])).stdout, /matriarchctl restart minor --rolling/)
-  assert.deepEqual(pids(), atFirst)
+told(
+  'restart --rolling brings a minor update to all members with one switchover and no lost commit, although the command is killed twice and repeated',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const writer = await Writer.start(cluster)
+    const pids = (): unknown[] => cluster.members.map((member) => member.postmasterPid())
+    const atFirst = pids()
+    assert.match((await rolling()).stderr, /No member has a pending restart/)
+    await updateHost(leader)
+    assert.match((await rolling()).stderr, /no replica runs PostgreSQL \S+ yet/)
+    assert.match((await ctl(cluster, ['status'])).stdout, /matriarchctl restart minor --rolling/)
+    assert.deepEqual(pids(), atFirst)
 
-  for (const member of cluster.members) await updateHost(member)
-  for (const killAt of [/Waiting for members/, /Successfully switched over/])
-    assert.match((await rolling({ killAt })).stdout, killAt)
-  const { code, stderr } = await rolling()
-  assert.equal(code, 0, stderr)
+    for (const member of cluster.members) await updateHost(member)
+    for (const killAt of [/Waiting for members/, /Successfully switched over/])
+      assert.match((await rolling({ killAt })).stdout, killAt)
+    const { code, stderr } = await rolling()
+    assert.equal(code, 0, stderr)
 
-  const next = await cluster.healthy(LIMIT_MS)
-  await assertLeads(cluster, next)
-  for (const member of cluster.members) {
-    assert.equal(await versionOf(member), update.version)
-    assert.equal(member.logSince().split(`starting PostgreSQL ${update.version}`).length - 1, 1, member.name)
-  }
-  await until('the new leader takes writes', LIMIT_MS, () => writer.firstWrite(next.name, 0))
-  await writer.stop()
-  assertNothingLost(await writer.account())
-  assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
-})
+    const next = await cluster.healthy(LIMIT_MS)
+    await assertLeads(cluster, next)
+    for (const member of cluster.members) {
+      assert.equal(await versionOf(member), update.version)
+      assert.equal(member.logSince().split(`starting PostgreSQL ${update.version}`).length - 1, 1, member.name)
+    }
+    await until('the new leader takes writes', LIMIT_MS, () => writer.firstWrite(next.name, 0))
+    await writer.stop()
+    assertNothingLost(await writer.account())
+    assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
+  },
+)
 
 told('a rolling restart stops at the first replica if a changed parameter keeps PostgreSQL from starting', async () => {
   const leader = await cluster.healthy(LIMIT_MS)

@@ -12,13 +12,13 @@ import { until } from '../../harness/wait.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
-/** How many cycles a test watches for a wrong rebuild, which would begin in the third cycle after the agent's search for the missing WAL. */
+/** For how many cycles a test checks that the replica is not rebuilt. A rebuild would begin three cycles after the search for missing WAL. */
 const CYCLES = 6
 
 let cluster: Cluster
 
 type Repair = () => unknown
-/** A fault is introduced while the replica is stopped. */
+/** Breaks replication while the replica is stopped, and returns a function that repairs it. */
 type Fault = (primary: Member, replica: Member) => Promise<Repair> | Repair
 
 async function startCluster(postgresql: ConfigDocument): Promise<void> {
@@ -87,36 +87,46 @@ async function replicationSession({ server }: Member): Promise<pg.Client> {
   return client
 }
 
-describe('with rebuild_replicas, a replica keeps its data while the primary has its WAL', () => {
+describe('with rebuild_replicas, a replica that cannot stream is not rebuilt while the primary still has the WAL that it needs', () => {
   before(() => startCluster({ parameters: { shared_buffers: '16MB', max_wal_senders: 4 } }))
   after(() => cluster?.destroy())
 
-  keepsItsData('a wrong password', /nothing shows .*password authentication failed/, (_, replica) =>
-    logsInWith(replica, { password: 'wrong' }),
+  keepsItsData(
+    'when its replication password is wrong',
+    /nothing shows .*password authentication failed/,
+    (_, replica) => logsInWith(replica, { password: 'wrong' }),
   )
 
-  keepsItsData('TLS that the primary does not offer', /nothing shows .*SSL/, (_, replica) =>
+  keepsItsData('when it requires TLS, which the primary does not offer', /nothing shows .*SSL/, (_, replica) =>
     logsInWith(replica, { sslmode: 'require' }),
   )
 
-  keepsItsData('a missing line in pg_hba.conf', /nothing shows .*no pg_hba.conf entry/, async (primary) => {
-    const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
-    const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
-    await until('the primary refuses replication', LIMIT_MS, () =>
-      replicationSession(primary).then(
-        (client) => client.end().then(() => false),
-        () => true,
-      ),
-    )
-    return repair
-  })
+  keepsItsData(
+    "when the primary's pg_hba.conf has no line for replication",
+    /nothing shows .*no pg_hba.conf entry/,
+    async (primary) => {
+      const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
+      const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
+      await until('the primary refuses replication', LIMIT_MS, () =>
+        replicationSession(primary).then(
+          (client) => client.end().then(() => false),
+          () => true,
+        ),
+      )
+      return repair
+    },
+  )
 
-  keepsItsData('a role that may not replicate', /nothing shows .*WAL ?sender/i, async (primary) => {
-    await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
-    return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
-  })
+  keepsItsData(
+    'when the replication role has lost its REPLICATION attribute',
+    /nothing shows .*WAL ?sender/i,
+    async (primary) => {
+      await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
+      return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
+    },
+  )
 
-  keepsItsData('no free WAL sender', /nothing shows .*max_wal_senders/, async (primary) => {
+  keepsItsData('when the primary has no free WAL sender', /nothing shows .*max_wal_senders/, async (primary) => {
     const clients: pg.Client[] = []
     await until(
       'all WAL senders are taken',
@@ -126,7 +136,7 @@ describe('with rebuild_replicas, a replica keeps its data while the primary has 
     return () => Promise.all(clients.map((client) => client.end()))
   })
 
-  keepsItsData('another client on its slot', /although n1 has the WAL/, async (primary) => {
+  keepsItsData('when another client uses its replication slot', /although n1 has the WAL/, async (primary) => {
     const { port } = primary.server
     const folder = join(cluster.folder, 'received')
     mkdirSync(folder)
@@ -139,16 +149,20 @@ describe('with rebuild_replicas, a replica keeps its data while the primary has 
     return () => client.kill('SIGKILL')
   })
 
-  keepsItsData('a segment that the primary cannot read', /nothing shows .*Permission denied/, async (primary) => {
-    await primary.sql('INSERT INTO faults VALUES (NULL)')
-    const [row] = await primary.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name')
-    const segment = join(primary.dataDir, 'pg_wal', String(row?.['name']))
-    chmodSync(segment, 0)
-    return () => chmodSync(segment, 0o600)
-  })
+  keepsItsData(
+    'when the primary has no permission to read a WAL segment',
+    /nothing shows .*Permission denied/,
+    async (primary) => {
+      await primary.sql('INSERT INTO faults VALUES (NULL)')
+      const [row] = await primary.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name')
+      const segment = join(primary.dataDir, 'pg_wal', String(row?.['name']))
+      chmodSync(segment, 0)
+      return () => chmodSync(segment, 0o600)
+    },
+  )
 })
 
-describe('with rebuild_replicas, a replica keeps its data while only the archive has its WAL', () => {
+describe('with rebuild_replicas, a replica that cannot catch up is not rebuilt while the archive may still have the WAL that the primary has recycled', () => {
   const path = (name: string): string => join(cluster.folder, name)
 
   before(async () => {
@@ -176,15 +190,17 @@ describe('with rebuild_replicas, a replica keeps its data while only the archive
     return () => ['down', 'hangs'].map((name) => rmSync(path(name), { force: true }))
   }
 
-  keepsItsData('an unreachable archive', /removed.* the archive may have it: restore_command also fails/, (primary) =>
-    archiveFault(primary),
+  keepsItsData(
+    'when restore_command fails because the archive is unreachable',
+    /removed.* the archive may have it: restore_command also fails/,
+    (primary) => archiveFault(primary),
   )
 
   keepsItsData(
-    'a hanging archive',
+    'when restore_command hangs',
     /removed.* the archive may have it: restore_command has not ended/,
     (primary, replica) => {
-      // A server whose archive hangs from the start would not come up.
+      // The hang begins only once the replica runs, because a server whose `restore_command` hangs from the start would not come up.
       void until('the replica runs', LIMIT_MS, async () => (await replica.report())?.state === 'running').then(
         () => writeFileSync(path('hangs'), ''),
         () => {},
@@ -194,7 +210,7 @@ describe('with rebuild_replicas, a replica keeps its data while only the archive
   )
 
   keepsItsData(
-    'a refused login beside an unreachable archive',
+    'when the archive is unreachable and the replication password is wrong too',
     /nothing shows .*password/,
     async (primary, replica) => {
       const repairs = [await archiveFault(primary), logsInWith(replica, { password: 'wrong' })]

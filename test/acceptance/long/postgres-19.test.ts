@@ -41,9 +41,9 @@ async function setTimeoutTo(value: string): Promise<void> {
 interface Pair {
   readonly old: Member
   readonly next: Member
-  /** The replica stays connected, and gets no more WAL. */
+  /** Stops the flow of WAL to the replica, without closing its connection. */
   readonly stall: () => void
-  /** Returns when the primary has acknowledged a row that is sent from now on. */
+  /** Waits until the primary has acknowledged a row that was sent after this call. */
   readonly written: () => Promise<unknown>
 }
 
@@ -109,7 +109,7 @@ describe('PostgreSQL 19', { skip }, () => {
   after(() => cluster?.destroy())
 
   told(
-    'a new cluster holds as many locks as on earlier versions, because its dynamic configuration has max_locks_per_transaction 128',
+    'a new cluster gets max_locks_per_transaction 128 in its dynamic configuration, so that a session can take as many locks as on earlier versions',
     async () => {
       await cluster.healthy(LIMIT_MS)
       for (const member of cluster.members) {
@@ -121,7 +121,7 @@ describe('PostgreSQL 19', { skip }, () => {
   )
 
   told(
-    "a former primary leaves PostgreSQL's slot for conflict detection alone, and does not hold back VACUUM",
+    'the agent of a former primary does not drop the slot pg_conflict_detection, and that member does not hold back VACUUM on the new primary',
     async () => {
       const old = await cluster.healthy(LIMIT_MS)
       const conflictSlot = "SELECT FROM pg_replication_slots WHERE slot_name = 'pg_conflict_detection'"
@@ -150,7 +150,7 @@ describe('PostgreSQL 19', { skip }, () => {
   )
 
   told(
-    'wal_sender_shutdown_timeout: a switchover to a replica that was left behind fails, and the primary resumes',
+    'when wal_sender_shutdown_timeout ends the shutdown before the candidate has all WAL, the switchover fails, and the old primary takes writes again',
     async () => {
       await setTimeoutTo('200ms')
       await losesNothing(async ({ old, stall, written }) => {
@@ -164,28 +164,30 @@ describe('PostgreSQL 19', { skip }, () => {
     },
   )
 
-  told('wal_sender_shutdown_timeout: after a plain stop, a replica that was left behind waits for the primary', () =>
-    losesNothing(async ({ old, next, stall, written }) => {
-      const from = next.logSize()
-      stall()
-      await written()
-      await old.stop(LIMIT_MS)
-      await until(
-        'the race is decided',
-        LIMIT_MS,
-        async () => /before its clean shutdown/.test(next.logSince(from)) || cluster.leader(),
-      )
-      assert.equal(await cluster.leader(), null)
-      await until('status gives the reason', LIMIT_MS, async () =>
-        /no eligible replica has all of its WAL/.test(await said('status')),
-      )
-      await old.start()
-      assert.equal(await cluster.writable(LIMIT_MS), old)
-    }),
+  told(
+    'when wal_sender_shutdown_timeout lets the primary stop before its asynchronous replica has all WAL, the replica does not take over',
+    () =>
+      losesNothing(async ({ old, next, stall, written }) => {
+        const from = next.logSize()
+        stall()
+        await written()
+        await old.stop(LIMIT_MS)
+        await until(
+          'the race is decided',
+          LIMIT_MS,
+          async () => /before its clean shutdown/.test(next.logSince(from)) || cluster.leader(),
+        )
+        assert.equal(await cluster.leader(), null)
+        await until('status gives the reason', LIMIT_MS, async () =>
+          /no eligible replica has all of its WAL/.test(await said('status')),
+        )
+        await old.start()
+        assert.equal(await cluster.writable(LIMIT_MS), old)
+      }),
   )
 
   told(
-    'wal_sender_shutdown_timeout: a synchronous standby that was left behind takes over with every acknowledged commit',
+    'when wal_sender_shutdown_timeout lets the primary stop before its synchronous standby has all WAL, the standby takes over with every acknowledged commit',
     async () => {
       await configure(cluster, { synchronous_mode: true, synchronous_mode_strict: true })
       await losesNothing(async ({ old, next, stall }) => {
@@ -206,7 +208,7 @@ describe('PostgreSQL 19', { skip }, () => {
   )
 
   told(
-    'wal_sender_shutdown_timeout: 0 keeps the shutdown checkpoint from a healthy replica, and doctor warns',
+    'with wal_sender_shutdown_timeout 0, a switchover fails because even a healthy replica misses the shutdown checkpoint, and doctor warns of the setting',
     async () => {
       await setTimeoutTo('0')
       await losesNothing(async ({ old }) => {
