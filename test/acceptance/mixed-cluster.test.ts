@@ -105,23 +105,26 @@ function others(leader: Member): readonly Member[] {
   return cluster.members.filter((member) => member !== leader)
 }
 
-told('a member of Patroni 4.1 is listed, has its slot, and counts for failsafe mode', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  await until('its slot is there', LIMIT_MS, async () => {
-    const rows = await leader.sql("SELECT 1 FROM pg_replication_slots WHERE slot_name = 'pg3'")
-    return rows.length === 1
-  })
-  const row = (await cluster.rows()).find(({ name }) => name === 'pg3')
-  assert.deepEqual(
-    [row?.role, row?.state, row?.host, row?.port, row?.timeline],
-    ['replica', 'streaming', '127.0.0.1', 1, 1],
-  )
-  assert.match((await ctl(cluster, ['list'])).stdout, /\| pg3 +\| 127\.0\.0\.1:1 +\| Replica +\| streaming/)
-  await until('the failsafe record names it', LIMIT_MS, async () => {
-    const urls = JSON.parse((await cluster.store.get(cluster.key('failsafe'))) ?? '{}') as Record<string, string>
-    return urls['pg3'] === patroni.apiUrl && Object.keys(urls).length === 3
-  })
-})
+told(
+  'a Patroni 4.1 member appears in matriarchctl list, gets a replication slot on the Matriarch leader, and is listed in the DCS key failsafe',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    await until('its slot is there', LIMIT_MS, async () => {
+      const rows = await leader.sql("SELECT 1 FROM pg_replication_slots WHERE slot_name = 'pg3'")
+      return rows.length === 1
+    })
+    const row = (await cluster.rows()).find(({ name }) => name === 'pg3')
+    assert.deepEqual(
+      [row?.role, row?.state, row?.host, row?.port, row?.timeline],
+      ['replica', 'streaming', '127.0.0.1', 1, 1],
+    )
+    assert.match((await ctl(cluster, ['list'])).stdout, /\| pg3 +\| 127\.0\.0\.1:1 +\| Replica +\| streaming/)
+    await until('the failsafe record names it', LIMIT_MS, async () => {
+      const urls = JSON.parse((await cluster.store.get(cluster.key('failsafe'))) ?? '{}') as Record<string, string>
+      return urls['pg3'] === patroni.apiUrl && Object.keys(urls).length === 3
+    })
+  },
+)
 
 told(
   'a primary of Patroni 4.1 that has lost its DCS gets the failsafe consent of a Matriarch replica, but not of a Matriarch primary',
@@ -143,7 +146,7 @@ told(
 )
 
 told(
-  'without the store the primary asks a member of Patroni 4.1, and goes on as long as that one consents',
+  'while the DCS is down, a Matriarch primary asks a Patroni 4.1 member for its failsafe consent, and stays primary only as long as that member gives it',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const writer = await Writer.start(cluster)
@@ -178,7 +181,7 @@ told(
     const [replica] = others(leader)
     assert.ok(replica)
     patroni.timeline = await timeline(leader)
-    // A new primary publishes its position late. The test needs the published position to be current, and the replica to have reached it.
+    // A new primary publishes its WAL position in the DCS with a delay. The test needs that position to be current, and the replica to be there.
     const [now] = await leader.sql("SELECT pg_current_wal_flush_lsn() - '0/0'::pg_lsn AS bytes")
     await until('the leader has published its position', LIMIT_MS, async () => {
       await publish(1_000_000)

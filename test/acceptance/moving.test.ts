@@ -43,24 +43,26 @@ for (const [from, to] of [
   [FIRST, SECOND],
   [SECOND, FIRST],
 ] as const) {
-  told(`the runbook moves a running cluster from ${from} to ${to}, and its servers and clients do not notice`, () =>
-    unnoticed(cluster, async (primary, writes) => {
-      const runbook = new Runbook(cluster, 'docs/choose-dcs.md')
-      await runbook.do('1. Pause', primary)
-      for (const member of replicasOf(cluster, primary)) await runbook.do('2. Stop', member)
-      // An administrator who does this by hand may take longer than `ttl`. A paused primary keeps running without its DCS.
-      await sleep((TIMING.ttl + 3) * 1000)
-      await writes()
-      await runbook.do('2. Stop', primary)
-      await cluster.changeStore(to)
-      await startInOrder(cluster, runbook, primary, { quorum: to === 'raft' ? '4. Start' : null, start: '5. Start' })
-      if (to === 'raft') assert.equal((await command('raft', 'status')).stdout.match(/ connected/g)?.length, 3)
-      assert.match(await runbook.do('6. Compare', primary), /Maintenance mode: on/)
-      await runbook.do('7. Resume', primary)
-      await assertLeads(cluster, primary)
-      await sleep((TIMING.loopWait + 2) * 1000)
-      assert.deepEqual(await primary.sql('SHOW work_mem'), [{ work_mem: '5MB' }])
-    }),
+  told(
+    `the documented steps move a running cluster from the DCS ${from} to the DCS ${to} without disturbing PostgreSQL or its clients`,
+    () =>
+      unnoticed(cluster, async (primary, writes) => {
+        const runbook = new Runbook(cluster, 'docs/choose-dcs.md')
+        await runbook.do('1. Pause', primary)
+        for (const member of replicasOf(cluster, primary)) await runbook.do('2. Stop', member)
+        // The test waits longer than `ttl` here, as an administrator might between two steps. A paused primary keeps running without its DCS.
+        await sleep((TIMING.ttl + 3) * 1000)
+        await writes()
+        await runbook.do('2. Stop', primary)
+        await cluster.changeStore(to)
+        await startInOrder(cluster, runbook, primary, { quorum: to === 'raft' ? '4. Start' : null, start: '5. Start' })
+        if (to === 'raft') assert.equal((await command('raft', 'status')).stdout.match(/ connected/g)?.length, 3)
+        assert.match(await runbook.do('6. Compare', primary), /Maintenance mode: on/)
+        await runbook.do('7. Resume', primary)
+        await assertLeads(cluster, primary)
+        await sleep((TIMING.loopWait + 2) * 1000)
+        assert.deepEqual(await primary.sql('SHOW work_mem'), [{ work_mem: '5MB' }])
+      }),
   )
 }
 

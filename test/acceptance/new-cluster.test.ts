@@ -10,7 +10,7 @@ import { until } from '../harness/wait.ts'
 import { story } from '../support/story.ts'
 
 const LIMIT_MS = 120_000
-/** Still loopback, but not an address of the member. */
+/** The address from which a test client connects as if from another host: a loopback address that the member does not use. */
 const OTHER_HOST = '127.0.0.9'
 
 let cluster: Cluster
@@ -39,7 +39,7 @@ async function commitFromOtherHost({ server }: Member): Promise<string> {
 }
 
 story(
-  'until a new cluster has the lock commits from other hosts wait, but post_bootstrap can commit, with or without PGOPTIONS',
+  'until a new cluster has the lock commits from other hosts wait, whereas the post_bootstrap script can commit, even if it unsets PGOPTIONS',
   () => cluster,
   async () => {
     const member = cluster.member('n1')

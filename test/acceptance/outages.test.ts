@@ -56,11 +56,11 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
-  'failsafe: members that were just started take over from a leader that shuts down, without waiting for ttl',
+  'in failsafe mode, members that were just started take over from a leader that shuts down, without waiting for ttl',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const others = cluster.members.filter((member) => member !== leader)
-    // The leader stops as in a rolling update. With this ttl, a member that waits for a lease cannot pass the test.
+    // The leader is stopped as in a rolling update. The ttl is so long that the test would time out if a member waited for the lease to expire.
     await configure({ ttl: 120 })
     await until('the failsafe record names all', STEP_MS, async () => {
       const record = (await cluster.store.get(cluster.key('failsafe'))) ?? ''
@@ -74,7 +74,7 @@ told(
 )
 
 told(
-  'failsafe: the store is away longer than the lease and the primary goes on, since every member consents',
+  'in failsafe mode, the primary keeps taking writes through a DCS outage that is longer than its lease, because every member consents',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
@@ -106,7 +106,7 @@ told(
 )
 
 told(
-  'failsafe: the primary is demoted if one member does not consent, and the cluster heals when the DCS is back',
+  'in failsafe mode, the primary is demoted during a DCS outage if one member is unreachable, and the cluster heals when the DCS is back',
   async () => {
     const leader = await cluster.healthy(HEAL_MS)
     const other = cluster.members.find((member) => member !== leader)
@@ -129,91 +129,103 @@ told(
   },
 )
 
-told('without failsafe a primary ends before the store could give its lock away', async () => {
-  await configure({ failsafe_mode: false })
-  const leader = await cluster.healthy(HEAL_MS)
-  const writer = await Writer.start(cluster)
-  await writesGoOn(writer, STEP_MS)
-  cluster.store.freeze()
-  const leaseEnd = performance.now() + TIMING.ttl * 1000
-  await until('the primary is read-only', HEAL_MS, async () => {
-    const rows = await leader.sql('SELECT pg_is_in_recovery() AS standby').catch(() => [])
-    return rows[0]?.['standby'] === true
-  })
-  await writer.stop()
-  assert.equal(writer.firstWrite(null, leaseEnd), null)
-  cluster.store.thaw()
-  await assertLeads(cluster, await cluster.healthy(HEAL_MS))
-})
+told(
+  'without failsafe mode, a primary that cannot reach the DCS stops taking writes before its lease expires',
+  async () => {
+    await configure({ failsafe_mode: false })
+    const leader = await cluster.healthy(HEAL_MS)
+    const writer = await Writer.start(cluster)
+    await writesGoOn(writer, STEP_MS)
+    cluster.store.freeze()
+    const leaseEnd = performance.now() + TIMING.ttl * 1000
+    await until('the primary is read-only', HEAL_MS, async () => {
+      const rows = await leader.sql('SELECT pg_is_in_recovery() AS standby').catch(() => [])
+      return rows[0]?.['standby'] === true
+    })
+    await writer.stop()
+    assert.equal(writer.firstWrite(null, leaseEnd), null)
+    cluster.store.thaw()
+    await assertLeads(cluster, await cluster.healthy(HEAL_MS))
+  },
+)
 
-told('pause: nothing is started, nobody is promoted, and a resume puts everything right', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  await maintenance('pause')
-  const before = await timeline(leader)
-  leader.killPostmaster()
-  await until(
-    'the leader key is given back',
-    STEP_MS,
-    async () => (await cluster.store.get(cluster.key('leader'))) === null,
-  )
-  await sleep(3 * TIMING.loopWait * 1000)
-  assert.equal(leader.postmasterPid() === null || (await leader.report())?.state === 'stopped', true)
-  assert.equal(await cluster.store.get(cluster.key('leader')), null)
-  await maintenance('resume')
-  const next = await cluster.healthy(HEAL_MS)
-  assert.equal(await timeline(next), before + 1)
-})
+told(
+  'in a paused cluster a killed primary is neither restarted nor replaced, and after a resume the cluster has a primary again',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    await maintenance('pause')
+    const before = await timeline(leader)
+    leader.killPostmaster()
+    await until(
+      'the leader key is given back',
+      STEP_MS,
+      async () => (await cluster.store.get(cluster.key('leader'))) === null,
+    )
+    await sleep(3 * TIMING.loopWait * 1000)
+    assert.equal(leader.postmasterPid() === null || (await leader.report())?.state === 'stopped', true)
+    assert.equal(await cluster.store.get(cluster.key('leader')), null)
+    await maintenance('resume')
+    const next = await cluster.healthy(HEAL_MS)
+    assert.equal(await timeline(next), before + 1)
+  },
+)
 
-told('pause: a running primary keeps its lock and its clients through the end and start of its agent', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  await maintenance('pause')
-  const before = leader.postmasterPid()
-  const exit = await leader.stop(STEP_MS)
-  assert.equal(exit?.code, 0)
-  assert.equal(leader.postmasterPid(), before)
-  await sleep((TIMING.ttl + 3) * 1000)
-  assert.equal(leader.postmasterPid(), before, 'the lease guard leaves a paused primary alone')
-  await leader.start()
-  assert.equal(await cluster.healthy(HEAL_MS), leader)
-  assert.equal(leader.postmasterPid(), before)
-  await maintenance('resume')
-  await assertLeads(cluster, leader)
-})
+told(
+  'in a paused cluster the primary keeps running while its agent is stopped for longer than ttl, and is still the leader when the agent is back',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    await maintenance('pause')
+    const before = leader.postmasterPid()
+    const exit = await leader.stop(STEP_MS)
+    assert.equal(exit?.code, 0)
+    assert.equal(leader.postmasterPid(), before)
+    await sleep((TIMING.ttl + 3) * 1000)
+    assert.equal(leader.postmasterPid(), before, 'the lease guard leaves a paused primary alone')
+    await leader.start()
+    assert.equal(await cluster.healthy(HEAL_MS), leader)
+    assert.equal(leader.postmasterPid(), before)
+    await maintenance('resume')
+    await assertLeads(cluster, leader)
+  },
+)
 
-told('a primary whose agent ended in pause stays the only one when the cluster is resumed without it', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  await maintenance('pause')
-  const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
-  assert.equal((await leader.stop(STEP_MS))?.code, 0)
-  await sleep((TIMING.ttl + 3) * 1000)
-  assert.equal(await cluster.store.get(cluster.key('leader')), null)
-  await maintenance('resume')
-  const others = cluster.members.filter((member) => member !== leader)
-  const postmaster = before.postmaster ?? assert.fail('no postmaster')
-  const allSay = (text: string, limitMs: number): Promise<unknown> =>
-    until(`the others log "${text}"`, limitMs, () => others.every((other) => other.logSince(0).includes(text)))
-  await sleep(3 * TIMING.loopWait * 1000)
-  await allSay(`Primary (${leader.name}) is still alive without an agent: it was left in pause`, STEP_MS)
-  // Nobody takes over either while the primary does not answer for a short time.
-  process.kill(postmaster, 'SIGSTOP')
-  try {
-    await sleep(4 * TIMING.loopWait * 1000)
-    await allSay('does not answer, but was alive less than ttl ago', (TIMING.ttl / 2) * 1000)
-  } finally {
-    process.kill(postmaster, 'SIGCONT')
-  }
-  await sleep(3 * TIMING.loopWait * 1000)
-  assert.equal(leader.postmasterPid(), before.postmaster)
-  assert.equal(await cluster.store.get(cluster.key('leader')), null, 'nobody takes over from a primary that runs')
-  for (const other of others) assert.equal((await other.rest('GET', '/primary'))?.status, 503)
-  await leader.start()
-  assert.equal(await cluster.healthy(HEAL_MS), leader)
-  assert.equal(leader.postmasterPid(), before.postmaster)
-  assert.equal(await timeline(leader), before.timeline)
-  await assertLeads(cluster, leader)
-})
+told(
+  "if the primary's agent is stopped in a pause and the cluster is then resumed, no other member takes over while that primary runs",
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    await maintenance('pause')
+    const before = { postmaster: leader.postmasterPid(), timeline: await timeline(leader) }
+    assert.equal((await leader.stop(STEP_MS))?.code, 0)
+    await sleep((TIMING.ttl + 3) * 1000)
+    assert.equal(await cluster.store.get(cluster.key('leader')), null)
+    await maintenance('resume')
+    const others = cluster.members.filter((member) => member !== leader)
+    const postmaster = before.postmaster ?? assert.fail('no postmaster')
+    const allSay = (text: string, limitMs: number): Promise<unknown> =>
+      until(`the others log "${text}"`, limitMs, () => others.every((other) => other.logSince(0).includes(text)))
+    await sleep(3 * TIMING.loopWait * 1000)
+    await allSay(`Primary (${leader.name}) is still alive without an agent: it was left in pause`, STEP_MS)
+    // No member takes over even if that primary does not answer for a short time.
+    process.kill(postmaster, 'SIGSTOP')
+    try {
+      await sleep(4 * TIMING.loopWait * 1000)
+      await allSay('does not answer, but was alive less than ttl ago', (TIMING.ttl / 2) * 1000)
+    } finally {
+      process.kill(postmaster, 'SIGCONT')
+    }
+    await sleep(3 * TIMING.loopWait * 1000)
+    assert.equal(leader.postmasterPid(), before.postmaster)
+    assert.equal(await cluster.store.get(cluster.key('leader')), null, 'nobody takes over from a primary that runs')
+    for (const other of others) assert.equal((await other.rest('GET', '/primary'))?.status, 503)
+    await leader.start()
+    assert.equal(await cluster.healthy(HEAL_MS), leader)
+    assert.equal(leader.postmasterPid(), before.postmaster)
+    assert.equal(await timeline(leader), before.timeline)
+    await assertLeads(cluster, leader)
+  },
+)
 
-told('a switchover planned for a moment happens, and no sooner', async () => {
+told('a scheduled switchover happens, and not before its scheduled time', async () => {
   await configure({ loop_wait: SCHEDULING_LOOP_WAIT })
   const leader = await cluster.healthy(HEAL_MS)
   const other = cluster.members.find((member) => member !== leader)
@@ -236,7 +248,7 @@ told('a switchover planned for a moment happens, and no sooner', async () => {
   await configure({ loop_wait: TIMING.loopWait })
 })
 
-told('a planned switchover that is cancelled does not happen', async () => {
+told('a scheduled switchover that is cancelled does not happen', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const scheduled_at = new Date(Date.now() + 5000).toISOString()
   assert.equal((await leader.rest('POST', '/switchover', { leader: leader.name, scheduled_at }))?.status, 202)
@@ -246,43 +258,49 @@ told('a planned switchover that is cancelled does not happen', async () => {
   assert.equal(await cluster.healthy(HEAL_MS), leader)
 })
 
-told('a scheduled restart happens once, and the member key shows it until then', async () => {
-  await configure({ loop_wait: SCHEDULING_LOOP_WAIT })
-  const leader = await cluster.healthy(HEAL_MS)
-  const replica = cluster.members.find((member) => member !== leader)
-  assert.ok(replica)
-  const before = replica.postmasterPid()
-  const schedule = new Date(Date.now() + 4000).toISOString()
-  const answer = await replica.rest('POST', '/restart', { schedule })
-  assert.deepEqual([answer?.status, answer?.text], [202, 'Restart scheduled'])
-  const again = await replica.rest('POST', '/restart', { schedule })
-  assert.equal(again?.status, 409)
-  const key = JSON.parse((await cluster.store.get(cluster.key(`members/${replica.name}`))) ?? '{}') as {
-    scheduled_restart?: { schedule: string }
-  }
-  assert.ok(key.scheduled_restart)
-  await until('it was restarted', STEP_MS, () => {
-    const now = replica.postmasterPid()
-    return now !== null && now !== before
-  })
-  await cluster.healthy(HEAL_MS)
-  await configure({ loop_wait: TIMING.loopWait })
-})
+told(
+  'a scheduled restart is shown in the member key and then happens, and a second one cannot be scheduled meanwhile',
+  async () => {
+    await configure({ loop_wait: SCHEDULING_LOOP_WAIT })
+    const leader = await cluster.healthy(HEAL_MS)
+    const replica = cluster.members.find((member) => member !== leader)
+    assert.ok(replica)
+    const before = replica.postmasterPid()
+    const schedule = new Date(Date.now() + 4000).toISOString()
+    const answer = await replica.rest('POST', '/restart', { schedule })
+    assert.deepEqual([answer?.status, answer?.text], [202, 'Restart scheduled'])
+    const again = await replica.rest('POST', '/restart', { schedule })
+    assert.equal(again?.status, 409)
+    const key = JSON.parse((await cluster.store.get(cluster.key(`members/${replica.name}`))) ?? '{}') as {
+      scheduled_restart?: { schedule: string }
+    }
+    assert.ok(key.scheduled_restart)
+    await until('it was restarted', STEP_MS, () => {
+      const now = replica.postmasterPid()
+      return now !== null && now !== before
+    })
+    await cluster.healthy(HEAL_MS)
+    await configure({ loop_wait: TIMING.loopWait })
+  },
+)
 
-told('a replica is made anew from the leader on request', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  const replica = cluster.members.find((member) => member !== leader)
-  assert.ok(replica)
-  const refused = await leader.rest('POST', '/reinitialize', {}, STEP_MS)
-  assert.deepEqual([refused?.status, refused?.text], [503, 'I am the leader, can not reinitialize'])
-  const from = replica.logSize()
-  const answer = await replica.rest('POST', '/reinitialize', { from_leader: true }, STEP_MS)
-  assert.deepEqual([answer?.status, answer?.text], [200, 'reinitialize started'])
-  await until('it was copied', STEP_MS, () =>
-    replica.logSince(from).includes('replica has been created using basebackup'),
-  )
-  await assertLeads(cluster, await cluster.healthy(HEAL_MS))
-})
+told(
+  'POST /reinitialize with from_leader gives a replica a new copy of the data, and is refused on the leader',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    const replica = cluster.members.find((member) => member !== leader)
+    assert.ok(replica)
+    const refused = await leader.rest('POST', '/reinitialize', {}, STEP_MS)
+    assert.deepEqual([refused?.status, refused?.text], [503, 'I am the leader, can not reinitialize'])
+    const from = replica.logSize()
+    const answer = await replica.rest('POST', '/reinitialize', { from_leader: true }, STEP_MS)
+    assert.deepEqual([answer?.status, answer?.text], [200, 'reinitialize started'])
+    await until('it was copied', STEP_MS, () =>
+      replica.logSince(from).includes('replica has been created using basebackup'),
+    )
+    await assertLeads(cluster, await cluster.healthy(HEAL_MS))
+  },
+)
 
 told('a parameter that needs a restart is reported as pending, and a restart applies it', async () => {
   const leader = await cluster.healthy(HEAL_MS)

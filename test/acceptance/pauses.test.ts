@@ -12,7 +12,7 @@ import { story, withLogs } from '../support/story.ts'
 const TIMING = { ttl: 20, loopWait: 10, retryTimeout: 3 }
 const LIMIT_MS = 60_000
 const WATCHED_MS = 15_000
-/** With waits of 1, 2, 4 and 8 s between the attempts, at most this many attempts fit into `WATCHED_MS`. */
+/** With waits of 1, 2, 4 and 8 s between failed attempts, at most this many attempts fit into `WATCHED_MS`, the time for which a test counts them. */
 const MOST = 5
 
 let cluster: Cluster

@@ -83,7 +83,7 @@ losesNothing(
 )
 
 losesNothing(
-  'replication breaks during a switchover: the primary resumes, ctl and why give the reason',
+  'when replication breaks during a switchover, the old primary takes writes again, and matriarchctl switchover and matriarchctl why give the reason',
   async ({ old, cutReplication }) => {
     const timeline = (await old.report())?.timeline
     writeFileSync(file('hold'), '')
@@ -103,7 +103,7 @@ losesNothing(
 )
 
 losesNothing(
-  'after the shutdown of its agent lagging replicas wait for the primary to return, and do not take over',
+  "when the primary's agent is shut down, replicas that lack some of its WAL do not take over, and wait for the primary to return",
   async ({ old, next, cutReplication }) => {
     const from = next.logSize()
     await cutReplication()

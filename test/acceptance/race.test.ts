@@ -48,29 +48,32 @@ beforeEach(async () => {
 
 after(() => cluster?.destroy())
 
-told('a member tagged nofailover never takes over, and says so', async () => {
-  const [leader, plain, tagged] = await members()
-  await tag(tagged, { nofailover: true })
-  const from = tagged.logSize()
-  await leader.stop(LIMIT_MS)
-  assert.equal(await newLeader(), plain)
-  // A standby that does not stream yet would miss the shutdown checkpoint, and could never take over.
-  await cluster.healthy(LIMIT_MS)
-  await plain.stop(LIMIT_MS)
-  // The first election may be over before this member has seen the free lock.
-  await until('it followed', LIMIT_MS, () =>
-    tagged.logSince(from).includes('following a different leader because I am not allowed to promote'),
-  )
-  await sleep(5000)
-  assert.equal((await tagged.rest('GET', '/primary'))?.status, 503, 'not even when it is alone')
-  assert.equal(await cluster.store.get(cluster.key('leader')), null)
-  await tag(tagged, {})
-  assert.equal(await newLeader(), tagged)
-  await cluster.revive()
-  await cluster.healthy(LIMIT_MS)
-})
+told(
+  'a member tagged nofailover does not take over, even as the only running member, and logs that it is not allowed to promote',
+  async () => {
+    const [leader, plain, tagged] = await members()
+    await tag(tagged, { nofailover: true })
+    const from = tagged.logSize()
+    await leader.stop(LIMIT_MS)
+    assert.equal(await newLeader(), plain)
+    // A standby that does not stream yet would miss the shutdown checkpoint, and could never take over.
+    await cluster.healthy(LIMIT_MS)
+    await plain.stop(LIMIT_MS)
+    // The test looks for the log line only after this second failover, because the first may be over before the tagged member sees the free lock.
+    await until('it followed', LIMIT_MS, () =>
+      tagged.logSince(from).includes('following a different leader because I am not allowed to promote'),
+    )
+    await sleep(5000)
+    assert.equal((await tagged.rest('GET', '/primary'))?.status, 503, 'not even when it is alone')
+    assert.equal(await cluster.store.get(cluster.key('leader')), null)
+    await tag(tagged, {})
+    assert.equal(await newLeader(), tagged)
+    await cluster.revive()
+    await cluster.healthy(LIMIT_MS)
+  },
+)
 
-told('of members with the same position the one with the higher failover_priority takes over', async () => {
+told('of two replicas at the same WAL position, the one with the higher failover_priority takes over', async () => {
   const [leader, low, high] = await members()
   await tag(low, { failover_priority: 1 })
   await tag(high, { failover_priority: 2 })
@@ -78,7 +81,7 @@ told('of members with the same position the one with the higher failover_priorit
   await leader.stop(LIMIT_MS)
   assert.equal(await newLeader(), high)
   const said = low.logSince(from)
-  // The other member may be so quick that this one never entered the race.
+  // The member with the higher priority may take the lock so quickly that the other one never enters the election, and so logs no reason.
   const raced = said.includes('following a different leader because i am not the healthiest node')
   const reason = `${high.name} has equally tolerable WAL position and priority 2, while this node has priority 1`
   if (raced) assert.ok(said.includes(reason), said)
@@ -133,22 +136,27 @@ told('a member that lags by more than maximum_lag_on_failover does not take over
   await untag()
 })
 
-told('primary_race_backoff: while WAL has just come in, a member waits before it races', async () => {
-  const [leader] = await members()
-  await configure({ primary_race_backoff: 4 })
-  await leader.sql('CREATE TABLE backoff AS SELECT 1 AS id')
-  const sizes = new Map(cluster.members.map((member) => [member, member.logSize()]))
-  await leader.stop(LIMIT_MS)
-  const next = await newLeader()
-  const said = next.logSince(sizes.get(next))
-  assert.match(
-    said,
-    new RegExp(`My \\(${next.name}\\) wal position moved since last heart beat loop, [1-4] seconds until leader race`),
-  )
-  await cluster.revive()
-  await cluster.healthy(LIMIT_MS)
-  await configure({ primary_race_backoff: null })
-})
+told(
+  'with primary_race_backoff, a replica that has just received WAL waits before it competes for the free leader lock',
+  async () => {
+    const [leader] = await members()
+    await configure({ primary_race_backoff: 4 })
+    await leader.sql('CREATE TABLE backoff AS SELECT 1 AS id')
+    const sizes = new Map(cluster.members.map((member) => [member, member.logSize()]))
+    await leader.stop(LIMIT_MS)
+    const next = await newLeader()
+    const said = next.logSince(sizes.get(next))
+    assert.match(
+      said,
+      new RegExp(
+        `My \\(${next.name}\\) wal position moved since last heart beat loop, [1-4] seconds until leader race`,
+      ),
+    )
+    await cluster.revive()
+    await cluster.healthy(LIMIT_MS)
+    await configure({ primary_race_backoff: null })
+  },
+)
 
 told("check_timeline does not keep a member on the cluster's timeline from taking over", async () => {
   const [leader, other] = await members()
@@ -165,7 +173,7 @@ told("check_timeline does not keep a member on the cluster's timeline from takin
 })
 
 told(
-  'a pre_promote that fails releases the lock: another member takes over and the failed one stays out of that election',
+  'when its pre_promote script fails, a member releases the leader lock and stays out of that election, and another member takes over',
   async () => {
     const [leader, failing, other] = await members()
     const bad = script(cluster, 'pre-promote', 'exit 1')

@@ -17,7 +17,7 @@ let ours: Authority
 let strangers: Authority
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell)
 
-/** Makes the files readable for the servers' user. These keys protect nothing. */
+/** Makes the certificate files readable for the user that runs the servers. That is harmless, because the keys exist only for this test. */
 function readable(
   { certfile, keyfile }: Certificate,
   authority: Authority,
@@ -77,20 +77,23 @@ told(
   },
 )
 
-told('dcs 3.8 a member with the certificate of another authority is not let in, and says why', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const other = cluster.members.find((member) => member !== leader)
-  assert.ok(other)
-  await other.stop(LIMIT_MS)
-  const { raft } = other.config as { raft: Record<string, unknown> }
-  const before = { ...raft }
-  Object.assign(raft, readable(strangers.signed('stranger'), strangers))
-  const from = other.logSize()
-  await other.start()
-  await until('it says why', LIMIT_MS, () => /certificate/.test(other.logSince(from)))
-  assert.equal((await leader.report())?.role, 'primary')
-  await other.killHost()
-  Object.assign(raft, before)
-  await other.start()
-  assert.equal(await cluster.healthy(LIMIT_MS), leader)
-})
+told(
+  'dcs 3.8 a member whose certificate is signed by another authority cannot join the Raft group, and logs a certificate error',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const other = cluster.members.find((member) => member !== leader)
+    assert.ok(other)
+    await other.stop(LIMIT_MS)
+    const { raft } = other.config as { raft: Record<string, unknown> }
+    const before = { ...raft }
+    Object.assign(raft, readable(strangers.signed('stranger'), strangers))
+    const from = other.logSize()
+    await other.start()
+    await until('it says why', LIMIT_MS, () => /certificate/.test(other.logSince(from)))
+    assert.equal((await leader.report())?.role, 'primary')
+    await other.killHost()
+    Object.assign(raft, before)
+    await other.start()
+    assert.equal(await cluster.healthy(LIMIT_MS), leader)
+  },
+)

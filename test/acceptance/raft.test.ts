@@ -33,21 +33,24 @@ before(async () => {
 after(() => cluster?.destroy())
 
 for (let round = 1; round <= ROUNDS; round += 1) {
-  told(`dcs 3.8 the primary is lost, which also leads the Raft group: another one takes over (${round})`, async () => {
-    const leader = await cluster.healthy(LIMIT_MS)
-    await cluster.store.leadFrom(leader.config)
-    const { writer, since } = await whileWriting(
-      cluster,
-      () => replicated(cluster, leader, LIMIT_MS).then(() => leader.killHost()),
-      backElsewhere(leader.name, LIMIT_MS),
-    )
-    await leader.start()
-    const next = await cluster.healthy(LIMIT_MS)
-    assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
-    const account = await writer.account()
-    assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: 0 }))
-    await assertLeads(cluster, next)
-  })
+  told(
+    `dcs 3.8 when the host that is both the primary and the Raft leader is lost, another member takes over (round ${round})`,
+    async () => {
+      const leader = await cluster.healthy(LIMIT_MS)
+      await cluster.store.leadFrom(leader.config)
+      const { writer, since } = await whileWriting(
+        cluster,
+        () => replicated(cluster, leader, LIMIT_MS).then(() => leader.killHost()),
+        backElsewhere(leader.name, LIMIT_MS),
+      )
+      await leader.start()
+      const next = await cluster.healthy(LIMIT_MS)
+      assert.deepEqual(reigns(writer.acknowledged, 0), [leader.name, next.name])
+      const account = await writer.account()
+      assert.ok(isLostTail(account, writer.acknowledged, { node: leader.name, at: since, windowMs: 0 }))
+      await assertLeads(cluster, next)
+    },
+  )
 }
 
 told('the primary keeps its lock and its clients while the Raft leadership moves between the members', async () => {
@@ -70,16 +73,19 @@ told('the primary keeps its lock and its clients while the Raft leadership moves
   await assertLeads(cluster, leader)
 })
 
-told('a second agent of the same name is refused, and the Raft group has no more voters than before', async () => {
-  const voters = async (): Promise<number> =>
-    ((await ctl(cluster, ['raft', 'status'])).stdout.match(/127\.0\.0\.1:\d+ +\|/g) ?? []).length
-  assert.equal(await voters(), 3)
-  const second = await cluster.addMember('n2', 'second-n2')
-  await second.start()
-  assert.equal((await second.agentEnd()).code, 1)
-  assert.match(second.logSince(), /there is already a node named 'n2' running/)
-  cluster.members.pop()
-  assert.equal(await voters(), 3, second.logSince())
-})
+told(
+  'a second agent with the name of a running member exits with an error, and is not added to the Raft group as a voter',
+  async () => {
+    const voters = async (): Promise<number> =>
+      ((await ctl(cluster, ['raft', 'status'])).stdout.match(/127\.0\.0\.1:\d+ +\|/g) ?? []).length
+    assert.equal(await voters(), 3)
+    const second = await cluster.addMember('n2', 'second-n2')
+    await second.start()
+    assert.equal((await second.agentEnd()).code, 1)
+    assert.match(second.logSince(), /there is already a node named 'n2' running/)
+    cluster.members.pop()
+    assert.equal(await voters(), 3, second.logSince())
+  },
+)
 
 told('no agent has logged a bug report or a stack trace', async () => assertNoBug(cluster))

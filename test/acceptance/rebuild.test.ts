@@ -25,7 +25,7 @@ before(async () => {
 })
 after(() => cluster?.destroy())
 
-/** Stops a replica whose last restartpoint lies some segments before its minimum recovery point, and removes one of those. */
+/** Stops a replica whose last restartpoint lies several WAL segments before its minimum recovery point, and removes a segment in between. */
 async function loseSegment(primary: Member, replica: Member): Promise<string> {
   await primary.sql('CREATE TABLE spread (n int)')
   const names: string[] = []
@@ -43,7 +43,7 @@ async function loseSegment(primary: Member, replica: Member): Promise<string> {
 }
 
 story(
-  'replicas whose WAL the primary has recycled say so, and with rebuild_replicas get new copies in turn',
+  'replicas that need WAL which the primary has recycled report that, and once rebuild_replicas is on they are reinitialized one at a time',
   () => cluster,
   async () => {
     const primary = await cluster.healthy(LIMIT_MS)

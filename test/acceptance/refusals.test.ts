@@ -69,78 +69,93 @@ told('an agent whose member name is already in use ends with exit code 1 and tou
   await dismiss(twin)
 })
 
-told('a wrong replication password keeps a new member out, is not shown anywhere, and can be put right', async () => {
-  const member = await cluster.addMember('wrongpass')
-  const { replication } = postgresql(member).authentication
-  const right = replication.password
-  replication.password = 'no-such-secret'
-  await member.start()
-  await until('the copy has failed', LIMIT_MS, () => /failed to bootstrap from leader 'n1'/.test(member.logSince()))
-  assert.ok(!member.logSince().includes('no-such-secret'))
-  assert.ok(!existsSync(join(member.dataDir, 'global', 'pg_control')), 'no half-made data directory is left')
-  assert.ok(member.isRunning, 'the agent goes on trying')
-  replication.password = right
-  member.writeConfig()
-  member.signalAgent('SIGHUP')
-  await cluster.healthy(LIMIT_MS)
-  await dismiss(member)
-})
-
-told('a data directory that cannot be read is left alone until it can', async () => {
-  const member = await joined('unreadable')
-  await member.killHost()
-  const before = contents(member.dataDir)
-  chmodSync(member.dataDir, 0o000)
-  await member.start()
-  await until('the agent says so', LIMIT_MS, () => /data directory is not accessible: /.test(member.logSince()))
-  chmodSync(member.dataDir, 0o700)
-  assert.deepEqual(contents(member.dataDir), before)
-  await cluster.healthy(LIMIT_MS)
-  await dismiss(member)
-})
-
-told("PostgreSQL's port is taken: the member says so, keeps its data and joins when the port is free", async () => {
-  const member = await joined('portless')
-  await member.stop(LIMIT_MS)
-  const squatter = await listenOn(member.pgPort)
-  const from = member.logSize()
-  await member.start()
-  await until('PostgreSQL failed to start', LIMIT_MS, () => /failed to start postgres/.test(member.logSince(from)))
-  assert.match(member.logSince(from), /could not bind|Address already in use/)
-  assert.ok(existsSync(join(member.dataDir, 'global', 'pg_control')))
-  await new Promise((closed) => squatter.close(closed))
-  await cluster.healthy(LIMIT_MS)
-  await dismiss(member)
-})
-
-told('the port of the REST server is taken: the agent ends with one clear line', async () => {
-  const member = await cluster.addMember('restless')
-  const squatter = await listenOn(member.apiPort)
-  await member.start()
-  assert.deepEqual(await ended(member), { code: 1, signal: null })
-  assert.match(member.logSince(), new RegExp(`The REST API cannot listen on 127\\.0\\.0\\.1:${member.apiPort} \\(`))
-  assert.ok(!existsSync(member.dataDir))
-  await new Promise((closed) => squatter.close(closed))
-  await dismiss(member)
-})
-
-told('a data directory of another cluster is refused with exit code 1 and stays as it was', async () => {
-  const member = await cluster.addMember('stranger')
-  member.writeConfig()
-  initdb(member)
-  const before = contents(member.dataDir)
-  await member.start()
-  assert.deepEqual(await ended(member), { code: 1, signal: null })
-  assert.match(
-    member.logSince(),
-    /CRITICAL.*system ID mismatch, node stranger belongs to a different cluster: \d+ != \d+/,
-  )
-  assert.deepEqual(contents(member.dataDir), before)
-  await dismiss(member)
-})
+told(
+  'a new member with a wrong replication password cannot copy the data, does not log the password, and joins once the password is corrected and reloaded',
+  async () => {
+    const member = await cluster.addMember('wrongpass')
+    const { replication } = postgresql(member).authentication
+    const right = replication.password
+    replication.password = 'no-such-secret'
+    await member.start()
+    await until('the copy has failed', LIMIT_MS, () => /failed to bootstrap from leader 'n1'/.test(member.logSince()))
+    assert.ok(!member.logSince().includes('no-such-secret'))
+    assert.ok(!existsSync(join(member.dataDir, 'global', 'pg_control')), 'no half-made data directory is left')
+    assert.ok(member.isRunning, 'the agent goes on trying')
+    replication.password = right
+    member.writeConfig()
+    member.signalAgent('SIGHUP')
+    await cluster.healthy(LIMIT_MS)
+    await dismiss(member)
+  },
+)
 
 told(
-  'a configuration that is not YAML, or lacks what is needed, ends the agent with one line that names file and place',
+  'the agent reports a data directory that it has no permission to read, leaves it unchanged, and starts PostgreSQL once it is readable',
+  async () => {
+    const member = await joined('unreadable')
+    await member.killHost()
+    const before = contents(member.dataDir)
+    chmodSync(member.dataDir, 0o000)
+    await member.start()
+    await until('the agent says so', LIMIT_MS, () => /data directory is not accessible: /.test(member.logSince()))
+    chmodSync(member.dataDir, 0o700)
+    assert.deepEqual(contents(member.dataDir), before)
+    await cluster.healthy(LIMIT_MS)
+    await dismiss(member)
+  },
+)
+
+told(
+  "when another program uses PostgreSQL's port, the member logs the failed start, keeps its data, and joins once the port is free",
+  async () => {
+    const member = await joined('portless')
+    await member.stop(LIMIT_MS)
+    const squatter = await listenOn(member.pgPort)
+    const from = member.logSize()
+    await member.start()
+    await until('PostgreSQL failed to start', LIMIT_MS, () => /failed to start postgres/.test(member.logSince(from)))
+    assert.match(member.logSince(from), /could not bind|Address already in use/)
+    assert.ok(existsSync(join(member.dataDir, 'global', 'pg_control')))
+    await new Promise((closed) => squatter.close(closed))
+    await cluster.healthy(LIMIT_MS)
+    await dismiss(member)
+  },
+)
+
+told(
+  'when another program uses the port of the REST API, the agent logs that it cannot listen there and exits with code 1',
+  async () => {
+    const member = await cluster.addMember('restless')
+    const squatter = await listenOn(member.apiPort)
+    await member.start()
+    assert.deepEqual(await ended(member), { code: 1, signal: null })
+    assert.match(member.logSince(), new RegExp(`The REST API cannot listen on 127\\.0\\.0\\.1:${member.apiPort} \\(`))
+    assert.ok(!existsSync(member.dataDir))
+    await new Promise((closed) => squatter.close(closed))
+    await dismiss(member)
+  },
+)
+
+told(
+  'an agent whose data directory belongs to another cluster exits with code 1 and leaves that directory unchanged',
+  async () => {
+    const member = await cluster.addMember('stranger')
+    member.writeConfig()
+    initdb(member)
+    const before = contents(member.dataDir)
+    await member.start()
+    assert.deepEqual(await ended(member), { code: 1, signal: null })
+    assert.match(
+      member.logSince(),
+      /CRITICAL.*system ID mismatch, node stranger belongs to a different cluster: \d+ != \d+/,
+    )
+    assert.deepEqual(contents(member.dataDir), before)
+    await dismiss(member)
+  },
+)
+
+told(
+  'a configuration that lacks a required key makes the agent exit with an error that names the key, without a stack trace',
   async () => {
     const [port = 0] = await freePorts(1)
     const member = await cluster.addMember('misconfigured')
@@ -169,7 +184,7 @@ told('no agent has logged a bug report or a stack trace', async () => {
   assertNoBug(cluster)
 })
 
-/** A healthy member beside the primary. */
+/** Adds a member to the cluster, and waits until it is a healthy replica. */
 async function joined(name: string): Promise<Member> {
   const member = await cluster.addMember(name)
   await member.start()

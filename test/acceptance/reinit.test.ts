@@ -26,7 +26,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'reinit from a damaged primary keeps the intact data until a new copy streams',
+  'when the primary has damaged pages, reinit of a replica keeps the intact data until a new copy streams',
   () => cluster,
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
@@ -40,7 +40,7 @@ story(
       await replica.sql('CHECKPOINT')
       return readFileSync(join(replica.dataDir, path)).includes('only intact copy')
     })
-    // Two pages, because a base backup of PostgreSQL 18 does not count a file that has only one damaged page.
+    // Two pages are damaged, because the base backup of PostgreSQL 18 does not count the checksum failure of a file with only one damaged page.
     const damaged = readFileSync(join(leader.dataDir, path)).fill(1, 8000, 8192).fill(1, 16_000)
     writeFileSync(join(leader.dataDir, path), damaged)
 

@@ -76,7 +76,7 @@ told('the position and the size of the WAL that a rewind will discard are logged
 })
 
 told(
-  'an agent killed in the middle of pg_rewind: the half-made server never starts, the next agent repairs it',
+  'if the agent is killed in the middle of pg_rewind, the next agent repairs the half-rewound data before it starts PostgreSQL',
   async () => {
     const { old, next, from } = await diverged()
     give(old, 'hang')
@@ -103,7 +103,7 @@ told(
 )
 
 told(
-  'an agent and its pg_rewind are killed together, as by a power loss: the next agent repairs the server',
+  'if the agent and its pg_rewind are killed together, as by a power loss, the next agent repairs the data directory',
   async () => {
     const { old, next } = await diverged()
     give(old, 'hang')
@@ -125,7 +125,7 @@ told(
 )
 
 told(
-  'an agent killed in the middle of pg_basebackup: the half-made copy never starts, the next agent makes another',
+  'if the agent is killed in the middle of pg_basebackup, PostgreSQL is never started on the partial copy, and the next agent makes a new one',
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)
     const replica = other(leader)
@@ -152,7 +152,7 @@ told(
   },
 )
 
-told('postgres 6.5 a rewind that needs WAL which only the archive has gets it from there', async () => {
+told('postgres 6.5 a rewind succeeds although a WAL segment that it needs exists only in the archive', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   // This is the last checkpoint that both members will have. It gets a segment of its own.
   await leader.sql('CHECKPOINT')
@@ -174,7 +174,7 @@ told('postgres 6.5 a rewind that needs WAL which only the archive has gets it fr
 })
 
 told(
-  'a member that cannot be rewound because of a wrong password reports that in its API and its log, and gets no readers',
+  'a former primary that cannot be rewound because of a wrong password reports that in its REST API and its log, and fails the /replica health check',
   async () => {
     const { old, next, from } = await diverged()
     const { authentication } = old.config['postgresql'] as { authentication: ConfigDocument }
@@ -211,22 +211,25 @@ told(
   },
 )
 
-told('remove_data_directory_on_rewind_failure: a failed rewind makes room for a copy', async () => {
-  const { old, next, from } = await diverged()
-  ;(old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure'] = true
-  give(old, 'fail')
-  await old.start()
-  assert.equal(await cluster.healthy(LIMIT_MS), next)
-  const log = old.logSince(from)
-  assert.match(log, new RegExp(`ERROR: pg_rewind failed although its source ${next.name} is a working primary`))
-  assert.match(log, /remove_data_directory_on_rewind_failure is set, so these data make way for a new copy/)
-  assert.match(log, /replica has been created using basebackup/)
-  await assertOneHistory(next)
-  delete (old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure']
-})
+told(
+  'with remove_data_directory_on_rewind_failure, a former primary whose rewind fails gets a new copy of the data',
+  async () => {
+    const { old, next, from } = await diverged()
+    ;(old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure'] = true
+    give(old, 'fail')
+    await old.start()
+    assert.equal(await cluster.healthy(LIMIT_MS), next)
+    const log = old.logSince(from)
+    assert.match(log, new RegExp(`ERROR: pg_rewind failed although its source ${next.name} is a working primary`))
+    assert.match(log, /remove_data_directory_on_rewind_failure is set, so these data make way for a new copy/)
+    assert.match(log, /replica has been created using basebackup/)
+    await assertOneHistory(next)
+    delete (old.config['postgresql'] as ConfigDocument)['remove_data_directory_on_rewind_failure']
+  },
+)
 
 told(
-  'after a restore of the DCS two members create timelines with the same ID: the member that returns later gets a new copy',
+  'when a restore of the DCS leads two members to create timelines with the same ID, the member that returns later is reinitialized instead of rewound',
   async () => {
     const { old, next } = await diverged()
     const number = (await next.report())?.timeline

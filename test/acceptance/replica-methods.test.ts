@@ -37,7 +37,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
-  'postgres 5.2 and 5.5 methods are tried in their order until one succeeds; keep_data keeps what is there',
+  'postgres 5.2 and 5.5 the create_replica_methods are tried in order until one succeeds, and a method with keep_data finds the files that the previous one left',
   async () => {
     const member = await cluster.addMember('n2')
     const broken = script(cluster, 'broken', `mkdir -p ${member.dataDir}; touch ${member.dataDir}/half; exit 3`)
@@ -81,22 +81,25 @@ told(
   },
 )
 
-told('postgres 5.1 clonefrom names the members that new ones are copied from, in place of the leader', async () => {
-  const source = cluster.member('n2')
-  source.config['tags'] = { clonefrom: true }
-  source.writeConfig()
-  source.signalAgent('SIGHUP')
-  await until('the tag is published', LIMIT_MS, async () => {
-    const key = await cluster.store.get(cluster.key('members/n2'))
-    return (JSON.parse(key ?? '{}') as { tags?: { clonefrom?: boolean } }).tags?.clonefrom === true
-  })
-  const member = await cluster.addMember('n3')
-  await member.start()
-  await cluster.healthy(LIMIT_MS)
-  assert.match(member.logSince(), /trying to bootstrap from replica 'n2'/)
-  assert.match(member.logSince(), /bootstrapped from replica 'n2'/)
-  await assertLeads(cluster, cluster.member('n1'))
-})
+told(
+  'postgres 5.1 a new member is copied from a replica with the tag clonefrom instead of from the leader',
+  async () => {
+    const source = cluster.member('n2')
+    source.config['tags'] = { clonefrom: true }
+    source.writeConfig()
+    source.signalAgent('SIGHUP')
+    await until('the tag is published', LIMIT_MS, async () => {
+      const key = await cluster.store.get(cluster.key('members/n2'))
+      return (JSON.parse(key ?? '{}') as { tags?: { clonefrom?: boolean } }).tags?.clonefrom === true
+    })
+    const member = await cluster.addMember('n3')
+    await member.start()
+    await cluster.healthy(LIMIT_MS)
+    assert.match(member.logSince(), /trying to bootstrap from replica 'n2'/)
+    assert.match(member.logSince(), /bootstrapped from replica 'n2'/)
+    await assertLeads(cluster, cluster.member('n1'))
+  },
+)
 
 told(
   'postgres 5.4 basebackup takes options as a map: WAL and tablespaces go to other directories, also in a reinitialization',
@@ -135,32 +138,35 @@ told(
   },
 )
 
-told('a method with no_leader makes a replica while nobody leads, and it follows whoever leads later', async () => {
-  const leader = cluster.member('n1')
-  const backup = join(cluster.folder, 'backup')
-  const seed = await cluster.addMember('n5')
-  takeBackup(cluster, leader, backup)
-  await leader.stop(LIMIT_MS)
-  const copy = script(cluster, 'leaderless', `rm -rf ${seed.dataDir}; cp -a ${backup} ${seed.dataDir}`)
-  Object.assign(postgresql(seed), {
-    create_replica_methods: ['basebackup', 'leaderless'],
-    leaderless: { command: copy.path, no_leader: 1 },
-  })
-  await seed.start()
-  await until('it was made', LIMIT_MS, () => seed.logSince().includes('bootstrapped (without leader)'))
-  assert.match(seed.logSince(), /trying to bootstrap \(without leader\)/)
-  assert.ok(copy.calls()[0]?.includes('--no_leader=1'))
-  assert.equal(copy.calls()[0]?.at(-1), '--connstring=')
-  await leader.start()
-  await until('both run', LIMIT_MS, async () => {
-    const now = await cluster.leader()
-    return (
-      now !== null && (await Promise.all([leader, seed].map((m) => m.report()))).every((r) => r?.state === 'running')
-    )
-  })
-  await cluster.healthy(LIMIT_MS)
-  assertNoBug(cluster)
-})
+told(
+  'a replica method with no_leader creates a replica while the cluster has no leader, and the cluster is healthy once the former leader is back',
+  async () => {
+    const leader = cluster.member('n1')
+    const backup = join(cluster.folder, 'backup')
+    const seed = await cluster.addMember('n5')
+    takeBackup(cluster, leader, backup)
+    await leader.stop(LIMIT_MS)
+    const copy = script(cluster, 'leaderless', `rm -rf ${seed.dataDir}; cp -a ${backup} ${seed.dataDir}`)
+    Object.assign(postgresql(seed), {
+      create_replica_methods: ['basebackup', 'leaderless'],
+      leaderless: { command: copy.path, no_leader: 1 },
+    })
+    await seed.start()
+    await until('it was made', LIMIT_MS, () => seed.logSince().includes('bootstrapped (without leader)'))
+    assert.match(seed.logSince(), /trying to bootstrap \(without leader\)/)
+    assert.ok(copy.calls()[0]?.includes('--no_leader=1'))
+    assert.equal(copy.calls()[0]?.at(-1), '--connstring=')
+    await leader.start()
+    await until('both run', LIMIT_MS, async () => {
+      const now = await cluster.leader()
+      return (
+        now !== null && (await Promise.all([leader, seed].map((m) => m.report()))).every((r) => r?.state === 'running')
+      )
+    })
+    await cluster.healthy(LIMIT_MS)
+    assertNoBug(cluster)
+  },
+)
 
 /** Stops the member for good, and removes it from the Raft group if the members are the DCS. */
 async function leave(member: Member): Promise<void> {

@@ -73,7 +73,7 @@ async function withoutErrors(rounds: number, happens: () => Promise<unknown>): P
 const told = (longest: readonly number[]): string =>
   `longest transaction: median ${longest[Math.floor(longest.length / 2)]} ms, worst ${longest.at(-1)} ms`
 
-test('clients of a pooler see no error when the primary moves as planned', {
+test('clients of a pooler see no error during switchovers', {
   skip,
   timeout: 30 * SWITCHOVERS * 1000 + LIMIT_MS,
 }, async (t) => {
@@ -110,7 +110,10 @@ test('clients of a pooler see no error when the agent of the primary is stopped 
   })
 })
 
-test('after a crash of the primary clients go on at the new one at once', { skip, timeout: 3 * LIMIT_MS }, async () => {
+test('after a crash of the primary, clients of a pooler commit again within 5 s of the new primary becoming writable', {
+  skip,
+  timeout: 3 * LIMIT_MS,
+}, async () => {
   const clients = await CountingClients.start(pooler.address, ['keep', 'new', 'tx'])
   const leader = await cluster.healthy(LIMIT_MS)
   leader.signalAgent('SIGKILL')
@@ -123,7 +126,7 @@ test('after a crash of the primary clients go on at the new one at once', { skip
   await leader.start()
 })
 
-test('a router that is killed while clients wait lets them go on when it is started again', {
+test('if the router is killed while it holds clients for a switchover and is then started again, the clients continue without an error', {
   skip,
   timeout: 3 * LIMIT_MS,
 }, async () => {
@@ -141,13 +144,13 @@ test('a router that is killed while clients wait lets them go on when it is star
   })
 })
 
-test('matriarch router check finds nothing wrong with the configuration that it prints', { skip }, async () => {
+test('matriarch router check finds nothing wrong with the configuration of a working router', { skip }, async () => {
   const { code, stdout, stderr } = await agentCommand(cluster, ['router', 'check', pooler.configFile])
   assert.equal(code, 0, `${stdout}${stderr}`)
   assert.match(stdout, /^pooled .*\n {2}ok\n$/)
 })
 
-test('a replica whose host freezes loses its readers, also those that hang on it; writers go on', {
+test('when the host of a replica freezes, the router ends the queries that hang there and sends readers to the primary, and writers are not disturbed', {
   skip,
   timeout: 3 * LIMIT_MS,
 }, async (t) => {
@@ -175,7 +178,7 @@ test('a replica whose host freezes loses its readers, also those that hang on it
   await writer.query('COMMIT')
 })
 
-test('status reports a router that has gone, and one that does not reach its PgBouncer', {
+test('status reports that the last router has disconnected, and matriarchctl list reports a router that cannot reach its PgBouncer', {
   skip,
   timeout: 4 * LIMIT_MS,
 }, async () => {
@@ -192,7 +195,7 @@ test('status reports a router that has gone, and one that does not reach its PgB
 })
 
 // This test must be the last, because it leaves two primaries behind.
-test('a standby that was promoted by hand beside the leader gets no clients', {
+test('in a paused cluster, the router sends no clients to a standby that was promoted by hand while the leader runs', {
   skip,
   timeout: 3 * LIMIT_MS,
 }, async () => {
@@ -203,7 +206,7 @@ test('a standby that was promoted by hand beside the leader gets no clients', {
   const [known, logged] = [routerLog().length, other.logSize()]
   await other.sql('SELECT pg_promote()')
   await until('its agent has seen it', LIMIT_MS, () => other.logSince(logged).includes('primary without lock'))
-  // A restarted agent examines its server afresh.
+  // The agent is restarted, to test that a new agent too does not offer this server to routers as a primary.
   await other.stop(LIMIT_MS)
   await other.start()
   const server = await until('it tells routers of its server', LIMIT_MS, async () => {

@@ -65,43 +65,51 @@ told('postgres 7.3 every member has a slot for every other one, and the slots on
   })
 })
 
-told('permanent slots are copied to replicas and advance with their consumer', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  await leader.sql('CREATE TABLE consumed AS SELECT 1 AS id')
-  await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
-  const reached = (await slots(leader)).get('changes')?.position ?? 0
-  assert.ok(reached > 0)
-  for (const replica of others(leader)) {
-    await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
-      return ((await slots(replica)).get('changes')?.position ?? 0) >= reached
-    })
-    assert.match(replica.logSince(), /Copying logical slots \['changes'\] from the primary/)
-    await until(`it is safe on ${replica.name}`, LIMIT_MS, () =>
-      replica.logSince().includes('Logical slot changes is ready on this standby, and would survive a failover to it'),
-    )
-  }
-})
+told(
+  'a permanent logical slot is copied to the replicas, and the copies advance when its consumer reads on the leader',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    await leader.sql('CREATE TABLE consumed AS SELECT 1 AS id')
+    await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
+    const reached = (await slots(leader)).get('changes')?.position ?? 0
+    assert.ok(reached > 0)
+    for (const replica of others(leader)) {
+      await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
+        return ((await slots(replica)).get('changes')?.position ?? 0) >= reached
+      })
+      assert.match(replica.logSince(), /Copying logical slots \['changes'\] from the primary/)
+      await until(`it is safe on ${replica.name}`, LIMIT_MS, () =>
+        replica
+          .logSince()
+          .includes('Logical slot changes is ready on this standby, and would survive a failover to it'),
+      )
+    }
+  },
+)
 
-told('after a failover a consumer goes on where it was: nothing is missing, nothing comes twice', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  await leader.sql('CREATE TABLE stream(id int)')
-  await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
-  await leader.sql('INSERT INTO stream SELECT generate_series(1, 5)')
-  const seen = await consume(leader)
-  assert.deepEqual(seen, [1, 2, 3, 4, 5])
-  const position = (await slots(leader)).get('changes')?.position ?? 0
-  for (const replica of others(leader))
-    await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
-      return ((await slots(replica)).get('changes')?.position ?? 0) >= position
-    })
-  await leader.sql('INSERT INTO stream SELECT generate_series(6, 9)')
-  await leader.stop(LIMIT_MS)
-  const next = await cluster.writable(LIMIT_MS)
-  await next.sql('INSERT INTO stream SELECT 10')
-  assert.deepEqual(await consume(next), [6, 7, 8, 9, 10])
-})
+told(
+  'after a failover the consumer of a permanent logical slot continues where it stopped, and gets each change exactly once',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    await leader.sql('CREATE TABLE stream(id int)')
+    await leader.sql("SELECT count(*) FROM pg_logical_slot_get_changes('changes', NULL, NULL)")
+    await leader.sql('INSERT INTO stream SELECT generate_series(1, 5)')
+    const seen = await consume(leader)
+    assert.deepEqual(seen, [1, 2, 3, 4, 5])
+    const position = (await slots(leader)).get('changes')?.position ?? 0
+    for (const replica of others(leader))
+      await until(`the slot on ${replica.name} moved`, LIMIT_MS, async () => {
+        return ((await slots(replica)).get('changes')?.position ?? 0) >= position
+      })
+    await leader.sql('INSERT INTO stream SELECT generate_series(6, 9)')
+    await leader.stop(LIMIT_MS)
+    const next = await cluster.writable(LIMIT_MS)
+    await next.sql('INSERT INTO stream SELECT 10')
+    assert.deepEqual(await consume(next), [6, 7, 8, 9, 10])
+  },
+)
 
-told('postgres 7.4 a slot that nobody wants is dropped, an ignored one is left alone', async () => {
+told('postgres 7.4 a slot that is not configured is dropped, unless ignore_slots lists it', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   await leader.sql("SELECT pg_create_physical_replication_slot('theirs')")
   await leader.sql("SELECT pg_create_physical_replication_slot('nobodys', true)")
@@ -168,24 +176,27 @@ told(
   },
 )
 
-told('nostream: a member that must not stream has no upstream and no slot anywhere', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const [quiet] = others(leader)
-  assert.ok(quiet)
-  await tag(quiet, { nostream: true })
-  await until('nobody streams to it', LIMIT_MS, async () => !(await standbys(leader)).includes(quiet.name))
-  await until('nobody keeps a slot for it', LIMIT_MS, async () => !(await slots(leader)).has(quiet.name))
-  const [row] = await quiet.sql("SELECT current_setting('primary_conninfo') AS conninfo")
-  assert.equal(row?.['conninfo'], '')
-  await until('it keeps no logical slot', LIMIT_MS, async () => !(await slots(quiet)).has('changes'))
-  await tag(quiet, {})
-  await cluster.healthy(LIMIT_MS)
-  await until('its slot is back', LIMIT_MS, async () => (await slots(leader)).has(quiet.name))
-  // Copying the slot restarts the replica's server, which must be over before the next case begins.
-  await until('it has the logical slot again', LIMIT_MS, async () => (await slots(quiet)).has('changes'))
-})
+told(
+  'a replica with the tag nostream does not stream, has no slot on the leader, and keeps no copy of a logical slot',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const [quiet] = others(leader)
+    assert.ok(quiet)
+    await tag(quiet, { nostream: true })
+    await until('nobody streams to it', LIMIT_MS, async () => !(await standbys(leader)).includes(quiet.name))
+    await until('nobody keeps a slot for it', LIMIT_MS, async () => !(await slots(leader)).has(quiet.name))
+    const [row] = await quiet.sql("SELECT current_setting('primary_conninfo') AS conninfo")
+    assert.equal(row?.['conninfo'], '')
+    await until('it keeps no logical slot', LIMIT_MS, async () => !(await slots(quiet)).has('changes'))
+    await tag(quiet, {})
+    await cluster.healthy(LIMIT_MS)
+    await until('its slot is back', LIMIT_MS, async () => (await slots(leader)).has(quiet.name))
+    // Copying the slot restarts the replica's server, which must be over before the next case begins.
+    await until('it has the logical slot again', LIMIT_MS, async () => (await slots(quiet)).has('changes'))
+  },
+)
 
-told('noloadbalance keeps a replica out of the pool of replicas and nothing else', async () => {
+told('a replica with the tag noloadbalance fails the /replica health check, but still passes /health', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
   const [replica] = others(leader)
   assert.ok(replica)
@@ -196,20 +207,23 @@ told('noloadbalance keeps a replica out of the pool of replicas and nothing else
   assert.equal((await replica.rest('GET', '/replica'))?.status, 200)
 })
 
-told('postgres 7.3 a slot with cluster_type standby is not made in a cluster that is no standby cluster', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const change = {
-    slots: {
-      only_standby: { type: 'physical', cluster_type: 'standby' },
-      only_primary: { type: 'physical', cluster_type: 'primary' },
-    },
-  }
-  assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)
-  await until('the other one is made', LIMIT_MS, async () => (await slots(leader)).has('only_primary'))
-  await sleep(2 * TIMING.loopWait * 1000)
-  assert.ok(!(await slots(leader)).has('only_standby'))
-  assertNoBug(cluster)
-})
+told(
+  'postgres 7.3 a primary cluster creates a slot with cluster_type primary, but not one with cluster_type standby',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const change = {
+      slots: {
+        only_standby: { type: 'physical', cluster_type: 'standby' },
+        only_primary: { type: 'physical', cluster_type: 'primary' },
+      },
+    }
+    assert.equal((await leader.rest('PATCH', '/config', change))?.status, 200)
+    await until('the other one is made', LIMIT_MS, async () => (await slots(leader)).has('only_primary'))
+    await sleep(2 * TIMING.loopWait * 1000)
+    assert.ok(!(await slots(leader)).has('only_standby'))
+    assertNoBug(cluster)
+  },
+)
 
 function others(leader: Member): readonly Member[] {
   return cluster.members.filter((member) => member !== leader)

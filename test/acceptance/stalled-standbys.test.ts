@@ -122,14 +122,17 @@ told('an overwritten postgresql.conf does not switch strict synchronous mode off
   })
 })
 
-told('a synchronous_commit of ALTER SYSTEM that defeats synchronous mode is reported until it is reset', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  const isReported = async (): Promise<boolean | undefined> =>
-    (await leader.rest('GET', '/patroni'))?.text.includes('postgresql.auto.conf overrides synchronous_commit')
-  await alterSystem(leader, 'SET synchronous_commit = local')
-  await until('it is reported', STEP_MS, isReported)
-  await alterSystem(leader, 'RESET synchronous_commit')
-  await until('it is no longer reported', STEP_MS, async () => (await isReported()) === false)
-})
+told(
+  'a synchronous_commit = local set with ALTER SYSTEM, which defeats synchronous mode, is reported until it is reset',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    const isReported = async (): Promise<boolean | undefined> =>
+      (await leader.rest('GET', '/patroni'))?.text.includes('postgresql.auto.conf overrides synchronous_commit')
+    await alterSystem(leader, 'SET synchronous_commit = local')
+    await until('it is reported', STEP_MS, isReported)
+    await alterSystem(leader, 'RESET synchronous_commit')
+    await until('it is no longer reported', STEP_MS, async () => (await isReported()) === false)
+  },
+)
 
 told('no agent has logged a bug report or a stack trace', async () => assertNoBug(cluster))

@@ -71,7 +71,7 @@ after(async () => {
 })
 
 told(
-  'a standby cluster copies a remote primary: one member streams from it through a slot, the other one cascades',
+  'in a new standby cluster, the standby leader streams from the remote primary through a slot, and the other member streams from the standby leader',
   async () => {
     const leader = await standbyLeader()
     const [source] = remote.members
@@ -90,23 +90,28 @@ told(
   },
 )
 
-told('the host of the standby leader is lost: the other one follows the remote primary', async () => {
-  const leader = await standbyLeader()
-  await leader.killHost()
-  const next = await until('another standby leader', HEAL_MS, async () => {
-    const name = await site.store.get(site.key('leader'))
-    const member = site.members.find((one) => one.name === name)
-    return member && member !== leader && (await member.rest('GET', '/standby-leader'))?.status === 200 ? member : null
-  })
-  const [source] = remote.members
-  await source?.sql('CREATE TABLE after_loss AS SELECT 1 AS id')
-  await until('it goes on copying', STEP_MS, () => sees(next, 'after_loss'))
-  await leader.start()
-  assert.equal(await standbyLeader(), next)
-  await until('the old one copies from it', STEP_MS, () => sees(leader, 'after_loss'))
-})
+told(
+  'when the host of the standby leader is lost, the other member becomes the standby leader and follows the remote primary',
+  async () => {
+    const leader = await standbyLeader()
+    await leader.killHost()
+    const next = await until('another standby leader', HEAL_MS, async () => {
+      const name = await site.store.get(site.key('leader'))
+      const member = site.members.find((one) => one.name === name)
+      return member && member !== leader && (await member.rest('GET', '/standby-leader'))?.status === 200
+        ? member
+        : null
+    })
+    const [source] = remote.members
+    await source?.sql('CREATE TABLE after_loss AS SELECT 1 AS id')
+    await until('it goes on copying', STEP_MS, () => sees(next, 'after_loss'))
+    await leader.start()
+    assert.equal(await standbyLeader(), next)
+    await until('the old one copies from it', STEP_MS, () => sees(leader, 'after_loss'))
+  },
+)
 
-told('a switchover works inside the standby cluster', async () => {
+told('a switchover in a standby cluster makes the candidate the standby leader', async () => {
   const leader = await standbyLeader()
   const other = site.members.find((member) => member !== leader)
   assert.ok(other)
@@ -115,18 +120,21 @@ told('a switchover works inside the standby cluster', async () => {
   assert.equal(await standbyLeader(), other)
 })
 
-told('the standby cluster is promoted: one writable primary, the other one follows', async () => {
-  const leader = await standbyLeader()
-  assert.equal((await leader.rest('PATCH', '/config', { standby_cluster: null }))?.status, 200)
-  const primary = await site.healthy(HEAL_MS)
-  assert.equal(primary, leader)
-  await primary.sql('CREATE TABLE own_life AS SELECT 1 AS id')
-  for (const member of site.members)
-    await until(`${member.name} has the table`, STEP_MS, () => sees(member, 'own_life'))
-})
+told(
+  'removing standby_cluster from the configuration makes the standby leader a writable primary, which the other member follows',
+  async () => {
+    const leader = await standbyLeader()
+    assert.equal((await leader.rest('PATCH', '/config', { standby_cluster: null }))?.status, 200)
+    const primary = await site.healthy(HEAL_MS)
+    assert.equal(primary, leader)
+    await primary.sql('CREATE TABLE own_life AS SELECT 1 AS id')
+    for (const member of site.members)
+      await until(`${member.name} has the table`, STEP_MS, () => sees(member, 'own_life'))
+  },
+)
 
 told(
-  'the cluster becomes a standby cluster again: its own history is rewound to that of the remote primary',
+  'a promoted cluster that is made a standby cluster again discards its own writes and follows the remote primary',
   async () => {
     const primary = await site.healthy(HEAL_MS)
     const [source] = remote.members
@@ -143,7 +151,7 @@ told(
   },
 )
 
-told('all members lose their data: the cluster copies the remote primary anew', async () => {
+told('when all members of a standby cluster lose their data, they copy the remote primary again', async () => {
   const [source] = remote.members
   assert.ok(source)
   for (const member of site.members) {

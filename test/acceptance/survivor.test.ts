@@ -69,17 +69,20 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('two rebuilt hosts create no cluster while the third is absent, and say whom they wait for', async () => {
-  await loseTwoHosts()
-  const reason = /n3 is absent and may hold the data of an earlier cluster/
-  await shows('list', new RegExp(`${reason.source}|Leader`))
-  for (const { dataDir } of rebuilt) assert.ok(!existsSync(join(dataDir, 'PG_VERSION')), 'initdb has run')
-  assert.match(await shows('status', new RegExp(`${reason.source}.*matriarchctl bootstrap`)), /NO PRIMARY/)
-  assert.match(rebuilt.map((member) => member.logSince()).join(''), reason)
-})
+told(
+  'two rebuilt hosts create no cluster while the third is absent, and report that the absent host may have the data',
+  async () => {
+    await loseTwoHosts()
+    const reason = /n3 is absent and may hold the data of an earlier cluster/
+    await shows('list', new RegExp(`${reason.source}|Leader`))
+    for (const { dataDir } of rebuilt) assert.ok(!existsSync(join(dataDir, 'PG_VERSION')), 'initdb has run')
+    assert.match(await shows('status', new RegExp(`${reason.source}.*matriarchctl bootstrap`)), /NO PRIMARY/)
+    assert.match(rebuilt.map((member) => member.logSince()).join(''), reason)
+  },
+)
 
 told(
-  'the surviving host stays out of the rebuilt Raft group while it has its old Raft log; without that log it leads, and the others copy its data',
+  'the host that kept its data stays out of the Raft group of two rebuilt hosts while it has its old Raft log; once that log is deleted it leads, and they copy its data',
   async () => {
     await survivor.start()
     await shows('status', /stays out with the Raft log of another group, and may hold the real data/)
@@ -98,7 +101,7 @@ told(
 )
 
 told(
-  'after matriarchctl bootstrap on the rebuilt hosts, the agent of the surviving host exits with its data intact, and status says so',
+  'if matriarchctl bootstrap creates a new cluster on two rebuilt hosts, the agent of the host with the old data exits and keeps them, and status reports the system ID mismatch',
   async () => {
     await loseTwoHosts()
     await shows('status', /n3 is absent/)
@@ -115,35 +118,43 @@ told(
   },
 )
 
-told('the procedure for a lost majority makes the survivor writable alone, and the others join it', async () => {
-  for (const member of cluster.members) {
-    await member.killHost()
-    rmSync(raftFolder(member), { recursive: true })
-  }
-  for (const { dataDir } of rebuilt) rmSync(dataDir, { recursive: true, force: true })
-  const raft = survivor.config['raft'] as ConfigDocument
-  raft['partner_addrs'] = [raft['self_addr']]
-  await survivor.start()
-  await (await cluster.writable(LIMIT_MS)).sql("INSERT INTO kept VALUES ('alone')")
-  for (const member of rebuilt) await member.start()
-  await cluster.healthy(LIMIT_MS)
-  for (const member of rebuilt) assert.equal((await member.sql('TABLE kept')).length, 2)
-  assertNoBug(cluster)
-})
+told(
+  'a host whose Raft log is deleted and whose partner_addrs lists only itself becomes writable alone with its data, and two rebuilt hosts then join it',
+  async () => {
+    for (const member of cluster.members) {
+      await member.killHost()
+      rmSync(raftFolder(member), { recursive: true })
+    }
+    for (const { dataDir } of rebuilt) rmSync(dataDir, { recursive: true, force: true })
+    const raft = survivor.config['raft'] as ConfigDocument
+    raft['partner_addrs'] = [raft['self_addr']]
+    await survivor.start()
+    await (await cluster.writable(LIMIT_MS)).sql("INSERT INTO kept VALUES ('alone')")
+    for (const member of rebuilt) await member.start()
+    await cluster.healthy(LIMIT_MS)
+    for (const member of rebuilt) assert.equal((await member.sql('TABLE kept')).length, 2)
+    assertNoBug(cluster)
+  },
+)
 
-told('matriarchctl recover makes the one host that is left writable, and the two that return stay out', async () => {
-  await survivor.rest('PATCH', '/config', { ttl: 12, retry_timeout: 5 })
-  await survivor.sql("INSERT INTO kept VALUES ('before')")
-  for (const member of rebuilt) await member.killHost()
-  const on = (...words: readonly string[]) =>
-    run(cluster, cluster.programs.ctl, ['-c', survivor.configFile, ...words], { limitMs: LIMIT_MS })
-  await until('list names the command', LIMIT_MS, async () => /matriarchctl recover/.test((await on('list')).stderr))
-  const recovered = await on('recover', '--force')
-  assert.equal(recovered.code, 0, recovered.stdout + recovered.stderr)
-  assert.equal((await survivor.sql("INSERT INTO kept VALUES ('after') RETURNING data")).length, 1)
-  for (const member of rebuilt) await member.start()
-  for (const member of rebuilt) {
-    await until('it stays out', LIMIT_MS, () => /recover has replaced this member's Raft group/.test(member.logSince()))
-    assert.equal(member.postmasterPid(), null)
-  }
-})
+told(
+  'after two of three hosts are lost, matriarchctl recover makes the third writable, and the two start no PostgreSQL when they return',
+  async () => {
+    await survivor.rest('PATCH', '/config', { ttl: 12, retry_timeout: 5 })
+    await survivor.sql("INSERT INTO kept VALUES ('before')")
+    for (const member of rebuilt) await member.killHost()
+    const on = (...words: readonly string[]) =>
+      run(cluster, cluster.programs.ctl, ['-c', survivor.configFile, ...words], { limitMs: LIMIT_MS })
+    await until('list names the command', LIMIT_MS, async () => /matriarchctl recover/.test((await on('list')).stderr))
+    const recovered = await on('recover', '--force')
+    assert.equal(recovered.code, 0, recovered.stdout + recovered.stderr)
+    assert.equal((await survivor.sql("INSERT INTO kept VALUES ('after') RETURNING data")).length, 1)
+    for (const member of rebuilt) await member.start()
+    for (const member of rebuilt) {
+      await until('it stays out', LIMIT_MS, () =>
+        /recover has replaced this member's Raft group/.test(member.logSince()),
+      )
+      assert.equal(member.postmasterPid(), null)
+    }
+  },
+)

@@ -106,26 +106,29 @@ told(
   },
 )
 
-told('the synchronous standby is lost: commits wait for the other one, and the sync key names that one', async () => {
-  const leader = await cluster.healthy(HEAL_MS)
-  const { sync_standby: standby } = await settled(1, 0)
-  const lost = cluster.member(String(standby))
-  const { writer } = await whileWriting(
-    cluster,
-    () => lost.killHost(),
-    () =>
-      until('another standby is synchronous', STEP_MS, async () => {
-        const now = (await syncKey())?.sync_standby
-        return now !== standby && now !== null
-      }),
-  )
-  await lost.start()
-  assert.equal(await cluster.healthy(HEAL_MS), leader)
-  assertNothingLost(await writer.account())
-})
+told(
+  'when the synchronous standby is lost, the sync key names the other replica instead, and no acknowledged row is missing',
+  async () => {
+    const leader = await cluster.healthy(HEAL_MS)
+    const { sync_standby: standby } = await settled(1, 0)
+    const lost = cluster.member(String(standby))
+    const { writer } = await whileWriting(
+      cluster,
+      () => lost.killHost(),
+      () =>
+        until('another standby is synchronous', STEP_MS, async () => {
+          const now = (await syncKey())?.sync_standby
+          return now !== standby && now !== null
+        }),
+    )
+    await lost.start()
+    assert.equal(await cluster.healthy(HEAL_MS), leader)
+    assertNothingLost(await writer.account())
+  },
+)
 
 told(
-  'strict: without any standby commits wait, the last synchronous standbys may still take over, and writes go on when one is back',
+  'in strict mode, when all standbys are lost the sync key keeps naming the last synchronous standby, and a waiting commit succeeds once they are back',
   async () => {
     const leader = await configure({ synchronous_mode_strict: true })
     await until('the leader has read the setting', STEP_MS, async () =>
@@ -157,7 +160,7 @@ told(
   },
 )
 
-told('quorum commit: both replicas vote, one confirms each commit', async () => {
+told('quorum commit: both replicas are listed in the sync key, and a commit waits for any one of them', async () => {
   const leader = await configure({ synchronous_mode: 'quorum' })
   const key = await settled(2, 1)
   // When voters are added, the sync key changes before `synchronous_standby_names` does.

@@ -25,7 +25,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'a standby reads the hot blocks of every database, and is warmed once more before a switchover',
+  'a standby loads the blocks that the primary has cached, in every database, and is warmed once more before a switchover',
   () => cluster,
   async () => {
     const primary = await cluster.healthy(LIMIT_MS)

@@ -44,16 +44,19 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('the primary feeds its watchdog at each renewal, the replica leaves its own alone', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  await until('it was fed', LIMIT_MS, () => /^Ctimeout=15\n1{2,}$/.test(heard(leader)))
-  assert.equal(heard(other(leader)), '')
-  await until('it is told', LIMIT_MS, () =>
-    /INFO: .*activated: it resets the host after 15 s without a keepalive, so a cycle may be 14 s late/.test(
-      leader.logSince(),
-    ),
-  )
-})
+told(
+  "the leader's agent sends keepalives to its watchdog device, and the replica's agent does not open its own",
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    await until('it was fed', LIMIT_MS, () => /^Ctimeout=15\n1{2,}$/.test(heard(leader)))
+    assert.equal(heard(other(leader)), '')
+    await until('it is told', LIMIT_MS, () =>
+      /INFO: .*activated: it resets the host after 15 s without a keepalive, so a cycle may be 14 s late/.test(
+        leader.logSince(),
+      ),
+    )
+  },
+)
 
 told('a change of ttl changes the watchdog timeout at the next renewal', async () => {
   const leader = await cluster.healthy(LIMIT_MS)
@@ -121,18 +124,21 @@ told('a primary whose watchdog cannot be switched on any more is demoted, and an
   assert.equal(await cluster.healthy(LIMIT_MS), next)
 })
 
-told('a frozen agent and a watchdog that does not reset the host: the lease guard kills the primary', async () => {
-  const leader = await cluster.healthy(LIMIT_MS)
-  const next = other(leader)
-  leader.signalAgent('SIGSTOP')
-  try {
-    await until('the other leads', LIMIT_MS, async () => (await next.rest('GET', '/primary'))?.status === 200)
-    assert.equal(leader.postmasterPid(), null, 'the old primary still runs')
-  } finally {
-    leader.signalAgent('SIGCONT')
-  }
-  assert.equal(await cluster.healthy(LIMIT_MS), next)
-})
+told(
+  'when the agent is frozen and its watchdog does not reset the host, the lease guard kills the primary before another member leads',
+  async () => {
+    const leader = await cluster.healthy(LIMIT_MS)
+    const next = other(leader)
+    leader.signalAgent('SIGSTOP')
+    try {
+      await until('the other leads', LIMIT_MS, async () => (await next.rest('GET', '/primary'))?.status === 200)
+      assert.equal(leader.postmasterPid(), null, 'the old primary still runs')
+    } finally {
+      leader.signalAgent('SIGCONT')
+    }
+    assert.equal(await cluster.healthy(LIMIT_MS), next)
+  },
+)
 
 told('an agent that is killed does not disarm the watchdog, so the machine would be reset', async () => {
   const leader = await cluster.healthy(LIMIT_MS)

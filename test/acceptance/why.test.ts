@@ -40,7 +40,7 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('after a switchover why says that it was asked for, to whom, and how long it took', async () => {
+told('after a switchover, matriarchctl why says that it was requested, and from which member to which', async () => {
   const from = await cluster.healthy(HEAL_MS)
   const to = cluster.members.find((member) => member !== from)
   const answer = await from.rest('POST', '/switchover', { leader: from.name, candidate: to?.name ?? '' }, 30_000)
@@ -56,7 +56,7 @@ told('after a switchover why says that it was asked for, to whom, and how long i
   assert.equal(story?.rule?.rule, 'promote-by-acquiring')
 })
 
-told('a refused candidate is named with the reason', async () => {
+told('after a refused switchover, matriarchctl why names the candidate and says that it did not answer', async () => {
   const leader = await cluster.healthy(HEAL_MS)
   const other = cluster.members.find((member) => member !== leader)
   other?.signalAgent('SIGSTOP')
@@ -76,32 +76,37 @@ told('a refused candidate is named with the reason', async () => {
   assert.match(stdout, new RegExp(`considered ${other?.name}: does not answer`))
 })
 
-told('after a killed host why names the rule, the considered members and the duration', async () => {
-  const from = await cluster.healthy(HEAL_MS)
-  await from.killHost()
-  const others = cluster.members.filter((member) => member !== from)
-  await cluster.writable(HEAL_MS, { otherThan: from })
-  // The agent journals a promotion after PostgreSQL has finished it, and the rule at the end of the cycle.
-  const story = await until('the journal has the whole failover', HEAL_MS, async () => {
-    const [last] = await lastStories()
-    const isPromoted = last?.took.some(({ what }) => what === 'from the first sign to a new primary')
-    return last?.leader_before === from.name && last.rule !== null && isPromoted && last
-  })
-  assert.deepEqual([story.kind, story.leader_before], ['failover', from.name])
-  assert.ok(others.some(({ name }) => name === story.leader_after))
-  assert.equal(story.rule?.rule, 'promote-by-acquiring')
-  // The old leader's journal was lost with its host, so no member knows more.
-  assert.match(story.why, new RegExp(`^The leader key of ${from.name} was gone. .* may .* journal cannot be read`))
-  const verdicts = new Map(story.considered.map(({ member, verdict }) => [member, verdict]))
-  assert.equal(verdicts.get(from.name), 'unreachable')
-  const third = others.find(({ name }) => name !== story.leader_after)
-  assert.match(verdicts.get(third?.name ?? '') ?? '', /^(equal|behind)$/)
-  assert.ok(story.took.some(({ what, ms }) => what === 'from the first sign to a new primary' && ms > 0 && ms < 30_000))
-  const { stdout, code } = await ctl(cluster, ['why'])
-  assert.equal(code, 0)
-  assert.match(stdout, new RegExp(`${from.name} gave no journal`))
-  assert.match(stdout, /^ {2}Rule: promote-by-acquiring at /m)
-})
+told(
+  "after the primary's host is killed, matriarchctl why names the rule of the promotion, the members that were considered and the duration of the failover",
+  async () => {
+    const from = await cluster.healthy(HEAL_MS)
+    await from.killHost()
+    const others = cluster.members.filter((member) => member !== from)
+    await cluster.writable(HEAL_MS, { otherThan: from })
+    // The agent journals a promotion after PostgreSQL has finished it, and the rule at the end of the cycle.
+    const story = await until('the journal has the whole failover', HEAL_MS, async () => {
+      const [last] = await lastStories()
+      const isPromoted = last?.took.some(({ what }) => what === 'from the first sign to a new primary')
+      return last?.leader_before === from.name && last.rule !== null && isPromoted && last
+    })
+    assert.deepEqual([story.kind, story.leader_before], ['failover', from.name])
+    assert.ok(others.some(({ name }) => name === story.leader_after))
+    assert.equal(story.rule?.rule, 'promote-by-acquiring')
+    // The old leader's journal is unreachable together with its host, so `why` can only say that the leader key was gone.
+    assert.match(story.why, new RegExp(`^The leader key of ${from.name} was gone. .* may .* journal cannot be read`))
+    const verdicts = new Map(story.considered.map(({ member, verdict }) => [member, verdict]))
+    assert.equal(verdicts.get(from.name), 'unreachable')
+    const third = others.find(({ name }) => name !== story.leader_after)
+    assert.match(verdicts.get(third?.name ?? '') ?? '', /^(equal|behind)$/)
+    assert.ok(
+      story.took.some(({ what, ms }) => what === 'from the first sign to a new primary' && ms > 0 && ms < 30_000),
+    )
+    const { stdout, code } = await ctl(cluster, ['why'])
+    assert.equal(code, 0)
+    assert.match(stdout, new RegExp(`${from.name} gave no journal`))
+    assert.match(stdout, /^ {2}Rule: promote-by-acquiring at /m)
+  },
+)
 
 told('why still shows the switchover and the failover after the agents were restarted', async () => {
   for (const member of cluster.members) {

@@ -14,12 +14,12 @@ test('cfn-lint finds nothing in the template', { skip: !CFN_LINT && './check --o
   assert.equal(status, 0, `${stdout}${stderr}`)
 })
 
-test('no deletion policy is one that AWS::LanguageExtensions refuses, which cfn-lint does not notice', () => {
+test("the template's deletion policies are only Retain and Delete, because AWS::LanguageExtensions refuses some others and cfn-lint does not notice that", () => {
   const policies = readFileSync(TEMPLATE, 'utf8').match(/(?<=DeletionPolicy: )\w+/g)
   assert.deepEqual(new Set(policies), new Set(['Retain', 'Delete']))
 })
 
-test("the user data is within EC2's 16 KB, also with long names", () => {
+test('the EC2 user data stays within its limit of 16 KB, even if every substituted value has 256 characters', () => {
   const bytes = Buffer.byteLength(userData(() => 'x'.repeat(256)))
   assert.ok(bytes <= 16_384, `${bytes} bytes`)
 })

@@ -1,6 +1,6 @@
 /*
- * When PostgreSQL renames a wait event or a state, a comparison with the old name raises no error: it is just never true. So each
- * name that the product compares is looked up in a real server, on the tier's version or on all of `MATRIARCH_EVERY_PG`.
+ * When PostgreSQL renames a wait event or a state, a comparison with the old name raises no error: it is just never true. So each name that
+ * the product compares is looked up in a real server: of the default version, or of every installation listed in `MATRIARCH_EVERY_PG`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
@@ -56,7 +56,7 @@ const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first:
 /** Settings that were added in minor releases of several major versions, so a server may lack them. */
 const IN_SOME_RELEASES = ['output_plugin_libraries']
 
-/** Where a name is looked for: among values that a server has shown, or at the end of a string in a program. */
+/** Tells whether the server knows a name: it is among the values that a query has returned, or ends a string in one of PostgreSQL's binaries. */
 type Evidence = (name: Name) => boolean
 
 function among(values: readonly string[]): Evidence {
@@ -177,7 +177,7 @@ function controlData(binDir: string, dataDir: string): ReturnType<typeof parseCo
   )
 }
 
-/** Writes each state into a copy of the control file, which the agent's own reader has to name as pg_controldata does. */
+/** Returns pg_controldata's name for each cluster state, by writing each code into a copy of the control file. Asserts that the agent agrees. */
 async function clusterStates({ root, dataDir, binDir }: TestCluster): Promise<readonly string[]> {
   const copy = join(root, 'control')
   mkdirSync(join(copy, 'global'), { recursive: true })
@@ -242,7 +242,7 @@ function postmasterOf({ dataDir }: TestCluster): Postmaster {
   return { ...(processStat(pid) ?? assert.fail('PostgreSQL does not run')), singleUser: false }
 }
 
-test('the source has names of every kind', () => {
+test('the scan of src finds at least one compared name of every kind, such as wait events and backend types', () => {
   assert.deepEqual(
     [...COMPARED].filter(([, names]) => names.length === 0),
     [],
@@ -312,7 +312,7 @@ for (const binDir of process.env['MATRIARCH_EVERY_PG']?.split(delimiter) ?? [awa
       }
     })
 
-    test('the server has each name that the product compares, apart from those listed for other versions', async () => {
+    test('the server knows each name that the product compares with its output, apart from the names listed as belonging to other versions', async () => {
       const evidence = await evidenceOf(primary, standby, major)
       const wrong = [...COMPARED].flatMap(([kind, names]) =>
         names.flatMap((name) => {

@@ -12,7 +12,7 @@ const EXPECTED: Expectation = {
   openingBalance: 100,
 }
 
-/** A write every 100 ms, each 10 bytes of WAL, by n1 on timeline 1, acknowledged after 5 ms. */
+/** Returns one write every 100 ms. By default n1 makes it on timeline 1, with 10 bytes of WAL, and acknowledges it after 5 ms. */
 function rows(fromMs: number, toMs: number, change: Partial<Write> = {}): Write[] {
   const count = Math.floor((toMs - fromMs) / 100)
   return Array.from({ length: count }, (_, i): Write => {
@@ -114,7 +114,7 @@ test('two members that took writes on the same timeline are a violation, even if
   assert.deepEqual(rules(verdict), ['timeline'])
 })
 
-test('a lost row, transfer or append is found in the synchronous modes', () => {
+test('a lost row, transfer or list append is a violation in the synchronous modes', () => {
   const transfer = { ...append(7, 0), from: 1, to: 2, amount: 0 }
   const story = { rows: rows(0, 1000), transfers: [transfer], appends: [append(1, 0)] }
   for (const mode of ['sync', 'quorum'] as const) {
@@ -124,12 +124,12 @@ test('a lost row, transfer or append is found in the synchronous modes', () => {
   }
 })
 
-test('a write that was never acknowledged may be missing', () => {
+test('a missing write is no violation if it was never acknowledged', () => {
   const verdict = judge({ rows: rows(0, 1000, { at: null, position: null, timeline: null }) }, { rows: new Set() })
   assert.deepEqual(verdict.violations, [])
 })
 
-test("asynchronous replication may lose a primary's last writes: its last bytes of WAL, or what came after its last published position", () => {
+test("with asynchronous replication it is no violation to lose a primary's last bytes of WAL, or its writes of the last ttl plus loop_wait, but it is one to lose more", () => {
   const written = [...rows(0, 60_000), ...rows(65_000, 66_000, { node: 'n2', timeline: 2 })]
   const without = (fromMs: number, toMs: number): Partial<FinalState> => ({
     rows: new Set(written.map(({ id }) => id).filter((id) => id < fromMs || id >= toMs)),
@@ -168,7 +168,7 @@ test('a wrong sum of the account balances on any member is a violation, and so i
   assert.deepEqual(judge({}, { balances: moved, transfers }).violations, [])
 })
 
-test('a list must hold its appends in order, each once, and nothing that was never sent', () => {
+test('it is a violation if a list has its appended values out of order, has one twice, or has one that no client sent', () => {
   const appends = [append(1, 0), append(2, 100), append(3, 200)]
   const list = (...ids: number[]): Partial<FinalState> => ({ lists: new Map([[0, ids]]) })
   assert.deepEqual(rules(judge({ appends }, list(1, 3, 2), [], 'async')), ['list'], 'order')
@@ -177,7 +177,7 @@ test('a list must hold its appends in order, each once, and nothing that was nev
   assert.deepEqual(rules(judge({ appends }, list(2, 3))), ['lost', 'list'], 'lost, and the others moved up')
 })
 
-test('concurrent appends may be in either order, and an unanswered one may be anywhere after it was sent', () => {
+test('it is no violation if concurrent appends to a list are in either order, or if an append that got no answer is missing or comes later', () => {
   const together = [append(1, 0, { at: 50, length: null }), append(2, 10, { length: null })]
   const list = (...ids: number[]): Partial<FinalState> => ({ lists: new Map([[0, ids]]) })
   assert.deepEqual(judge({ appends: together }, list(2, 1), [], 'async').violations, [])
@@ -191,7 +191,7 @@ test('concurrent appends may be in either order, and an unanswered one may be an
     assert.deepEqual(judge({ appends: unanswered }, list(...order), [], 'async').violations, [], String(order))
 })
 
-test('an outage that is longer than the lease and five seconds is found', () => {
+test('an outage that lasts longer than ttl plus 5 s is a violation', () => {
   const story = { rows: [...rows(0, 5000), ...rows(20_200, 21_000, { node: 'n2', timeline: 2 })] }
   const verdict = judge(story, {}, [fault('kill-host', 5000, 30_000)])
   assert.deepEqual(rules(verdict), ['outage'])

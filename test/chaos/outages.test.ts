@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { FaultRecord, Write } from './history.ts'
 import { outagesOf, untilRejoined } from './outages.ts'
 
-/** Returns the outages of a history that has writes only at these seconds. `owed` is the part of an outage that counts against the cluster. */
+/** Returns the outages of a history that has writes only at these seconds. `owed` is the part of an outage for which the cluster is blamed. */
 function outages(
   atSeconds: readonly number[],
   faults: readonly FaultRecord[],
@@ -26,41 +26,41 @@ test('a gap of less than a second is no outage', () => {
   assert.deepEqual(outages([1, 1.9, 2.8], []), [])
 })
 
-test('an outage without a fault counts against the cluster in full', () => {
+test('the cluster is blamed for the whole of an outage during which no fault was injected', () => {
   assert.deepEqual(outages([1, 4], []), [{ s: 3, owed: 3, faults: 0 }])
 })
 
-test('with one member gone, an outage counts against the cluster from the start of the fault', () => {
+test('with one member gone, the cluster is blamed for an outage from the start of the fault', () => {
   assert.deepEqual(outages([1, 9], [fault(2, 30, { members: ['n1'] })]), [{ s: 8, owed: 7, faults: 1 }])
 })
 
-test('an outage does not count against the cluster while the DCS has no majority', () => {
+test('the cluster is not blamed for the part of an outage during which the DCS has no majority', () => {
   const gone = fault(2, 20, { stores: ['etcd1', 'etcd2'] })
   assert.deepEqual(outages([1, 25], [gone]), [{ s: 24, owed: 5, faults: 1 }])
   assert.equal(outages([1, 25], [fault(1, 20, { stores: ['etcd1'] })])[0]?.owed, 24, 'one server is no majority')
 })
 
-test('with two of three members gone, an outage counts against the cluster only once one of them is back', () => {
+test('with two of three members gone, the cluster is blamed for an outage only from when one of them is back', () => {
   const faults = [fault(2, 10, { members: ['n1'] }), fault(3, 20, { members: ['n2'] })]
   assert.equal(outages([1, 30], faults)[0]?.owed, 20)
 })
 
-test('an outage does not count against the cluster while only an absent member has the last commits', () => {
+test('the cluster is not blamed for the part of an outage during which only an absent member has the last commits', () => {
   const away = fault(2, 20, { members: ['n1'] })
   assert.equal(outages([1, 25], [away], [])[0]?.owed, 5)
   assert.equal(outages([1, 25], [away], ['n3'])[0]?.owed, 23)
 })
 
-test('a new fault restarts the time that counts against the cluster', () => {
+test('a second fault during an outage starts a new period, and the cluster is blamed only for the longest period', () => {
   const faults = [fault(2, 60, { members: ['n1'] }), fault(12, 13, { kind: 'switchover' })]
   assert.equal(outages([1, 20], faults)[0]?.owed, 10)
 })
 
-test('an outage does not count against the cluster during a fault that no agent can act against', () => {
+test('the cluster is not blamed for the part of an outage during a fault that is marked as unavoidable', () => {
   assert.equal(outages([1, 22], [fault(2, 20, { members: ['n1'], isUnavoidable: true })])[0]?.owed, 2)
 })
 
-test('in strict mode a former primary counts as absent until it streams again, and a standby only while its fault lasts', () => {
+test('when an outage in strict mode is judged, a former primary is treated as absent until it streams again, but a standby only while its fault lasts', () => {
   const streams = [
     { at: 0, primary: 'n1', replicas: ['n2', 'n3'] },
     { at: 5000, primary: 'n2', replicas: ['n3'] },

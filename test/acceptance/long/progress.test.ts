@@ -47,23 +47,26 @@ async function onTerminal(words: string): Promise<string> {
   return stdout
 }
 
-told('a reinitialization shows its progress in a pipe and in status', async () => {
-  const replica = cluster.member('n2')
-  const basebackup = { 'max-rate': '1M', checkpoint: 'fast' }
-  replica.config['postgresql'] = { ...(replica.config['postgresql'] as ConfigDocument), basebackup }
-  replica.writeConfig()
-  await replica.stop(LIMIT_MS)
-  await replica.start()
-  await cluster.healthy(LIMIT_MS)
-  const reinit = ctl(cluster, ['reinit', 'slow', 'n2', '--force', '--wait'], { limitMs: LIMIT_MS })
-  await until('status shows the copy', LIMIT_MS, async () => {
-    const screen = (await ctl(cluster, ['status'])).stdout.replaceAll('\n', ' ')
-    return new RegExp(`n2: creating replica, pg_basebackup: ${PROGRESS}`).test(screen)
-  })
-  const { stdout, stderr } = await reinit
-  assert.match(stdout, /Reinitialize is completed on: n2/)
-  assert.match(stderr, new RegExp(`^n2: creating replica, ${PROGRESS}`, 'm'))
-})
+told(
+  'reinit --wait prints the progress of the copy although its output is not a terminal, and status shows that progress too',
+  async () => {
+    const replica = cluster.member('n2')
+    const basebackup = { 'max-rate': '1M', checkpoint: 'fast' }
+    replica.config['postgresql'] = { ...(replica.config['postgresql'] as ConfigDocument), basebackup }
+    replica.writeConfig()
+    await replica.stop(LIMIT_MS)
+    await replica.start()
+    await cluster.healthy(LIMIT_MS)
+    const reinit = ctl(cluster, ['reinit', 'slow', 'n2', '--force', '--wait'], { limitMs: LIMIT_MS })
+    await until('status shows the copy', LIMIT_MS, async () => {
+      const screen = (await ctl(cluster, ['status'])).stdout.replaceAll('\n', ' ')
+      return new RegExp(`n2: creating replica, pg_basebackup: ${PROGRESS}`).test(screen)
+    })
+    const { stdout, stderr } = await reinit
+    assert.match(stdout, /Reinitialize is completed on: n2/)
+    assert.match(stderr, new RegExp(`^n2: creating replica, ${PROGRESS}`, 'm'))
+  },
+)
 
 told('a backup, a test restore and a clone show their progress on a terminal', async () => {
   await until('the first backup is complete', LIMIT_MS, async () => {

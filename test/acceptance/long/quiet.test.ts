@@ -11,11 +11,11 @@ import { assertNothingLost } from '../../support/looks.ts'
 import { testStore } from '../../support/store.ts'
 import { story, withLogs } from '../../support/story.ts'
 
-// A member that may not take over waits half a `loop_wait` for a leader. The other half must be enough for a cycle in
-// which the leader changes, with four servers on two processors.
+// `loop_wait` is 2 s, because a member that is not allowed to take over waits half of it for a new leader. The other half must be enough
+// for the rest of that cycle, even with four servers on two processors.
 const TIMING = { ttl: 20, loopWait: 2, retryTimeout: 3 }
 const LIMIT_MS = 60_000
-/** This covers enough cycles to reveal a message that a member repeats. */
+/** How long a test watches the logs: enough cycles to reveal a message that a member repeats. */
 const A_WHILE_MS = 8000
 
 const theft = watchTheft()
@@ -30,7 +30,7 @@ before(async () => {
     members: ['n1', 'n2', 'nosync', 'nofailover'],
     timing: TIMING,
     purpose: 'quiet',
-    // A restarted primary rightly warns that it refuses clients if its standbys take the default 5 s to return.
+    // Standbys retry quickly. With the default 5 s, a restarted primary would rightly warn that it refuses clients until they return.
     parameters: { log_line_prefix: '%m [%p] %h ', wal_retrieve_retry_interval: '100ms' },
     dcs: {
       synchronous_mode: true,
@@ -74,7 +74,7 @@ function loudLines(member: Member): readonly string[] {
     .map((line) => `${member.name}: ${line}`)
 }
 
-/** On an overloaded machine, or one whose CPU time is stolen, a warning about a late cycle is correct and means nothing. */
+/** Whether the machine is overloaded, or has lost CPU time to its hypervisor. A warning about a late cycle is then no fault of the agent. */
 function overloaded(): boolean {
   const [lastMinute = 0] = loadavg()
   const isOverloaded = lastMinute > 4 * availableParallelism() || isRobbed()
@@ -83,7 +83,7 @@ function overloaded(): boolean {
   return isOverloaded
 }
 
-/** Stolen CPU time delays the DCS servers as well as the agents. */
+/** Whether the hypervisor has taken over 20% of the CPU time. That delays the DCS servers as well as the agents. */
 function isRobbed(): boolean {
   return theft.worst > 0.2
 }
@@ -97,7 +97,7 @@ const OF_PLANNED_STOPS: readonly RegExp[] = [
   /FATAL: {2}connection to client lost$/,
   // PostgreSQL logs this when it stops while a client is logging in.
   /FATAL: {2}canceling authentication due to timeout$/,
-  // The members are the DCS, so it is unavailable while two of them are down.
+  // With the built-in Raft the members themselves are the DCS, so the DCS is unavailable while two of them are down.
   ...(testStore() === 'raft'
     ? [/ERROR: Error communicating with DCS$/, /WARNING: This standby may still be synchronous/]
     : []),
@@ -124,7 +124,7 @@ async function synchronous(leader: Member): Promise<Member> {
   })
 }
 
-/** Waits for a synchronous standby that may take over. */
+/** Waits until there is a synchronous standby that is eligible to take over. */
 async function electable(leader: Member): Promise<void> {
   await until('a synchronous standby that may take over', LIMIT_MS, async () => {
     const sync = JSON.parse((await cluster.store.get(cluster.key('sync'))) ?? '{}') as { sync_standby?: string | null }
@@ -133,8 +133,8 @@ async function electable(leader: Member): Promise<void> {
 }
 
 /**
- * Waits until the members have their copies of the logical slot. For that, a replica asks the leader and restarts. If either is stopped in
- * between, an error is rightly logged.
+ * Waits until the members have their copies of the logical slot. To get its copy, a replica reads the slot from the leader and restarts. If a
+ * test stopped the replica or the leader during that, an error would rightly be logged.
  */
 async function settled(): Promise<Member> {
   await cluster.healthy(LIMIT_MS)

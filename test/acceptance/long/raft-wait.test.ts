@@ -37,41 +37,44 @@ function statusSays(code: number, text: RegExp): Promise<string> {
   })
 }
 
-told('status lists the witness, and forecasts the loss of each host', async () => {
+told('status lists the Raft witness, and says for each host what would happen if it were lost', async () => {
   await statusSays(0, /witness voting .* takes over.* If n\d, n\d or \S+ were lost now: writes continue/)
 })
 
-told('an agent that waits for a Raft majority answers, and names the hosts to start', async () => {
-  const [first, ...others] = [cluster.member('n1'), cluster.member('n2'), cluster.member('n3')] as const
-  await Promise.all(cluster.members.map((member) => member.killHost()))
-  await first.start()
-  // The agent is started twice. At the first start the witness may still be the Raft leader and admit it. At the second there is no Raft leader.
-  await statusSays(3, /Start the agent at/)
-  await first.stop(LIMIT_MS)
-  await first.start()
-  const said = await statusSays(3, /NOT KNOWN. The agent of n1 runs.* reaches 2 of 4 voters, and 3 are needed/)
-  for (const other of others)
-    assert.ok(/Start the agent at (.*), or repair/.exec(said)?.[1]?.includes(raftAddress(other)))
-  const ask = (method: string, path: string) => first.rest(method, path, undefined, LIMIT_MS)
-  for (const path of ['/', '/primary', '/replica', '/health', '/readiness', '/patroni', '/cluster'])
-    assert.equal((await ask('GET', path))?.status, 503, path)
-  assert.equal((await ask('POST', '/failsafe'))?.status, 503)
-  for (const path of ['/liveness', '/dashboard']) assert.equal((await ask('GET', path))?.status, 200, path)
-  assert.match((await ask('GET', '/metrics'))?.text ?? '', /^matriarch_problem\{.*code="raft_waits"\} 1$/m)
-  assert.match((await ctl(cluster, ['doctor'])).stdout.replace(/\s+/g, ' '), /waits for a Raft majority/)
+told(
+  'an agent that waits for a Raft majority fails the health checks but still answers, and status names the hosts whose agents must be started',
+  async () => {
+    const [first, ...others] = [cluster.member('n1'), cluster.member('n2'), cluster.member('n3')] as const
+    await Promise.all(cluster.members.map((member) => member.killHost()))
+    await first.start()
+    // The agent is started twice. At the first start the witness may still be the Raft leader and admit it. At the second there is no Raft leader.
+    await statusSays(3, /Start the agent at/)
+    await first.stop(LIMIT_MS)
+    await first.start()
+    const said = await statusSays(3, /NOT KNOWN. The agent of n1 runs.* reaches 2 of 4 voters, and 3 are needed/)
+    for (const other of others)
+      assert.ok(/Start the agent at (.*), or repair/.exec(said)?.[1]?.includes(raftAddress(other)))
+    const ask = (method: string, path: string) => first.rest(method, path, undefined, LIMIT_MS)
+    for (const path of ['/', '/primary', '/replica', '/health', '/readiness', '/patroni', '/cluster'])
+      assert.equal((await ask('GET', path))?.status, 503, path)
+    assert.equal((await ask('POST', '/failsafe'))?.status, 503)
+    for (const path of ['/liveness', '/dashboard']) assert.equal((await ask('GET', path))?.status, 200, path)
+    assert.match((await ask('GET', '/metrics'))?.text ?? '', /^matriarch_problem\{.*code="raft_waits"\} 1$/m)
+    assert.match((await ctl(cluster, ['doctor'])).stdout.replace(/\s+/g, ' '), /waits for a Raft majority/)
 
-  for (const other of others) await other.start()
-  await cluster.healthy(LIMIT_MS)
-  await statusSays(0, /Nothing to do/)
-})
+    for (const other of others) await other.start()
+    await cluster.healthy(LIMIT_MS)
+    await statusSays(0, /Nothing to do/)
+  },
+)
 
 told(
-  'status reports a host that has not joined yet as an unfinished member add, and reports nothing about a removed host',
+  'status reports a host in joining_hosts as an unfinished matriarchctl member add, and stops reporting a lost host once it is removed from the Raft group',
   async () => {
     await ctl(cluster, ['edit-config', '--set', 'joining_hosts=[192.0.2.14]', '--force'])
     await statusSays(1, /member add is unfinished: the host 192.0.2.14 has not joined/)
     assert.match((await ctl(cluster, ['doctor'])).stdout, /member add is unfinished/)
-    // With this ttl the key of the removed member outlives the test.
+    // The ttl is so long that the key of the member that is removed below stays in the DCS until the test ends.
     await ctl(cluster, ['edit-config', '--set', 'joining_hosts=null', '--set', 'ttl=600', '--force'])
     const leader = await cluster.healthy(LIMIT_MS)
     const gone = cluster.member(leader.name === 'n3' ? 'n2' : 'n3')

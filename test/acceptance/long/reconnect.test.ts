@@ -22,7 +22,7 @@ before(async () => {
 after(() => cluster?.destroy())
 
 story(
-  'commits on a restarted primary do not wait for the retry interval of its standby',
+  'after a restart of the primary its synchronous standby reconnects without waiting for wal_retrieve_retry_interval, so commits succeed',
   () => cluster,
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)

@@ -16,7 +16,9 @@ const STORY_MS = 480_000
 const RESTORE = (stepOf('docs/disaster-recovery.md', '2. Restore')[0] ?? '').replace(/^.*matriarchctl /, '').trim()
 
 for (const store of ['raft', 'etcd3'] as const)
-  describe(`all hosts are lost, on ${store}`, { skip: withoutPgBackRest(process.env['PGBIN']) }, () => {
+  describe(`all hosts of a cluster whose DCS is ${store} are lost`, {
+    skip: withoutPgBackRest(process.env['PGBIN']),
+  }, () => {
     let cluster: Cluster
     after(() => cluster?.destroy())
 
@@ -115,5 +117,10 @@ for (const store of ['raft', 'etcd3'] as const)
       assertNoBug(cluster)
     }
 
-    story('recover --from-backup restores the rows and the dynamic configuration, twice', () => cluster, tell, STORY_MS)
+    story(
+      'recover --from-backup restores the rows and the dynamic configuration, and does so again when the restored cluster is lost too',
+      () => cluster,
+      tell,
+      STORY_MS,
+    )
   })

@@ -77,7 +77,10 @@ async function recover(survivor: Member): Promise<string> {
   return text
 }
 
-/** Waits until these replaced members have stopped PostgreSQL and stay out of the cluster. @param sizes of their logs before they were started */
+/**
+ * Waits until these members, which `matriarchctl recover` has excluded, have stopped PostgreSQL and stay out of the cluster.
+ * @param sizes the size of each member's log before it was started
+ */
 async function fenced(members: readonly Member[], sizes: readonly number[]): Promise<void> {
   for (const [i, member] of members.entries()) {
     await until(`${member.name} stays out`, LIMIT_MS, () => REPLACED.test(member.logSince(sizes[i])))
@@ -128,7 +131,7 @@ describe('two of three hosts are lost', () => {
   withCluster(['n1', 'n2', 'n3'])
 
   told(
-    'only the primary survives: after matriarchctl recover it takes writes again, and two hosts that return together start no PostgreSQL',
+    'if only the primary survives, it takes writes again after matriarchctl recover, and the two lost hosts start no PostgreSQL when they return together',
     async () => {
       const survivor = await whole()
       await refused(survivor, /3 of 3 Raft voters answer/)
@@ -144,7 +147,7 @@ describe('two of three hosts are lost', () => {
       await fenced(lost, sizes)
       await shows(survivor, 'status', /stays out with its Raft log from before matriarchctl recover/)
       await refused(lost[0] as Member, /already recovered/)
-      // The two hosts remember that they were replaced, even while the survivor is down.
+      // The two returned hosts remember that `recover` has excluded them, even while the recovered member is down.
       await kill(cluster.members)
       await start(lost)
       for (const member of lost) await shows(member, 'status', REPLACED)
@@ -157,14 +160,15 @@ describe('two of three hosts are lost', () => {
   )
 
   told(
-    'only a replica survives: a killed matriarchctl recover can be repeated, and rebuilt hosts bring strict mode back',
+    'if only a replica survives, matriarchctl recover makes it writable, also when the command is killed and repeated',
     async () => {
       const primary = await whole()
       const [survivor, other] = othersThan(primary) as [Member, Member]
       await primary.killHost()
       other.signalAgent('SIGKILL')
       await shows(survivor, 'status', /matriarchctl recover/)
-      // For one election timeout the survivor still believes in its Raft leader, and `recover` would refuse for that reason instead.
+      // For one election timeout the surviving member still thinks that its Raft group has a leader. `recover` would then give another refusal
+      // than the one tested here.
       await shows(survivor, 'raft status', /No member leads the group/)
       await refused(survivor, /PostgreSQL at .* runs as a standby, so that host is not lost/)
       await other.killHost()
@@ -182,7 +186,7 @@ describe('two of three hosts are lost', () => {
   )
 
   told(
-    'only a replica returns after a power cut and is recovered: the other hosts elect a primary of their own, and stop when they reach the recovered member',
+    'if one replica is recovered after a power cut and the other two hosts then elect a primary of their own, they stop PostgreSQL once they reach the recovered member',
     async () => {
       const primary = await whole()
       const survivor = othersThan(primary).at(-1) as Member
@@ -200,7 +204,7 @@ describe('two of three hosts are lost', () => {
         await found?.sql('INSERT INTO kept VALUES (-1)')
         return found
       })
-      // Earlier tests have run `matriarchctl recover` on this cluster too, so the time of the last one is the baseline.
+      // Earlier tests have run `matriarchctl recover` on this cluster too, so the test compares with the time of the last of those runs.
       const before = await recoveredAt(stray)
       survivor.signalAgent('SIGCONT')
       assert.ok((await recoveredAt(survivor)) > before)
@@ -229,18 +233,21 @@ describe('two of three hosts are lost', () => {
 describe('two of four hosts are lost', () => {
   withCluster(['n1', 'n2', 'n3', 'n4'])
 
-  told('only the survivor with the most WAL recovers, and the other one follows it', async () => {
-    const primary = await whole()
-    const [behind, ahead, other] = othersThan(primary) as [Member, Member, Member]
-    await behind.killHost()
-    await write(primary)
-    await until('the row has arrived', LIMIT_MS, async () => (await ahead.sql('TABLE kept')).length === rows)
-    await kill([primary, other])
-    await behind.start()
-    await shows(behind, 'status', /matriarchctl recover/)
-    await refused(behind, new RegExp(`${ahead.name} has more WAL`))
-    assert.match(await recover(ahead), new RegExp(`It is followed by ${behind.name}`))
-    await until('it has every row', LIMIT_MS, async () => (await behind.sql('TABLE kept')).length === rows)
-    assertNoBug(cluster)
-  })
+  told(
+    'matriarchctl recover is refused on the surviving member with less WAL and works on the one with more, which the other then follows',
+    async () => {
+      const primary = await whole()
+      const [behind, ahead, other] = othersThan(primary) as [Member, Member, Member]
+      await behind.killHost()
+      await write(primary)
+      await until('the row has arrived', LIMIT_MS, async () => (await ahead.sql('TABLE kept')).length === rows)
+      await kill([primary, other])
+      await behind.start()
+      await shows(behind, 'status', /matriarchctl recover/)
+      await refused(behind, new RegExp(`${ahead.name} has more WAL`))
+      assert.match(await recover(ahead), new RegExp(`It is followed by ${behind.name}`))
+      await until('it has every row', LIMIT_MS, async () => (await behind.sql('TABLE kept')).length === rows)
+      assertNoBug(cluster)
+    },
+  )
 })

@@ -68,7 +68,7 @@ before(async () => {
 })
 after(() => cluster?.destroy())
 
-/** Commits until `end` aborts. @returns how many the restored data acknowledged while no standby was synchronous */
+/** Commits until `end` aborts. @returns how many of the commits the restored server acknowledged with `synchronous_standby_names` empty */
 async function unreplicatedCommits(end: AbortSignal): Promise<number> {
   const commit = `INSERT INTO written SELECT WHERE to_regclass('later') IS NULL
     RETURNING current_setting('synchronous_standby_names') AS names`
@@ -81,32 +81,35 @@ async function unreplicatedCommits(end: AbortSignal): Promise<number> {
   return count
 }
 
-told('a PITR to before a password change rewinds the replica, and no commit has only one copy', async () => {
-  await leader.sql('CREATE TABLE written ()')
-  await leader.sql('CREATE TABLE kept AS SELECT 1 AS id FROM pg_sleep(2)')
-  const roles = await leader.sql('SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL')
-  const each = (password: (role: Record<string, unknown>) => unknown): string =>
-    roles.map((role) => `ALTER ROLE ${String(role['rolname'])} PASSWORD '${String(password(role))}';`).join('')
-  // All of this runs in one session, because no other session could log in while the passwords are changed.
-  await leader.sql(`DO $$ BEGIN ${each(() => 'leaked')} COMMIT;
+told(
+  'in strict mode, a PITR to a time when the passwords were different rewinds the replica, and the restored leader acknowledges no commit without a standby',
+  async () => {
+    await leader.sql('CREATE TABLE written ()')
+    await leader.sql('CREATE TABLE kept AS SELECT 1 AS id FROM pg_sleep(2)')
+    const roles = await leader.sql('SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL')
+    const each = (password: (role: Record<string, unknown>) => unknown): string =>
+      roles.map((role) => `ALTER ROLE ${String(role['rolname'])} PASSWORD '${String(password(role))}';`).join('')
+    // All of this runs in one session, because no other session could log in while the passwords are changed.
+    await leader.sql(`DO $$ BEGIN ${each(() => 'leaked')} COMMIT;
     CREATE TEMP TABLE moment AS SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS at;
     PERFORM pg_sleep(0.1); CREATE TABLE later AS SELECT at FROM moment;
     ${each((role) => role['rolpassword'])} INSERT INTO kept VALUES (2); END $$`)
-  const [{ at } = {}] = await leader.sql('SELECT at FROM later')
-  const ended = new AbortController()
-  const writing = unreplicatedCommits(ended.signal)
-  const { code, stdout, stderr } = await ctl('restore', 'kept', '--at', String(at), '--force')
-  ended.abort()
-  assert.equal(await writing, 0)
-  assert.equal(code, 0, stdout + stderr)
-  assert.match(stdout, /synchronous_mode_strict stays in force/)
-  assert.doesNotMatch(stdout, /reinitialized/)
-  await leader.sql('INSERT INTO kept VALUES (3)')
-  await isStrictAgain('1 3')
-})
+    const [{ at } = {}] = await leader.sql('SELECT at FROM later')
+    const ended = new AbortController()
+    const writing = unreplicatedCommits(ended.signal)
+    const { code, stdout, stderr } = await ctl('restore', 'kept', '--at', String(at), '--force')
+    ended.abort()
+    assert.equal(await writing, 0)
+    assert.equal(code, 0, stdout + stderr)
+    assert.match(stdout, /synchronous_mode_strict stays in force/)
+    assert.doesNotMatch(stdout, /reinitialized/)
+    await leader.sql('INSERT INTO kept VALUES (3)')
+    await isStrictAgain('1 3')
+  },
+)
 
 told(
-  'with --suspend-strict-mode the restored leader commits alone, and a repeated restore reinitializes a replica that cannot rewind',
+  'with --suspend-strict-mode the restored leader commits without a standby, and repeating an interrupted restore reinitializes a replica that cannot be rewound',
   async () => {
     const kept = `${leader.dataDir}.before-restore`
     rmSync(kept, { recursive: true })
@@ -122,7 +125,7 @@ told(
     await replica.start()
     await until('the replica runs', LIMIT_MS, async () => (await cluster.rows()).length === 2)
 
-    // This builds the state that a restore leaves when it is killed between its two renames.
+    // This builds the state that a restore leaves if it is killed after moving the old data directory away and before moving the restored one in.
     await ctl('pause', '--wait')
     await run(cluster, `${cluster.programs.postgresBin}/pg_ctl`, ['-D', leader.dataDir, '-m', 'fast', 'stop'])
     renameSync(leader.dataDir, `${leader.dataDir}.restored`)

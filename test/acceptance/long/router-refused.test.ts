@@ -9,7 +9,9 @@ import { withLogs } from '../../support/story.ts'
 
 const LIMIT_MS = 60_000
 
-test('a router without valid credentials warns, and follows a failover', { timeout: 5 * LIMIT_MS }, async (t) => {
+test('a router that has no credentials for the REST API logs the refusal, and still sends its clients to the new primary after a failover', {
+  timeout: 5 * LIMIT_MS,
+}, async (t) => {
   const cluster = await Cluster.create({
     checkout: process.cwd(),
     scope: 'refused',

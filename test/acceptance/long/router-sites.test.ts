@@ -25,37 +25,40 @@ async function stopRouter({ router }: Pooler): Promise<void> {
   await router?.ended
 }
 
-told('clients of a router see no error in a swap, and none hangs on a lost site after the promotion', async (sites) => {
-  const { east, west } = sites
-  const running = await Pooler.start(east, { partner: west })
-  const restarted = await Pooler.start(east, { partner: west })
-  const poolers = [running, restarted]
-  const clients = await CountingClients.start(running.address, ['keep', 'new', 'tx'], { perSecond: 60 })
-  try {
-    for (let swap = 1; swap <= SWAPS; swap++) {
-      assertSucceeded(await sites.swap(swap % 2 === 1 ? west : east))
-      await sites.healthy(LIMIT_MS)
-      await clients.goOn(LIMIT_MS)
-    }
-    await clients.stop()
-    assert.deepEqual({ errors: clients.errors, lost: await clients.lost() }, { errors: [], lost: [] })
+told(
+  'clients of a router see no error in a swap of two sites, and queries that hang on a lost site are ended once its partner is promoted',
+  async (sites) => {
+    const { east, west } = sites
+    const running = await Pooler.start(east, { partner: west })
+    const restarted = await Pooler.start(east, { partner: west })
+    const poolers = [running, restarted]
+    const clients = await CountingClients.start(running.address, ['keep', 'new', 'tx'], { perSecond: 60 })
+    try {
+      for (let swap = 1; swap <= SWAPS; swap++) {
+        assertSucceeded(await sites.swap(swap % 2 === 1 ? west : east))
+        await sites.healthy(LIMIT_MS)
+        await clients.goOn(LIMIT_MS)
+      }
+      await clients.stop()
+      assert.deepEqual({ errors: clients.errors, lost: await clients.lost() }, { errors: [], lost: [] })
 
-    for (const pooler of poolers) await leadsTo(pooler, west)
-    const ended: string[] = []
-    for (const { address } of poolers)
-      (await Session.open(address, LIMIT_MS)).query(SLEEP, [], 3_600_000).catch((error) => ended.push(String(error)))
-    const primary = await sites.healthy(LIMIT_MS)
-    await until('both queries run', LIMIT_MS, async () => {
-      return (await primary.sql('SELECT FROM pg_stat_activity WHERE query = $1', [SLEEP])).length === 2
-    })
-    await stopRouter(restarted)
-    for (const member of west.members) member.freezeHost()
-    assertSucceeded(await ctl(east, ['promote-cluster', '--force']))
-    await restarted.startRouter()
-    await until('both queries have ended', LIMIT_MS, () => ended.length === 2)
-    for (const pooler of poolers) await leadsTo(pooler, east)
-  } finally {
-    await clients.stop()
-    await Promise.all(poolers.map((pooler) => pooler.stop()))
-  }
-})
+      for (const pooler of poolers) await leadsTo(pooler, west)
+      const ended: string[] = []
+      for (const { address } of poolers)
+        (await Session.open(address, LIMIT_MS)).query(SLEEP, [], 3_600_000).catch((error) => ended.push(String(error)))
+      const primary = await sites.healthy(LIMIT_MS)
+      await until('both queries run', LIMIT_MS, async () => {
+        return (await primary.sql('SELECT FROM pg_stat_activity WHERE query = $1', [SLEEP])).length === 2
+      })
+      await stopRouter(restarted)
+      for (const member of west.members) member.freezeHost()
+      assertSucceeded(await ctl(east, ['promote-cluster', '--force']))
+      await restarted.startRouter()
+      await until('both queries have ended', LIMIT_MS, () => ended.length === 2)
+      for (const pooler of poolers) await leadsTo(pooler, east)
+    } finally {
+      await clients.stop()
+      await Promise.all(poolers.map((pooler) => pooler.stop()))
+    }
+  },
+)

@@ -1,4 +1,4 @@
-// Routine work raises no problem that outlasts its command: status is asked once, as soon as the command has returned.
+// Routine work leaves no problem behind: each test runs `status` once, as soon as the work is done, and expects a clean result.
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ function folder(name: string): string {
   return path
 }
 
-/** `backups --setup` writes to one path on every host, so each member sees its own directory there. */
+/** Simulates separate hosts: `backups --setup` writes to the same path on every host, so each member is given its own directory at that path. */
 function onOwnHost(member: Member): Member {
   const { name, config, pgPort, apiPort } = member
   const { uid, gid } = serverUser() ?? assert.fail('only root gives each member its own directories')
@@ -90,30 +90,30 @@ function routine(title: string, work: () => Promise<void>): void {
   story(title, () => cluster, tell, 2 * LIMIT_MS)
 }
 
-routine('a switchover', () => run('switchover', '--force'))
+routine('no problem is reported after a switchover', () => run('switchover', '--force'))
 
-routine('a rolling restart', async () => {
+routine('no problem is reported after a rolling restart', async () => {
   const before = cluster.members.map((member) => member.postmasterPid())
   await run('restart', cluster.scope, 'n1', 'n2', 'n3', '--rolling', '--force')
   for (const member of cluster.members) assert.ok(!before.includes(member.postmasterPid()), member.name)
 })
 
-routine('a member is added', async () => {
+routine('no problem is reported after a member is added', async () => {
   await onOwnHost(await cluster.addMember('n4')).start()
   await cluster.healthy(LIMIT_MS)
 })
 
-routine('that member is removed', async () => {
+routine('no problem is reported after a member is stopped and removed from the Raft group', async () => {
   const leaving = cluster.member('n4')
   await leaving.stop(LIMIT_MS)
   await run('raft', 'remove', (leaving.config['raft'] as { self_addr: string }).self_addr)
 })
 
-routine('backups are turned on', () =>
+routine('no problem is reported after backups --setup', () =>
   run('backups', '--setup', folder('repository'), '--config-dir', folder('etc-n1')),
 )
 
-routine('a switchover with backups', async () => {
+routine('no problem is reported after a switchover with backups set up, and no commit has been lost', async () => {
   await run('switchover', '--force')
   const leader = await cluster.writable(LIMIT_MS)
   await until('the new primary takes commits', LIMIT_MS, () => leader.sql('SELECT txid_current()'))
@@ -122,11 +122,11 @@ routine('a switchover with backups', async () => {
 })
 
 story(
-  "a read-only repository is named with pgBackRest's error, although the server log lacks that error",
+  "status reports a read-only backup repository with pgBackRest's error message, even if the server log lacks that message",
   () => cluster,
   async () => {
     const [leader] = await healed(cluster)
-    // As with journald or a container runtime, the agent finds no failure in the log.
+    // This keeps the archiving error out of the server log. The agent cannot read it either when the log goes to journald or a container runtime.
     await run('edit-config', '--force', '--pg', 'log_min_messages=fatal')
     await until('the log is quiet', LIMIT_MS, async () =>
       JSON.stringify(await leader.sql('SHOW log_min_messages')).includes('fatal'),

@@ -8,8 +8,8 @@ import { withLogs } from '../../support/story.ts'
 const LIMIT_MS = 90_000
 const VERDICT = /Fast failover is armed, voters: n\d(\n|, with a timeout of 1.5 s for now: .* \d+ ms)/
 
-// Whether the short or the default timeout is armed depends on the machine's load. The simulator checks each outcome.
-test('a fast_failover_timeout of 0.5 s needs a synchronous mode, and measurements decide whether it or the default is armed', async (t) => {
+// Whether 0.5 s or the default ends up in force depends on the machine's load, so this test accepts both. The simulator tests each outcome.
+test('a fast_failover_timeout of 0.5 s is refused in asynchronous mode; in quorum mode the default of 1.5 s applies while the gaps between heartbeats are being measured', async (t) => {
   const cluster = await Cluster.create({
     checkout: process.cwd(),
     store: testStore(),

@@ -49,104 +49,137 @@ function fault(title: string, tell: (leader: Member, replica: Member) => Promise
   )
 }
 
-fault('the host of a replica is lost', async (_, replica) => {
+fault('when the host of a replica is lost, status says to check that host and its agent', async (_, replica) => {
   await replica.killHost()
   await namesFirst(cluster, new RegExp(`^${replica.name}: has not answered.*Check its host and its agent`))
   await replica.start()
 })
 
-fault('a pause is forgotten', async () => {
-  await ctl(cluster, ['pause', '--wait'])
-  const { command } = await namesFirst(cluster, /^automatic failover is off/)
-  await runPrinted(cluster, command)
-})
+fault(
+  'when the cluster is left paused, status says that automatic failover is off, and prints the command that resumes it',
+  async () => {
+    await ctl(cluster, ['pause', '--wait'])
+    const { command } = await namesFirst(cluster, /^automatic failover is off/)
+    await runPrinted(cluster, command)
+  },
+)
 
-fault('replay is paused on a replica', async (_, replica) => {
-  await replica.sql('SELECT pg_wal_replay_pause()')
-  const { command } = await namesFirst(cluster, new RegExp(`^${replica.name}: its replay of WAL is paused`))
-  await replica.sql(command)
-})
+fault(
+  'when WAL replay is paused on a replica, status says so, and prints the SQL that resumes it',
+  async (_, replica) => {
+    await replica.sql('SELECT pg_wal_replay_pause()')
+    const { command } = await namesFirst(cluster, new RegExp(`^${replica.name}: its replay of WAL is paused`))
+    await replica.sql(command)
+  },
+)
 
-fault('the archive is read-only', async (leader) => {
-  chmodSync(archive, 0o555)
-  await leader.sql('SELECT txid_current(), pg_switch_wal()')
-  try {
-    await namesFirst(cluster, /^\w+: WAL is not archived.*cp: .*archive.*Permission denied.*Repair the archive/)
-  } finally {
-    chmodSync(archive, 0o755)
+fault(
+  'when the archive is read-only, status shows the error of archive_command, and says to repair the archive',
+  async (leader) => {
+    chmodSync(archive, 0o555)
     await leader.sql('SELECT txid_current(), pg_switch_wal()')
-  }
-})
+    try {
+      await namesFirst(cluster, /^\w+: WAL is not archived.*cp: .*archive.*Permission denied.*Repair the archive/)
+    } finally {
+      chmodSync(archive, 0o755)
+      await leader.sql('SELECT txid_current(), pg_switch_wal()')
+    }
+  },
+)
 
-fault('transactions are read-only by default', async (leader) => {
-  await commitLocally(leader, 'ALTER SYSTEM SET default_transaction_read_only = on', 'SELECT pg_reload_conf()')
-  await namesFirst(cluster, /^\w+: default_transaction_read_only is on.*Turn it off where it is set/, /NOT WRITABLE/)
-  await commitLocally(leader, 'ALTER SYSTEM RESET default_transaction_read_only', 'SELECT pg_reload_conf()')
-})
+fault(
+  'when default_transaction_read_only is on, status says that the cluster is not writable, and to turn that setting off',
+  async (leader) => {
+    await commitLocally(leader, 'ALTER SYSTEM SET default_transaction_read_only = on', 'SELECT pg_reload_conf()')
+    await namesFirst(cluster, /^\w+: default_transaction_read_only is on.*Turn it off where it is set/, /NOT WRITABLE/)
+    await commitLocally(leader, 'ALTER SYSTEM RESET default_transaction_read_only', 'SELECT pg_reload_conf()')
+  },
+)
 
-fault('a parameter has a value that PostgreSQL refuses', async () => {
-  await runPrinted(cluster, 'matriarchctl edit-config --pg timezone=Mars/Olympus')
-  try {
-    await namesFirst(cluster, /^PostgreSQL refuses timezone = 'Mars\/Olympus'.*matriarchctl edit-config/)
-  } finally {
-    await runPrinted(cluster, 'matriarchctl edit-config --pg timezone=UTC')
-  }
-})
+fault(
+  'when a parameter has a value that PostgreSQL refuses, status names the parameter and suggests edit-config',
+  async () => {
+    await runPrinted(cluster, 'matriarchctl edit-config --pg timezone=Mars/Olympus')
+    try {
+      await namesFirst(cluster, /^PostgreSQL refuses timezone = 'Mars\/Olympus'.*matriarchctl edit-config/)
+    } finally {
+      await runPrinted(cluster, 'matriarchctl edit-config --pg timezone=UTC')
+    }
+  },
+)
 
-fault('pg_ident.conf has a line that the next start could not load', async (_, replica) => {
-  const file = join(replica.dataDir, 'pg_ident.conf')
-  const good = readFileSync(file)
-  appendFileSync(file, 'incomplete\n')
-  await replica.sql('SELECT pg_reload_conf()')
-  try {
-    await namesFirst(cluster, /^\w+: PostgreSQL could not load .*pg_ident.conf.*missing entry.*Correct the named line/)
-    assert.match((await ctl(cluster, ['doctor'])).stdout, new RegExp(`file_unloadable on ${replica.name}`))
-  } finally {
-    writeFileSync(file, good)
-  }
-})
+fault(
+  'when pg_ident.conf has a line that PostgreSQL cannot load, status says to correct that line, and doctor reports the file too',
+  async (_, replica) => {
+    const file = join(replica.dataDir, 'pg_ident.conf')
+    const good = readFileSync(file)
+    appendFileSync(file, 'incomplete\n')
+    await replica.sql('SELECT pg_reload_conf()')
+    try {
+      await namesFirst(
+        cluster,
+        /^\w+: PostgreSQL could not load .*pg_ident.conf.*missing entry.*Correct the named line/,
+      )
+      assert.match((await ctl(cluster, ['doctor'])).stdout, new RegExp(`file_unloadable on ${replica.name}`))
+    } finally {
+      writeFileSync(file, good)
+    }
+  },
+)
 
-fault('another program has the port of a replica', async (_, replica) => {
-  await replica.stop(FAULT_MS)
-  const other = createServer((socket) => socket.destroy())
-  await new Promise<void>((listens) => other.listen(replica.pgPort, '127.0.0.1', listens))
-  try {
-    await replica.start()
-    await namesFirst(cluster, /^\w+: PostgreSQL does not start: FATAL: could not create any TCP.*Its port is in use/)
-  } finally {
-    other.close()
-  }
-})
+fault(
+  'when another program uses the port of a replica, status says that PostgreSQL does not start because its port is in use',
+  async (_, replica) => {
+    await replica.stop(FAULT_MS)
+    const other = createServer((socket) => socket.destroy())
+    await new Promise<void>((listens) => other.listen(replica.pgPort, '127.0.0.1', listens))
+    try {
+      await replica.start()
+      await namesFirst(cluster, /^\w+: PostgreSQL does not start: FATAL: could not create any TCP.*Its port is in use/)
+    } finally {
+      other.close()
+    }
+  },
+)
 
-fault('the postmaster of a replica is stopped by a signal', async (_, replica) => {
-  const pids = [replica.postmasterPid() ?? assert.fail('no postmaster')]
-  signalAll(pids, 'SIGSTOP')
-  try {
-    await namesFirst(cluster, new RegExp(`^${replica.name}: .*(suspended|not responding).*SIGCONT`))
-  } finally {
-    signalAll(pids, 'SIGCONT')
-  }
-})
+fault(
+  'when the postmaster of a replica is suspended with SIGSTOP, status reports it and suggests SIGCONT',
+  async (_, replica) => {
+    const pids = [replica.postmasterPid() ?? assert.fail('no postmaster')]
+    signalAll(pids, 'SIGSTOP')
+    try {
+      await namesFirst(cluster, new RegExp(`^${replica.name}: .*(suspended|not responding).*SIGCONT`))
+    } finally {
+      signalAll(pids, 'SIGCONT')
+    }
+  },
+)
 
-fault('idle sessions take all connection slots of the primary', async (leader) => {
-  const sessions: Session[] = []
-  try {
-    await until('a connection is refused', FAULT_MS, async () => {
-      const session = await Session.open(leader.server, FAULT_MS).catch(() => null)
-      return session === null || sessions.push(session) === 0
-    })
-    await namesFirst(cluster, new RegExp(`^${leader.name}: connection slots full.*End idle sessions`))
-  } finally {
-    for (const session of sessions) session.destroy()
-  }
-})
+fault(
+  'when idle sessions use all connection slots of the primary, status says to end idle sessions',
+  async (leader) => {
+    const sessions: Session[] = []
+    try {
+      await until('a connection is refused', FAULT_MS, async () => {
+        const session = await Session.open(leader.server, FAULT_MS).catch(() => null)
+        return session === null || sessions.push(session) === 0
+      })
+      await namesFirst(cluster, new RegExp(`^${leader.name}: connection slots full.*End idle sessions`))
+    } finally {
+      for (const session of sessions) session.destroy()
+    }
+  },
+)
 
-fault('the replication password is changed in the database alone', async (leader) => {
-  const setPassword = (password: string): string => `ALTER ROLE ${REPLICATION.username} PASSWORD '${password}'`
-  await commitLocally(leader, setPassword('other'), 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
-  try {
-    await namesFirst(cluster, /^n\d: it does not stream.*password authentication failed.*replication password/)
-  } finally {
-    await commitLocally(leader, setPassword(REPLICATION.password))
-  }
-})
+fault(
+  'when the replication password is changed only in the database, status says that a replica does not stream because of that password',
+  async (leader) => {
+    const setPassword = (password: string): string => `ALTER ROLE ${REPLICATION.username} PASSWORD '${password}'`
+    await commitLocally(leader, setPassword('other'), 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
+    try {
+      await namesFirst(cluster, /^n\d: it does not stream.*password authentication failed.*replication password/)
+    } finally {
+      await commitLocally(leader, setPassword(REPLICATION.password))
+    }
+  },
+)

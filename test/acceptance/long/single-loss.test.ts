@@ -35,7 +35,7 @@ function statusSays(code: number, text: RegExp): Promise<unknown> {
 }
 
 story(
-  'with one of two servers stopped in strict mode, status predicts that a failover would take no writes, and its remedy ends that outage',
+  'with the only standby stopped in strict mode, status predicts that a new leader would take no writes; once the leader is lost too, turning strict mode off as status advises restores writes',
   () => cluster,
   async () => {
     const leader = await cluster.healthy(LIMIT_MS)

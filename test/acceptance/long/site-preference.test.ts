@@ -14,7 +14,7 @@ let cluster: Cluster
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => cluster, tell, 240_000)
 
 before(async () => {
-  // Without sites, west1 would be the source of every copy and win every failover.
+  // west1 has tags that would make it the source of every copy and the winner of every failover, if the agents ignored sites.
   cluster = await sitedCluster(testStore(), { east1: {}, east2: {}, west1: { clonefrom: true, failover_priority: 9 } })
 })
 
@@ -23,21 +23,24 @@ after(() => cluster?.destroy())
 const inEast = (otherThan: Member): Member =>
   cluster.members.find((member) => member !== otherThan && siteOf(member.name) === 'east') as Member
 
-told('an unknown site is refused with the known ones, and list --site narrows the members', async () => {
-  for (const command of [['list'], ['switchover', '--force'], ['failover', '--force']]) {
-    const { code, stderr } = await ctl(cluster, [...command, '--site', 'north'])
-    assert.match(`${code} ${stderr}`, /^1 .*Site north does not exist in cluster \w+: its sites are east, west/)
-  }
-  assert.equal(await cluster.store.get(cluster.key('failover')), null)
-  const listed = JSON.parse((await ctl(cluster, ['list', '--site', 'east', '--format', 'json'])).stdout)
-  assert.deepEqual(
-    listed.map((row: { Member: string }) => row.Member),
-    ['east1', 'east2'],
-  )
-})
+told(
+  '--site with an unknown site is refused with a list of the known sites, and list --site shows only the members of that site',
+  async () => {
+    for (const command of [['list'], ['switchover', '--force'], ['failover', '--force']]) {
+      const { code, stderr } = await ctl(cluster, [...command, '--site', 'north'])
+      assert.match(`${code} ${stderr}`, /^1 .*Site north does not exist in cluster \w+: its sites are east, west/)
+    }
+    assert.equal(await cluster.store.get(cluster.key('failover')), null)
+    const listed = JSON.parse((await ctl(cluster, ['list', '--site', 'east', '--format', 'json'])).stdout)
+    assert.deepEqual(
+      listed.map((row: { Member: string }) => row.Member),
+      ['east1', 'east2'],
+    )
+  },
+)
 
 told(
-  'a new replica is copied within its own site: from a clonefrom member there, or else from the leader if that is there',
+  'a new replica is copied from a member of its own site: one with the tag clonefrom, or else the leader if it is in that site',
   async () => {
     const west2 = await cluster.addMember('west2')
     west2.config['site'] = 'west'
@@ -65,15 +68,18 @@ told(
   },
 )
 
-told('switchover --site moves the leader there, and back', async () => {
-  for (const site of ['west', 'east']) {
-    await cluster.healthy(LIMIT_MS)
-    assert.match((await ctl(cluster, ['switchover', '--site', site, '--force'])).stdout, /Successfully switched over/)
-    assert.equal(siteOf((await cluster.healthy(LIMIT_MS)).name), site)
-    const isCurrent = async () => JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}').current_site
-    await until(`current_site is ${site}`, LIMIT_MS, async () => (await isCurrent()) === site)
-  }
-})
+told(
+  'switchover --site moves the leader to a member of the named site, and the DCS records that site as current_site',
+  async () => {
+    for (const site of ['west', 'east']) {
+      await cluster.healthy(LIMIT_MS)
+      assert.match((await ctl(cluster, ['switchover', '--site', site, '--force'])).stdout, /Successfully switched over/)
+      assert.equal(siteOf((await cluster.healthy(LIMIT_MS)).name), site)
+      const isCurrent = async () => JSON.parse((await cluster.store.get(cluster.key('status'))) ?? '{}').current_site
+      await until(`current_site is ${site}`, LIMIT_MS, async () => (await isCurrent()) === site)
+    }
+  },
+)
 
 told('a remote replica with more WAL wins the failover, and its commits survive', async () => {
   const old = await cluster.healthy(LIMIT_MS)

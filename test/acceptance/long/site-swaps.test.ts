@@ -20,7 +20,7 @@ async function standbyLeader(sites: TwoSites): Promise<Member> {
 }
 
 told(
-  'a lagging standby cluster, an unreachable one and an unreachable DCS are named, and nothing changes',
+  'swap-clusters refuses with the reason and changes nothing if the standby cluster lags, or its leader or its DCS does not answer',
   async (sites) => {
     const { east, west } = sites
     const leader = await standbyLeader(sites)
@@ -48,17 +48,20 @@ told(
 )
 
 for (const step of ['Prepare west', 'Demote east', 'Promote west'])
-  told(`a swap that is killed after "${step}" is rolled back, and loses no row`, async (sites) => {
-    const { east, west } = sites
-    const written = await sitesWritten(sites, east, async () => {
-      const killed = await ctl(east, sites.swapArguments(west), { killAt: new RegExp(step) })
-      assert.equal(killed.code, null, killed.stdout + killed.stderr)
-      assert.match((await ctl(west, ['list'])).stdout, /Unfinished swap with cluster east/)
-      assertSucceeded(await sites.swap(west, '--rollback'))
-    })
-    assert.match(written.join(' '), /^east( west east)?$/)
-    for (const text of await configurations(sites)) assert.doesNotMatch(text ?? '', /cluster_swap/)
-  })
+  told(
+    `a swap-clusters that is killed after its step "${step}" can be undone with --rollback, and no row is lost`,
+    async (sites) => {
+      const { east, west } = sites
+      const written = await sitesWritten(sites, east, async () => {
+        const killed = await ctl(east, sites.swapArguments(west), { killAt: new RegExp(step) })
+        assert.equal(killed.code, null, killed.stdout + killed.stderr)
+        assert.match((await ctl(west, ['list'])).stdout, /Unfinished swap with cluster east/)
+        assertSucceeded(await sites.swap(west, '--rollback'))
+      })
+      assert.match(written.join(' '), /^east( west east)?$/)
+      for (const text of await configurations(sites)) assert.doesNotMatch(text ?? '', /cluster_swap/)
+    },
+  )
 
 told(
   'a standby cluster that does not get the shutdown checkpoint is not promoted: the swap rolls back by itself',
@@ -67,7 +70,7 @@ told(
     const leader = await standbyLeader(sites)
     const written = await sitesWritten(sites, east, async () => {
       const primary = await sites.healthy(HEAL_MS)
-      // The frozen checkpointer holds the demotion up until replication is cut.
+      // Suspending the checkpointer keeps the primary from writing its shutdown checkpoint until the test has cut replication.
       const [checkpointer] = await primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
       const held = [Number(checkpointer?.['pid'])]
       const standby = processTree(leader.postmasterPid() ?? assert.fail('PostgreSQL is not running'))

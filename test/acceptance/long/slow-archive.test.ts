@@ -13,7 +13,7 @@ before(async () => {
 after(() => site?.cluster.destroy())
 
 story(
-  'with the cluster state gone from the DCS, a promotion replays an archive that is slower than restore_command_timeout',
+  "a promotion replays all archived WAL although each restore_command takes longer than restore_command_timeout and the DCS has lost the last leader's position",
   () => site.cluster,
   async () => {
     const { cluster } = site

@@ -11,7 +11,7 @@ import { assertNoBug } from '../../support/looks.ts'
 import { story } from '../../support/story.ts'
 
 const STEP_MS = 60_000
-/** The waits that these tests rule out last `loop_wait` or `retry_timeout` at least. */
+/** `loop_wait` and `retry_timeout` are long, so that a failover that waits for either of them exceeds the time that these tests allow. */
 const TIMING = { ttl: 60, loopWait: 10, retryTimeout: 20 }
 const STRICT = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
 
@@ -51,7 +51,7 @@ async function assertQuickFailover(primary: Member): Promise<void> {
 }
 
 told(
-  'a query on each standby that conflicts with replay does not hold up the commits of the next primary',
+  'when every standby runs a query that blocks its WAL replay, commits still succeed soon after a failover',
   async () => {
     const [a, b, c] = await create(STRICT)
     await cluster.bootstrap(STEP_MS)
@@ -75,21 +75,24 @@ told(
   },
 )
 
-told('a delayed replica does not slow a failover down, and status warns if strict mode would need it', async () => {
-  const [a, , c] = await create({ synchronous_mode: true })
-  delay(c)
-  await cluster.bootstrap(STEP_MS)
-  await synchronousAre(cluster, ['b'])
-  await a.sql('CREATE TABLE orders (id int)')
-  await replayWaitsFor(c, 'RecoveryApplyDelay')
-  await a.rest('PATCH', '/config', { synchronous_mode_strict: true })
-  await statusMatches(cluster, /b\s+would\s+lead\s+but\s+take\s+no\s+writes[\s\S]*up\s+to\s+(1\s+h|60\s+min)/)
-  await a.rest('PATCH', '/config', { synchronous_mode_strict: false })
-  await statusMatches(cluster, /b\s+takes\s+over/)
-  await assertQuickFailover(a)
-})
+told(
+  'a delayed replica does not slow a failover down, and in strict mode status warns that commits after a failover would wait for that replica',
+  async () => {
+    const [a, , c] = await create({ synchronous_mode: true })
+    delay(c)
+    await cluster.bootstrap(STEP_MS)
+    await synchronousAre(cluster, ['b'])
+    await a.sql('CREATE TABLE orders (id int)')
+    await replayWaitsFor(c, 'RecoveryApplyDelay')
+    await a.rest('PATCH', '/config', { synchronous_mode_strict: true })
+    await statusMatches(cluster, /b\s+would\s+lead\s+but\s+take\s+no\s+writes[\s\S]*up\s+to\s+(1\s+h|60\s+min)/)
+    await a.rest('PATCH', '/config', { synchronous_mode_strict: false })
+    await statusMatches(cluster, /b\s+takes\s+over/)
+    await assertQuickFailover(a)
+  },
+)
 
-told('a replica that has missed two promotions within one WAL segment streams again', async () => {
+told('a replica that was down during two promotions within one WAL segment streams again when it returns', async () => {
   const parameters = { ...RECYCLING.parameters, archive_mode: 'on', archive_command: 'true' }
   const dcs = { postgresql: { ...RECYCLING, use_slots: true, parameters } }
   const [a, b, c] = await create(dcs, { ttl: 30, loopWait: 1, retryTimeout: 10 })
@@ -97,7 +100,8 @@ told('a replica that has missed two promotions within one WAL segment streams ag
   await a.sql('CREATE TABLE orders AS SELECT 1 AS id')
   await until('c has the table', STEP_MS, () => c.sql('TABLE orders'))
   await c.stop(STEP_MS)
-  // c must lack some WAL of its timeline. Otherwise it would ask for the next timeline, which the leader can serve, and the fault would not occur.
+  // Replica c must lack some WAL of its own timeline. Otherwise it would ask for the next timeline, which the leader can serve, and it would
+  // stream without the agent's help.
   await a.sql('CREATE TABLE missed ()')
   await until('b has the table', STEP_MS, () => b.sql('TABLE missed'))
   // The hosts are killed, because a clean shutdown would switch to a new WAL segment.

@@ -69,20 +69,23 @@ async function assertFollows(standby: Member, leader: Member): Promise<void> {
   assert.deepEqual(rows, [{ n: 1 }, { n: 3 }])
 }
 
-told('a standby that is still starting follows the new leader', async () => {
+told('a standby that does not accept connections yet follows the new leader after a failover', async () => {
   const { old, next, starting } = await withStartingStandby()
   await old.killHost()
   await assertFollows(starting, next)
 })
 
-told('a standby that is still starting is rewound if it has replayed more than the new leader', async () => {
-  const { old, next, starting } = await withStartingStandby()
-  const [receiver] = await next.sql('SELECT pid FROM pg_stat_wal_receiver')
-  process.kill(Number(receiver?.['pid']), 'SIGSTOP')
-  await old.sql('INSERT INTO t VALUES (2)')
-  await replayed(old, starting)
-  await old.killHost()
-  process.kill(Number(receiver?.['pid']), 'SIGKILL')
-  await assertFollows(starting, next)
-  assert.match(starting.logSince(), /pg_rewind exit code=0/)
-})
+told(
+  'a standby that does not accept connections yet is rewound after a failover if it has replayed more WAL than the new leader',
+  async () => {
+    const { old, next, starting } = await withStartingStandby()
+    const [receiver] = await next.sql('SELECT pid FROM pg_stat_wal_receiver')
+    process.kill(Number(receiver?.['pid']), 'SIGSTOP')
+    await old.sql('INSERT INTO t VALUES (2)')
+    await replayed(old, starting)
+    await old.killHost()
+    process.kill(Number(receiver?.['pid']), 'SIGKILL')
+    await assertFollows(starting, next)
+    assert.match(starting.logSince(), /pg_rewind exit code=0/)
+  },
+)

@@ -20,30 +20,33 @@ before(async () => {
 
 after(() => cluster?.destroy())
 
-told('synchronous_cross_site chooses the synchronous standby, in quorum mode too', async () => {
-  for (const [mode, crossSite, standbys] of [
-    [true, 'local_only', ['east2']],
-    [true, 'prefer_remote', ['west1']],
-    [true, 'prefer_local', ['east2']],
-    [true, 'balanced', ['west1']],
-    ['quorum', 'any', ['east2', 'west1']],
-    ['quorum', 'prefer_local', ['east2']],
-    ['quorum', 'remote_only', ['west1']],
-    [true, 'local_only', ['east2']],
-  ] as const) {
-    await configure(cluster, { synchronous_mode: mode, synchronous_cross_site: crossSite })
-    await synchronousAre(cluster, standbys)
-  }
-})
+told(
+  'each value of synchronous_cross_site selects the synchronous standbys from the expected site, in synchronous and in quorum mode',
+  async () => {
+    for (const [mode, crossSite, standbys] of [
+      [true, 'local_only', ['east2']],
+      [true, 'prefer_remote', ['west1']],
+      [true, 'prefer_local', ['east2']],
+      [true, 'balanced', ['west1']],
+      ['quorum', 'any', ['east2', 'west1']],
+      ['quorum', 'prefer_local', ['east2']],
+      ['quorum', 'remote_only', ['west1']],
+      [true, 'local_only', ['east2']],
+    ] as const) {
+      await configure(cluster, { synchronous_mode: mode, synchronous_cross_site: crossSite })
+      await synchronousAre(cluster, standbys)
+    }
+  },
+)
 
-told('switchover --site is refused where that site has no synchronous standby', async () => {
+told('in synchronous mode, switchover --site is refused if the named site has no synchronous standby', async () => {
   const { stdout, stderr } = await ctl(cluster, ['switchover', '--site', 'west', '--force'])
   assert.match(stdout + stderr, /switchover is not possible: can not find sync_standby/)
   assert.equal((await cluster.healthy(LIMIT_MS)).name, 'east1')
 })
 
 told(
-  'while the remote site is down, prefer_remote takes a local standby, and strict remote_only blocks commits',
+  'while the remote site is down, prefer_remote makes a local standby synchronous, and remote_only in strict mode makes commits wait',
   async () => {
     const [primary, west] = [cluster.member('east1'), cluster.member('west1')]
     await configure(cluster, { synchronous_cross_site: 'prefer_remote', synchronous_mode_strict: true })
@@ -54,7 +57,7 @@ told(
     const count = async (from: string) => (await primary.sql(`SELECT FROM ${from}`)).length
     const isAsync = async () => (await count("pg_stat_replication WHERE sync_state <> 'async'")) === 0
     await until('east2 is asynchronous', LIMIT_MS, isAsync)
-    // The client may give up before west1 is back; the commit waits on.
+    // The client may time out before west1 is back. The commit then keeps waiting in the server.
     const commit = primary.sql('CREATE TABLE needs_west ()').catch(() => null)
     await until(
       'the commit waits',
@@ -68,21 +71,24 @@ told(
   },
 )
 
-told('the standby that has the logical slot becomes synchronous, and serves it after a failover', async () => {
-  const [primary, east, west] = [await slotsReady(cluster, ['cdc']), cluster.member('east2'), cluster.member('west1')]
-  await configure(cluster, { synchronous_cross_site: 'any', synchronous_mode_strict: false })
-  await synchronousAre(cluster, ['west1'])
-  // Without this privilege the slot cannot be copied again.
-  await primary.sql('REVOKE EXECUTE ON FUNCTION pg_read_binary_file(text) FROM rewind_user')
-  await until('the copy is dropped', LIMIT_MS, () => west.sql("SELECT pg_drop_replication_slot('cdc')"))
-  await synchronousAre(cluster, ['east2'])
-  await primary.sql('CREATE TABLE t (id int); INSERT INTO t VALUES (7)')
-  await primary.killHost()
-  await cluster.store.delete(cluster.key('leader'))
-  assert.equal((await cluster.writable(LIMIT_MS)).name, 'east2')
-  const changes = await until('the slot is read', LIMIT_MS, () =>
-    east.sql("SELECT data FROM pg_logical_slot_peek_changes('cdc', NULL, NULL)"),
-  )
-  assert.ok(changes.some(({ data }) => data === 'table public.t: INSERT: id[integer]:7'))
-  assertNoBug(cluster)
-})
+told(
+  "when the synchronous standby loses its copy of a logical slot, a standby that has a copy replaces it, and delivers the slot's changes after a failover",
+  async () => {
+    const [primary, east, west] = [await slotsReady(cluster, ['cdc']), cluster.member('east2'), cluster.member('west1')]
+    await configure(cluster, { synchronous_cross_site: 'any', synchronous_mode_strict: false })
+    await synchronousAre(cluster, ['west1'])
+    // Without this privilege the agent cannot copy the slot to west1 again after the test has dropped it there.
+    await primary.sql('REVOKE EXECUTE ON FUNCTION pg_read_binary_file(text) FROM rewind_user')
+    await until('the copy is dropped', LIMIT_MS, () => west.sql("SELECT pg_drop_replication_slot('cdc')"))
+    await synchronousAre(cluster, ['east2'])
+    await primary.sql('CREATE TABLE t (id int); INSERT INTO t VALUES (7)')
+    await primary.killHost()
+    await cluster.store.delete(cluster.key('leader'))
+    assert.equal((await cluster.writable(LIMIT_MS)).name, 'east2')
+    const changes = await until('the slot is read', LIMIT_MS, () =>
+      east.sql("SELECT data FROM pg_logical_slot_peek_changes('cdc', NULL, NULL)"),
+    )
+    assert.ok(changes.some(({ data }) => data === 'table public.t: INSERT: id[integer]:7'))
+    assertNoBug(cluster)
+  },
+)

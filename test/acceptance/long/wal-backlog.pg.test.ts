@@ -24,7 +24,7 @@ const COMMANDS = {
   restore_command: `${first('restore.sh')} && cp ROOT/archive/%f %p`,
 }
 
-/** The first member has crashed with segments that its archive refused, and the second has taken over. */
+/** Returns a former primary that crashed with WAL segments that it could not archive, and the member that has taken over. */
 async function crashedWithBacklog() {
   const old = await herd.primary('node-1', { parameters: { archive_mode: 'on', archive_command: 'false' } })
   const archive = join(old.root, 'archive')
@@ -49,7 +49,7 @@ async function crashedWithBacklog() {
 const problem = (member: TestMember): string =>
   member.problems.list.find(({ code }) => code === 'wal_not_archived')?.text ?? ''
 
-test('a hanging archive_command does not hold up a rewind, and the WAL is archived once the command works again', async () => {
+test('a hanging archive_command does not hold up the rewind of a former primary, whose unarchived WAL is archived once the command works again', async () => {
   const { old, current, archive, wal, backlog, last } = await crashedWithBacklog()
   const content = await readFile(join(wal, last))
   const script = join(old.root, 'archive.sh')
@@ -75,7 +75,7 @@ test('a crash recovery in single-user mode leaves the unarchived WAL in pg_wal, 
   assert.equal(await exists(old.config().divergedWal.dir), false)
 })
 
-test('a hanging copy of the unarchived WAL does not hold up a start, and none of that WAL is given up', async () => {
+test('a former primary is allowed to start as a replica even if saving its unarchived WAL hangs, and all of that WAL is saved later', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
   const system = await old.dataDirectory.systemIdentifier(never)
   const folder = join(old.config().divergedWal.dir, `unarchived-${system}`)
@@ -96,7 +96,7 @@ test('a hanging copy of the unarchived WAL does not hold up a start, and none of
   assert.deepEqual(await readySegments(folder), backlog)
 })
 
-test('a member that may lead again starts without waiting for the copy of its unarchived WAL', async () => {
+test('a crashed primary that has no leader to follow starts without waiting for its unarchived WAL to be saved, and still has that WAL when it is promoted', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
   assert.equal(await old.recovery.recoverAlone(never), 'done')
   const save = mock.method(old.backlog.copies, 'save', () => new Promise(() => {}))
@@ -111,7 +111,7 @@ test('a member that may lead again starts without waiting for the copy of its un
   for (const name of backlog) assert.ok(ready.includes(name) && (await exists(join(wal, name))), name)
 })
 
-test('a rewind is postponed while it would destroy unarchived WAL, or restore_command hangs', async () => {
+test('a rewind is postponed while unarchived WAL can be neither archived nor saved, and while restore_command hangs on a segment that pg_rewind needs', async () => {
   const { old, current, archive, wal, backlog, last } = await crashedWithBacklog()
   const rewind = async (): Promise<string> => JSON.stringify(await old.recovery.rewind(current.upstream, never))
   await writeFile(old.config().divergedWal.dir, 'no directory')
@@ -133,7 +133,7 @@ test('a rewind is postponed while it would destroy unarchived WAL, or restore_co
   assert.equal(await rewind(), '{"kind":"done"}')
 })
 
-test('with a backup section, a member does not report unarchived WAL that it has lost, because the leader checks the archive', async () => {
+test('when the agents manage backups, a member does not report unarchived WAL that it has lost, because the leader checks the archive for gaps', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
   const { dir } = old.config().divergedWal
   const dynamic = { backup: { full: 'every 1 week' } }

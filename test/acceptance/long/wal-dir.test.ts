@@ -54,32 +54,47 @@ describe('with the WAL on a disk of its own', { skip: withoutPgBackRest(BIN) }, 
   })
   after(() => cluster?.destroy())
 
-  told('reinit gives the copy a new WAL directory, and deletes the old one once it streams', async () => {
-    const old = walOf(replica)
-    assert.match(await on(leader, 'reinit', 'orders', replica.name, '--force', '--wait'), /Success/)
-    await cluster.healthy(LIMIT_MS)
-    await has(replica, '1')
-    assert.notEqual(walOf(replica), old)
-    await hasOnlyItsOwn(replica)
-  })
+  told(
+    'reinit gives the replica a new WAL directory, and the old WAL directory is deleted once the replica streams',
+    async () => {
+      const old = walOf(replica)
+      assert.match(await on(leader, 'reinit', 'orders', replica.name, '--force', '--wait'), /Success/)
+      await cluster.healthy(LIMIT_MS)
+      await has(replica, '1')
+      assert.notEqual(walOf(replica), old)
+      await hasOnlyItsOwn(replica)
+    },
+  )
 
-  told('restore keeps the WAL of the data that it replaces, with their last commit', async () => {
-    await leader.rest('PATCH', '/config', { backup: { full: 'sunday 02:00' } })
-    await until('there is a backup', LIMIT_MS, async () => /\| full /.test(await on(leader, 'backups')))
-    await leader.sql('INSERT INTO kept SELECT 2 FROM pg_sleep(2)')
-    const [{ at } = {}] = await leader.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS at")
-    const [{ xid, lsn } = {}] = await leader.sql(
-      'INSERT INTO kept VALUES (3) RETURNING xmin::text AS xid, pg_current_wal_flush_lsn()::text AS lsn',
-    )
-    const old = walOf(leader)
-    assert.match(await on(leader, 'restore', 'orders', '--at', String(at), '--force'), /^Success: orders is as it was/m)
-    await cluster.healthy(LIMIT_MS)
-    await leader.sql('INSERT INTO kept VALUES (4)')
-    for (const member of cluster.members) await has(member, '1 2 4')
-    assert.equal(walOf(leader, `${leader.dataDir}.before-restore`), old)
-    assert.deepEqual(onWalDisk(leader), [old, walOf(leader)].sort())
-    const args = [`--path=${old}`, `--start=${String(lsn)}`, `--xid=${String(xid)}`, '--rmgr=Transaction', '--limit=1']
-    assert.match(execFileSync(join(BIN, 'pg_waldump'), args, { encoding: 'utf8' }), /desc: COMMIT/)
-    walOf(replica)
-  })
+  told(
+    'matriarchctl restore keeps the WAL directory of the data directory that it replaces, including the last commit before the restore',
+    async () => {
+      await leader.rest('PATCH', '/config', { backup: { full: 'sunday 02:00' } })
+      await until('there is a backup', LIMIT_MS, async () => /\| full /.test(await on(leader, 'backups')))
+      await leader.sql('INSERT INTO kept SELECT 2 FROM pg_sleep(2)')
+      const [{ at } = {}] = await leader.sql("SELECT to_char(clock_timestamp(), 'YYYY-MM-DD HH24:MI:SS.USOF') AS at")
+      const [{ xid, lsn } = {}] = await leader.sql(
+        'INSERT INTO kept VALUES (3) RETURNING xmin::text AS xid, pg_current_wal_flush_lsn()::text AS lsn',
+      )
+      const old = walOf(leader)
+      assert.match(
+        await on(leader, 'restore', 'orders', '--at', String(at), '--force'),
+        /^Success: orders is as it was/m,
+      )
+      await cluster.healthy(LIMIT_MS)
+      await leader.sql('INSERT INTO kept VALUES (4)')
+      for (const member of cluster.members) await has(member, '1 2 4')
+      assert.equal(walOf(leader, `${leader.dataDir}.before-restore`), old)
+      assert.deepEqual(onWalDisk(leader), [old, walOf(leader)].sort())
+      const args = [
+        `--path=${old}`,
+        `--start=${String(lsn)}`,
+        `--xid=${String(xid)}`,
+        '--rmgr=Transaction',
+        '--limit=1',
+      ]
+      assert.match(execFileSync(join(BIN, 'pg_waldump'), args, { encoding: 'utf8' }), /desc: COMMIT/)
+      walOf(replica)
+    },
+  )
 })

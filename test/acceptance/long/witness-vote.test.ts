@@ -11,7 +11,7 @@ import { story } from '../../support/story.ts'
 import { backElsewhere, whileWriting } from '../../support/writing.ts'
 
 const LIMIT_MS = 60_000
-/** Twice the default, for a machine that runs other tests too. */
+/** The `fast_failover_timeout`: twice the default, because the machine runs other tests too. */
 const TIMEOUT_MS = 3000
 
 let cluster: Cluster
@@ -29,7 +29,7 @@ async function armedWithWitness(): Promise<Member> {
 after(() => cluster?.destroy())
 
 told(
-  'four members and a witness: the loss of two replicas, one of them the Raft leader, does not suspend the primary',
+  'with fast failover on four members and a witness, the primary is not suspended when two replicas are lost, one of them the Raft leader',
   async () => {
     cluster = await Cluster.create({
       checkout: process.cwd(),
@@ -37,7 +37,7 @@ told(
       witnesses: 1,
       scope: 'witness',
       members: ['n1', 'n2', 'n3', 'n4'],
-      // With this ttl, a failover that waits for the DCS lease cannot pass.
+      // The ttl is so long that a test would time out if its failover waited for the DCS lease to expire.
       timing: { ttl: 120, loopWait: 2, retryTimeout: 20 },
       purpose: 'witness',
       dcs: {
@@ -63,21 +63,24 @@ told(
   },
 )
 
-told('the primary is lost together with a replica: the witness consents, and no commit is lost', async () => {
-  const old = await armedWithWitness()
-  await until('all standbys count for the quorum', LIMIT_MS, async () =>
-    (await cluster.rows()).every(({ role }) => role === 'leader' || role === 'quorum_standby'),
-  )
-  const [neighbour = assert.fail(), ...others] = replicasOf(old)
-  const loseSite = async (): Promise<void> => {
-    assert.equal(await armedWithWitness(), old)
-    for (const lost of [old, neighbour]) lost.freezeHost()
-  }
-  const { writer, since } = await whileWriting(cluster, loseSite, backElsewhere(old.name, LIMIT_MS))
-  const next = await cluster.writable(LIMIT_MS, { otherThan: old })
-  assert.equal(dualWriteMs(writer.acknowledged, old.name, next.name, since), 0)
-  assert.match(others.map((one) => one.logSince()).join(), /with the consent of n\d, n\d, the witness at/)
-  for (const lost of [old, neighbour]) await lost.killHost()
-  await cluster.revive()
-  assertNothingLost(await writer.account())
-})
+told(
+  'when the primary and a replica are lost together, the consent of the witness completes the majority for a fast failover, and no commit is lost',
+  async () => {
+    const old = await armedWithWitness()
+    await until('all standbys count for the quorum', LIMIT_MS, async () =>
+      (await cluster.rows()).every(({ role }) => role === 'leader' || role === 'quorum_standby'),
+    )
+    const [neighbour = assert.fail(), ...others] = replicasOf(old)
+    const loseSite = async (): Promise<void> => {
+      assert.equal(await armedWithWitness(), old)
+      for (const lost of [old, neighbour]) lost.freezeHost()
+    }
+    const { writer, since } = await whileWriting(cluster, loseSite, backElsewhere(old.name, LIMIT_MS))
+    const next = await cluster.writable(LIMIT_MS, { otherThan: old })
+    assert.equal(dualWriteMs(writer.acknowledged, old.name, next.name, since), 0)
+    assert.match(others.map((one) => one.logSince()).join(), /with the consent of n\d, n\d, the witness at/)
+    for (const lost of [old, neighbour]) await lost.killHost()
+    await cluster.revive()
+    assertNothingLost(await writer.account())
+  },
+)

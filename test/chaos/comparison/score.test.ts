@@ -17,7 +17,7 @@ function pair(ours: Partial<Outcome>, theirs: Partial<Outcome> = {}, round = 1):
   return { round, faults: 'kill-host', matriarch: { ...QUIET, ...ours }, patroni: { ...QUIET, ...theirs } }
 }
 
-test('the time without writes includes the gaps at the start and the end of a round, but no short gaps', () => {
+test('the time without writes includes the gaps at the start and the end of a round, but not a gap of half a second between two writes', () => {
   assert.equal(unservedMs([2000, 2500, 6500], 0, 9500), 9000)
   assert.equal(unservedMs([], 1000, 4000), 3000)
 })
@@ -32,7 +32,7 @@ test('a round in which Matriarch is slower is excused only if Patroni had two pr
   assert.deepEqual(pairs.map(scoreOf), ['excused', 'excused', 'worse'])
 })
 
-test('a violation or the need for manual repair fails a round, whatever Patroni does', () => {
+test('a round fails if Matriarch had a violation or needed manual repair, whereas the same in Patroni does not fail it', () => {
   for (const bad of [{ neededOperator: true }, { violations: ['lost'] }])
     assert.deepEqual([hasFailed(pair(bad, bad)), hasFailed(pair({}, bad))], [true, false])
 })
