@@ -3887,6 +3887,9 @@ components:
             location: {type: integer, minimum: 0, description: Byte position in the WAL}
             timeline:
               type: [integer, 'null']
+            measuring:
+              description: The position comes from the control file, and the agent is about to report the real end of the WAL
+              type: boolean
         clone:
           type: object
           description: The progress of the base backup from which this member is being created. Absent at other times

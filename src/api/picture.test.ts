@@ -108,6 +108,7 @@ describe('5.1 which keys the status document has', () => {
     const onDisk = (walOnDisk: MemberStatus['walOnDisk'], look: Look = NOT_ASKED) =>
       document(statusOf({ state: 'stopped', walOnDisk: walOnDisk ?? null }), look)['wal_on_disk']
     assert.deepEqual(onDisk(at), { location: 700, timeline: 3 })
+    assert.deepEqual(onDisk({ ...at, isMeasuring: true }), { location: 700, timeline: 3, measuring: true })
     assert.equal(onDisk('unread'), null)
     assert.equal(onDisk(null), undefined)
   })

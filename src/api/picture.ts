@@ -124,7 +124,8 @@ function votePart({ view, walProof = null, isIncomplete, heardTimeline }: Member
 function walOnDiskPart({ walOnDisk }: MemberStatus): JsonObject {
   if (!walOnDisk) return {}
   if (walOnDisk === 'unread') return { wal_on_disk: null }
-  return { wal_on_disk: { location: walOnDisk.lsn, timeline: walOnDisk.timeline } }
+  const { lsn: location, timeline, isMeasuring } = walOnDisk
+  return { wal_on_disk: { location, timeline, ...(isMeasuring ? { measuring: true } : {}) } }
 }
 
 function clonePart({ cloneProgress }: MemberStatus): JsonObject {

@@ -155,6 +155,8 @@ export interface MemberStatus {
     /** Byte position in the WAL */
     readonly location: number
     readonly timeline: number | null
+    /** The position comes from the control file, and the agent is about to report the real end of the WAL */
+    readonly measuring?: boolean
   } | null
   /** The progress of the base backup from which this member is being created. Absent at other times */
   readonly clone?: {

@@ -268,6 +268,12 @@ test('the field wal_on_disk of a stopped or starting member is read as the WAL p
   const unreachable = { kind: 'unreachable', name: 'b' } as const
   const startsFrom = { lsn: 700, timeline: 3 }
   assert.deepEqual(stopped('{"location":700,"timeline":3}'), { ...unreachable, stopped: true, startsFrom })
+  assert.deepEqual(stopped('{"location":700,"timeline":3,"measuring":true}'), {
+    ...unreachable,
+    stopped: true,
+    startsFrom,
+    isMeasuring: true,
+  })
   assert.deepEqual(stopped('null'), { ...unreachable, startsFrom: null }, 'it does not know yet what it will start')
   for (const more of ['5', '{}', '{"location":"x"}', '{"location":700},"tags":{"nofailover":true}'])
     assert.deepEqual(stopped(more), { ...unreachable, stopped: true }, more)

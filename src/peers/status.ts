@@ -60,12 +60,16 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
 }
 
 /** Reads where a server that is about to start has its WAL. A member that may not take over gets no position, so no candidate waits for it. */
-function startOf(document: JsonObject): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom'> {
+function startOf(
+  document: JsonObject,
+): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom' | 'isMeasuring'> {
   const { wal_on_disk: onDisk, tags, watchdog_failed: watchdogFailed } = document
   if (onDisk === undefined || isTruthy(watchdogFailed) || (isObject(tags) && isNofailover(tags))) return {}
   if (onDisk === null) return { startsFrom: null }
   const lsn = isObject(onDisk) ? parseLsn(onDisk['location']) : null
-  return isObject(onDisk) && lsn !== null ? { startsFrom: { lsn, timeline: parseTimeline(onDisk['timeline']) } } : {}
+  if (!isObject(onDisk) || lsn === null) return {}
+  const startsFrom = { lsn, timeline: parseTimeline(onDisk['timeline']) }
+  return onDisk['measuring'] === true ? { startsFrom, isMeasuring: true } : { startsFrom }
 }
 
 /** Whether the server is down, and is not about to come up as a primary either. */

@@ -32,10 +32,12 @@ import type { WarmingApi } from './warming.ts'
 /** How far a base backup is. */
 export type CloneProgress = Amount
 
-/** The end of a stopped server's WAL according to its control file. The real end may be later. */
+/** The end of a stopped server's WAL. Until the agent has read the WAL, it comes from the control file, and the real end may be later. */
 export interface WalOnDisk {
   readonly timeline: Timeline | null
   readonly lsn: Lsn
+  /** The agent is about to find the real end. */
+  readonly isMeasuring?: boolean
 }
 
 /** The state of this member as its REST server reports it. Every field comes from memory, so reading it never waits. */

@@ -19,6 +19,8 @@ export type PeerStatus =
        * that agent has not read its position yet, and absent if no start is known.
        */
       readonly startsFrom?: { readonly lsn: Lsn; readonly timeline: Timeline | null } | null
+      /** `startsFrom` comes from the control file, and the agent is about to report the real end of the WAL. */
+      readonly isMeasuring?: true
     }
   | {
       readonly kind: 'reachable'

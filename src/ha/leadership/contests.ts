@@ -1,4 +1,4 @@
-import { bestCopy, betterCopyStarts } from './best-copy.ts'
+import { bestCopy, betterCopyStarts, othersMayReturn } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
 import type { OwnFacts, RaceFacts } from './facts.ts'
 import { fitGoFirst } from './head-start.ts'
@@ -54,6 +54,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     currentTimeline,
     betterCopyStarts,
     bestCopy,
+    othersMayReturn,
     fitGoFirst,
     slotsGoFirst,
   ],

@@ -34,6 +34,8 @@ export interface OwnFacts extends ClusterFacts {
   readonly request: FailoverRequest | null
   /** The last view in which the lock had an owner: members whose keys have expired since still count. */
   readonly lockedView: ClusterView | null
+  /** This agent has seen no leader since its start, so it knows only the members that have a key now. */
+  readonly isFirstVacancy?: boolean
   readonly trust: DcsTrust
   /** Since when this member has known that the lock is free. */
   readonly freeSince: Instant

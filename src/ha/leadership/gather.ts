@@ -1,6 +1,6 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
-import { failsafeMembers } from '../../cluster/keys/view.ts'
+import { failsafeMembers, isLocked } from '../../cluster/keys/view.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isPrimary, observation, type ServerScope } from '../local-server.ts'
 import { doubtText } from '../recovery/wal-doubt.ts'
@@ -38,6 +38,7 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     server: await ownServer(c),
     request: requestInForce(c),
     lockedView: withLastLeader(memory.store.lockedView, view),
+    isFirstVacancy: !isLocked(memory.store.lockedView ?? view),
     trust: memory.store.trust,
     freeSince: noteFreeLock(memory, clock.now()),
     agentStartedAt: memory.failsafe.agentStartedAt,

@@ -14,6 +14,12 @@ import { Scene } from '../testing/scene.ts'
 
 const NEVER = new AbortController().signal
 
+/** The member sees its leader once, and then finds the lock free. */
+async function failover(s: Scene): Promise<string> {
+  await s.cycle()
+  return (await s.leader(null).cycle()).rule
+}
+
 test('a replica that has just been receiving WAL waits for primary_race_backoff when the lock is gone, and then races', async () => {
   const s = new Scene().config({ primary_race_backoff: 15 }).leader('b')
   assert.equal((await s.cycle()).rule, 'following-leader')
@@ -52,14 +58,14 @@ test('the race backoff begins again after the lock has had an owner', async () =
 
 test('WAL on a timeline that the cluster skipped, or beyond the point where it left one, does not count (seed 32050548)', async () => {
   const race = async (history: string, left: number): Promise<string> => {
-    const s = new Scene().config({ maximum_lag_on_failover: 500 }).leader(null)
+    const s = new Scene().config({ maximum_lag_on_failover: 500 }).leader('b')
     s.server.streams = false
     s.server.lsn = 1000
     s.keys.set('status', '{"optime":1000}').set('history', history)
     const switches = [{ timeline: timeline(1), switchpoint: lsn(left), reason: 'no recovery target' }]
     Object.assign(s.ha.sql, { identifyTimeline: async () => 2 })
     Object.assign(s.ha.dataDirectory, { timelineHistory: async () => ({ switches, modifiedAt: '' }) })
-    return (await s.cycle()).rule
+    return failover(s)
   }
   assert.equal(await race('[[1,600,"why"]]', 600), 'promote-by-acquiring')
   assert.equal(await race('[[1,600,"why"],[2,600,"passed over"]]', 600), 'promote-by-acquiring')
@@ -87,15 +93,15 @@ test('with check_timeline a member does not race if its timeline is older than t
 
 test('maximum_lag_on_failover: WAL beyond the end of a timeline that the cluster has left does not count', async () => {
   const scene = (ended: number): Scene => {
-    const s = new Scene().config({ maximum_lag_on_failover: 100 }).leader(null)
+    const s = new Scene().config({ maximum_lag_on_failover: 100 }).leader('b')
     s.keys.set('history', `[[1,${ended},"no recovery target specified"]]`)
     s.keys.set('status', printJson({ optime: 1050 }))
     return s
   }
   const near = scene(950)
-  assert.equal((await near.cycle()).rule, 'promote-by-acquiring')
+  assert.equal(await failover(near), 'promote-by-acquiring')
   const far = scene(900)
-  assert.equal((await far.cycle()).rule, 'follow-not-healthiest')
+  assert.equal(await failover(far), 'follow-not-healthiest')
   assert.ok(far.said('INFO My wal position exceeds maximum replication lag'))
 })
 

@@ -9,6 +9,7 @@ import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
+import { betterCopyStarts, othersMayReturn } from './best-copy.ts'
 import { elect, RACE_RULES } from './contests.ts'
 import { NO_TRUST } from './dcs-trust.ts'
 import { areAnswersEnough } from './enough-answers.ts'
@@ -232,6 +233,10 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
       c: { kind: 'unreachable', startsFrom: { lsn: walEnd(1000), timeline: null } },
     },
   },
+  'after an outage of all members one that may lack commits gives the others time to appear': {
+    decides: { facts: { isFirstVacancy: true }, keys: { status: { optime: 1001 } } },
+    silent: { keys: { status: { optime: 1001 } } },
+  },
   'the member with the best copy leads': { decides: { c: { lsn: walEnd(1001) } }, silent: { c: { lsn: walEnd(999) } } },
   'the candidate of a switchover has what the old leader wrote last': {
     decides: { config: { maximum_lag_on_failover: 0 }, keys: { ...TO_ME, status: { optime: 1001 } } },
@@ -376,4 +381,33 @@ test('the last leader leads alone after a PITR by hand that followed its clean s
   assert.match(obstacle([pitr], {}, { config: { maximum_lag_on_failover: 999 } }) ?? '', /maximum_lag_on_failover/)
   // The cluster has run on that timeline since, so the missing WAL was not given up on purpose.
   assert.match(obstacle([pitr], { timeline: 2 }) ?? '', /^after a clean shutdown/)
+})
+
+test('a member that still reads its WAL is waited for, unless it is the leader that is being replaced', () => {
+  const reads = { kind: 'unreachable', startsFrom: { lsn: walEnd(500), timeline: null }, isMeasuring: true } as const
+  const ruleFor = (more: Situation): string | null =>
+    elect(situation({ ...more, facts: { startSeenAt: JUST_NOW, ...more.facts } })).rule
+  assert.equal(ruleFor({ c: reads }), betterCopyStarts.name)
+  assert.equal(ruleFor({ b: reads }), null)
+  assert.equal(ruleFor({ b: reads, facts: { isFirstVacancy: true } }), betterCopyStarts.name)
+  assert.equal(ruleFor({ c: reads, facts: { startSeenAt: LONG_AGO } }), null)
+  assert.equal(ruleFor({ c: reads, config: SYNC, keys: { sync: SNAPSHOT.sync } }), null)
+})
+
+test('the first member to return waits for others only while one of them may have more commits', () => {
+  const waits = (status: JsonObject, { keys, facts, config = {} }: Situation = {}): boolean =>
+    othersMayReturn.judge(
+      situation({
+        config,
+        keys: { status: { ...SNAPSHOT.status, ...status }, 'members/b': null, ...keys },
+        facts: { isFirstVacancy: true, ...facts },
+      }),
+    ) !== null
+  assert.equal(waits({}), true)
+  assert.equal(waits({}, { keys: { 'members/b': { api_url: 'http://b:8008/' } } }), false)
+  assert.equal(waits({ last_leader: { ...LAST_LEADER, name: 'a' } }), false)
+  assert.equal(waits({ shutdown_lsn: 1000 }), false)
+  assert.equal(waits({}, { config: SYNC, keys: { sync: SNAPSHOT.sync } }), false)
+  assert.equal(waits({}, { facts: { freeSince: (NOW - 19_999) as Instant } }), true)
+  assert.equal(waits({}, { facts: { freeSince: (NOW - 20_000) as Instant } }), false)
 })

@@ -1,4 +1,5 @@
 import { isDemotedBySwap } from '../../cluster/keys/cluster-swap.ts'
+import { isLocked } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { WalOnDisk } from '../../ports/control.ts'
 import type { LaunchRequest } from '../../ports/postgres.ts'
@@ -60,6 +61,14 @@ export async function learnWalOnDisk(
   const isAboutToStart = !postgres.isAlive() && !settings.paused && !holdsLock(c) && !memory.start.failed
   const control = isAboutToStart ? await dataDirectory.controlData(c.signal) : null
   change(memory, { walOnDisk: control && endOfWal(control) })
+  // Under a leader a rewind may come before the measurement, and no election should wait for that.
+  if (!isLocked(c.view)) noteMeasuringOnDisk(memory, true)
+}
+
+/** Tells the candidates of an election whether the position from the control file is about to be replaced by the real end of the WAL. */
+export function noteMeasuringOnDisk(memory: Known, isMeasuring: boolean): void {
+  const { walOnDisk } = memory.start
+  if (walOnDisk !== null && walOnDisk !== 'unread') change(memory, { walOnDisk: { ...walOnDisk, isMeasuring } })
 }
 
 /** Replaces the WAL position from the control file with the end that was found by reading the WAL. */

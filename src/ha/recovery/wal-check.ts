@@ -5,7 +5,7 @@ import { askMembers } from '../leadership/ask-members.ts'
 import { otherMembers } from '../leadership/known-members.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { hasCrashed } from './recovery-plan.ts'
-import { noteWalOnDisk } from './start.ts'
+import { noteMeasuringOnDisk, noteWalOnDisk } from './start.ts'
 import { checkWal, isReliedOn, type PlannedStart } from './wal-check-plan.ts'
 import { type DoubtScope, NEW_COPY, setDoubt } from './wal-doubt.ts'
 
@@ -32,11 +32,14 @@ export async function checkWalBeforeStart(
   // lack WAL. pg_rewind leaves a `backup_label` too.
   const isCopy =
     memory.divergence.lastRepair !== 'rewound' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
+  noteMeasuringOnDisk(memory, !isCopy)
   if (isCopy) {
     await setDoubt(c, NEW_COPY)
     return { mayRecover: false, wal: null }
   }
-  const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) => recovery.measureWal(null, budget.signal))
+  const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>
+    recovery.measureWal(null, budget.signal),
+  ).finally(() => noteMeasuringOnDisk(memory, false))
   if (wal === null) return { mayRecover: true, wal }
   noteWalOnDisk(memory, wal)
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })

@@ -137,7 +137,8 @@ export const failsafeForgotten: Scenario = {
     const wake = freezeHost(scene, leader)
     for (const standby of standbys) killAgent(world, standby, true)
     for (const standby of standbys) release(world, standby)
-    await stage.run(9000)
+    // The freeze outlasts the time that newly started agents give other members to appear.
+    await stage.run(13_000)
     wake()
     await stage.run(10_000)
     back()

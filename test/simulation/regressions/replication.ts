@@ -1,4 +1,5 @@
 import { type ClusterView, KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
+import { ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { unmount } from '../faults/local.ts'
 import { cutReplication, requestSwitchover } from '../faults/operator.ts'
@@ -6,7 +7,7 @@ import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Scenario, Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { mishearing, misreading, overriding } from '../world/filters.ts'
-import { ELECTION_AS_READ, SHUTDOWN_POSITION } from './blind.ts'
+import { ELECTION_AS_READ } from './blind.ts'
 
 /** Disables the check of who may be promoted: every member believes that it is a voter. */
 const EVERYBODY_VOTES = misreading((view, host) => electable(view, host.name))
@@ -343,8 +344,11 @@ export const quorumChanges: Scenario = {
 export const betterCopyStarts: Scenario = {
   name: 'the last primary, stopped in order, and a standby that lacks the end of its WAL come back at the same time',
   members: ['a', 'b'],
-  // As after a Patroni leader, which does not mark its shutdown position.
-  filters: { ...SHUTDOWN_POSITION.out.filters },
+  // The `status` key does not show that the standby lacks WAL, so only the answer of the last primary can.
+  filters: misreading((view) => {
+    const { shutdownLsn: _, ...status } = view.status
+    return view.leader ? view : { ...view, status: { ...status, lastLsn: ZERO_LSN } }
+  }),
   guard: {
     name: 'a member whose server is about to start says how far its data go',
     out: {

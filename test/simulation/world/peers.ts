@@ -89,7 +89,8 @@ export class SimPeers implements Peers {
         onDisk === null || isNofailover(agent.host.tags) ? {} : { startsFrom: onDisk === 'unread' ? null : onDisk }
       const isStopped = STOPPED.includes(state) || (state === 'stopping' && role === 'demoted')
       const isSure = isStopped && !failsafeActive && onDisk !== 'unread'
-      const says: PeerStatus = { ...unreachable, ...(isSure ? { stopped: true } : {}), ...start }
+      const measuring = start.startsFrom?.isMeasuring ? { isMeasuring: true as const } : {}
+      const says: PeerStatus = { ...unreachable, ...(isSure ? { stopped: true } : {}), ...start, ...measuring }
       if (postmaster?.phase !== 'ready') return reply(says)
       postmaster.process.after(1.5, () => {
         const { server } = agent.host
