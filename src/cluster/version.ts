@@ -1,2 +1,5 @@
-/** The member key and the REST API publish this. Other members compare it, so it must be dotted integers, and 4.1 or later. */
+/**
+ * The agent's release, as the member key and the REST API publish it. Other members compare it with their version limits, so it must be integers
+ * separated by dots, and 4.1 or later.
+ */
 export const VERSION = '5.4.0'

@@ -14,7 +14,10 @@ import { dynamicFindings } from './validation/dynamic-findings.ts'
 
 /** The part of the dynamic document that becomes effective configuration (spec configuration.md 2.3). */
 export interface DynamicConfiguration {
-  /** The document that is cached and restored. It has the adjusted timings, and the last good value in place of an unusable one. */
+  /**
+   * The document that the agent caches on disk, and writes back to a DCS that has lost it. It has the adjusted timings, and the last good value in
+   * place of an unusable value.
+   */
   readonly document: JsonObject
   readonly timing: Timing
   /** The known keys of `standby_cluster`. */
@@ -27,7 +30,7 @@ export interface DynamicConfiguration {
 
 /**
  * Parses a dynamic document. A bad value is replaced by the last good one, and never keeps the others from taking effect.
- * @param previous the last result of this function, or `{}` at first
+ * @param previous the `document` that this function returned last, or `{}` at first
  */
 export function readDynamic(
   given: JsonObject,

@@ -31,7 +31,7 @@ export interface EffectiveRequest {
   /** The last good dynamic document, for when no configuration is in force yet. */
   readonly lastGood?: JsonObject
   readonly place: Place
-  /** The smallest timings that may be configured. The default is that of the specification. */
+  /** The smallest `ttl`, `loop_wait` and `retry_timeout` that may be configured. The default is `MINIMUM_TIMING`. */
   readonly minimumTiming?: Timing
 }
 
@@ -55,7 +55,7 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const fatal = findings.filter((one) => one.severity === 'fatal')
   if (fatal.length > 0) return { kind: 'broken', problems: fatal.map((one) => placed(one, local)), exitCode: 1 }
   const ofDynamic = dynamicProblems(accepted.findings, dynamic, local)
-  // A finding without a place in the local configuration comes from the dynamic document, and is already in `ofDynamic`.
+  // A finding whose key is in no local source comes from the dynamic document. It is left out here, because `ofDynamic` already has it.
   const ofSections = findings.map((one) => placed(one, local)).filter((one) => one.key === '' || one.file !== null)
   const problems = [...ofDynamic, ...ofSections]
   const isKnown = (one: Problem): boolean =>

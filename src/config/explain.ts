@@ -108,7 +108,7 @@ const ALWAYS = [
   'bootstrap',
 ]
 
-/** Returns the defaults of the settings table that apply to this document. Other defaults are already in the effective document. */
+/** Returns the defaults from the settings table (`KEYS`) that apply to this document. The agent has already merged its other defaults into it. */
 function defaultsOf(document: JsonObject): JsonObject {
   return KEYS.reduce<JsonObject>((known, { path, default: value }) => {
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')

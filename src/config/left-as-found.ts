@@ -11,8 +11,8 @@ const POSTGRESQL_PORT = '5432'
 
 /**
  * Finds well-formed values that are probably mistakes in a copied, generated or hand-written file: a placeholder, an address without its
- * port, a scope that splits the keys in the DCS, and pg_hba.conf rules that have a typing error or lock the agent out. No finding shows a
- * value that may be secret.
+ * port, a scope with a slash (which separates keys in the DCS), and pg_hba.conf rules that have a typing error or lock the agent out. No finding
+ * shows a value that may be secret.
  */
 export function leftAsFound(document: JsonObject): Finding[] {
   return [...placeholders(document, []), ...splitScope(document), ...missingPort(document), ...accessRules(document)]

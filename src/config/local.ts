@@ -40,8 +40,8 @@ export interface LocalRequest {
 }
 
 /**
- * Reads the local configuration (spec configuration.md 2.1). It is the path merged with the environment, or else `PATRONI_CONFIGURATION`,
- * or else the environment alone. This writes nothing, and checks only that the sources can be parsed.
+ * Reads the local configuration (spec configuration.md 2.1). It is the file or directory at `path` merged with the `PATRONI_*` variables, or else
+ * `PATRONI_CONFIGURATION`, or else the variables alone. This writes nothing, and checks only that the sources can be parsed.
  */
 export async function loadLocal({ path, environment, files }: LocalRequest): Promise<LocalOutcome> {
   let sources: readonly Source[]
@@ -51,7 +51,7 @@ export async function loadLocal({ path, environment, files }: LocalRequest): Pro
     if (error instanceof Unloadable) return { kind: 'broken', problems: [error.problem], exitCode: 1 }
     throw error
   }
-  // A null in the first document removes nothing, and stands for an empty section.
+  // A null in a later source deletes a key. The first source is not applied as a patch, so a null there stays, and stands for an empty section.
   const [first, ...rest] = sources.map((source) => source.document)
   const merged = rest.reduce(mergePatch, first ?? {})
   const whole = sources.some(({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE)

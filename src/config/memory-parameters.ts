@@ -15,7 +15,7 @@ export function memoryParameters(memoryBytes: number): JsonObject {
   return {
     shared_buffers: share(1 / 4, 16),
     effective_cache_size: share(3 / 4, 16),
-    // Each of the three autovacuum workers can take this much too.
+    // This share is small, because each of the three autovacuum workers can use `maintenance_work_mem` too.
     maintenance_work_mem: share(1 / 32, 1, 1024),
     work_mem: share(1 / 1024, 4, 64),
   }

@@ -2,8 +2,8 @@ import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 
 /**
- * Applies a merge patch (spec configuration.md 1.6), in which null deletes a key, two mappings merge, and anything else replaces. A leaf
- * that has the same text form as before stays as it is.
+ * Applies a merge patch (spec configuration.md 1.6), in which null deletes a key, two mappings merge, and anything else replaces. An old value is
+ * kept if the new one prints the same, as `5` and `"5"` do.
  * @returns `base` itself when the patch changes nothing
  */
 export function mergePatch(base: JsonObject, patch: JsonObject): JsonObject {
@@ -25,7 +25,9 @@ export function mergePatch(base: JsonObject, patch: JsonObject): JsonObject {
   return changed ? Object.fromEntries(result) : base
 }
 
-/** Whether two documents have the same keys at every level, and leaves of the same text form. A null differs from a missing key. */
+/**
+ * Whether two documents have the same keys at every level, and values that print the same, as `5` and `"5"` do. A null differs from a missing key.
+ */
 export function sameDocument(one: Json | undefined, other: Json | undefined): boolean {
   if (isObject(one) && isObject(other)) {
     const keys = Object.keys(one)

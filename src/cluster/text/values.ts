@@ -76,7 +76,7 @@ function baseUnit(unit: string): { readonly times: number; readonly unit: string
   return { times: match[1] ? Number(match[1]) : 1, unit: match[2] }
 }
 
-/** Rounds half to even, as PostgreSQL (rint) and the compatible parsers do. */
+/** Rounds half to even, as PostgreSQL does with `rint`. */
 export function roundHalfEven(value: number): number {
   const floor = Math.floor(value)
   const rest = value - floor

@@ -53,7 +53,7 @@ function waitingSegments(facts: ArchiverFacts, position: Lsn): number | null {
   return archived === null ? null : Math.max(0, current - archived - 1)
 }
 
-/** What a successor has to archive if the primary is lost now. */
+/** The WAL that the next primary, called the successor, has to archive if the current primary is lost now. */
 export interface WalBacklog {
   /** The oldest segment that the archive lacks. */
   readonly oldest: string
@@ -80,14 +80,17 @@ export function oldestUnarchived(
     file?.startsWith(id) && SEGMENT_NAME.test(file) ? segmentNumber(file, segmentBytes) : null
   const archived = own(lastArchived?.file)
   const refused = isArchiverFailing(facts) ? own(lastFailed?.file) : null
-  // A `.backup` file is named after the segment in which the backup began. That segment is archived, but many later ones may be too.
+  // A `.backup` file is named after the segment in which the backup began. So it only shows that at least the WAL up to that segment is archived.
   const backup = lastArchived?.file.endsWith('.backup') ? own(lastArchived.file.slice(0, 24)) : null
   const known = backup === null ? own(before) : Math.max(backup + 1, own(before) ?? 0)
   const oldest = refused ?? (archived === null ? known : archived + 1)
   return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
 }
 
-/** @param at `primary` is the primary's LSN when it published `oldest`, and `own` is the end of the successor's WAL */
+/**
+ * Returns the backlog that begins with the segment `oldest`.
+ * @param at `primary` is the old primary's LSN when it published `oldest`, and `own` is the end of the new primary's WAL
+ */
 export function backlogAt(
   oldest: string,
   at: { readonly primary: Lsn; readonly own: Lsn },
@@ -140,7 +143,7 @@ export function archivingOf(
 }
 
 /**
- * Returns the problem text, or `null` if archiving works. The text stays the same for as long as the fault does.
+ * Returns the text of the archiving problem, or `null` if archiving works. The text does not change while the fault lasts.
  * @param error what `archive_command` has printed
  */
 export function archivingProblem(archiving: Archiving | null, error: string | null): string | null {

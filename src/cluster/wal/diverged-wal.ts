@@ -41,7 +41,7 @@ const TEXT_MAX = 500
 const TABLES_MAX = 1000
 const TABLES_SENT = 10
 const TABLES_SHOWN = 5
-/** A later time cannot be printed as a date. */
+/** A report's numbers above this are ignored. It is the latest time, in milliseconds since 1970, that JavaScript can print as a date. */
 const NUMBER_MAX = 8.64e15
 
 /** @returns `null` if the value is not a report */

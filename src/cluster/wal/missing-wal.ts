@@ -3,7 +3,7 @@ import type { Timeline } from './timeline.ts'
 
 /** The outcome of a search for the WAL that a standby needs next. Only `removed` means that WAL may be missing. */
 export type WalSearch =
-  /** A refused login, no answer, or an error of another kind. */
+  /** The search has no result, because a server refused the login, did not answer, or gave an error other than that the segment was removed. */
   | { readonly kind: 'unknown'; readonly reason: string }
   | { readonly kind: 'offered'; readonly by: string }
   /** PostgreSQL finds the WAL without streaming, in the archive or in `pg_wal`. */
@@ -21,6 +21,6 @@ export interface RemovedWal {
   readonly isDelayed: boolean
   /** The server is starting, and the whole segment lies before its minimum recovery point: it can never become consistent. */
   readonly blocksStart: boolean
-  /** No WAL in `pg_wal` lies beyond this. */
+  /** The standby's `pg_wal` has no WAL beyond this position. */
   readonly bound: { readonly timeline: Timeline; readonly lsn: Lsn }
 }

@@ -36,13 +36,16 @@ export interface CopyMark {
   readonly id: string
   /** All timelines of the copy are above this one. It is 0 if the copy continues the timeline of its source, or has been upgraded. */
   readonly forkedAbove: number
-  /** The copy began as a standby cluster, so its promotion implies that its source is gone. */
+  /** The copy began as a standby cluster. Once it is promoted, its source cluster is assumed to be gone. */
   readonly isStandby?: true
   /** The copy had a major upgrade at this time, while it was not allowed to write to its backup repository. */
   readonly upgradedRefusedMs?: number
 }
 
-/** Returns the highest of `own` and `told`, but ignores a timeline so far above `own` that no promotion could begin the one after it. */
+/**
+ * Returns the highest of the server's `own` timeline and the timelines that others report (`told`). A reported timeline that is `MOST_PASSED_OVER` or
+ * more above `own` is ignored as a mistake.
+ */
 export function highestCredible(own: Timeline, told: readonly (Timeline | null | undefined)[]): Timeline {
   return told.reduce<Timeline>((most, one) => (one && one > most && one - own < MOST_PASSED_OVER ? one : most), own)
 }

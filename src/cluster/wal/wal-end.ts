@@ -8,12 +8,14 @@ import type { Timeline } from './timeline.ts'
  */
 export type WalEnd = Lsn & { readonly __proven: 'WalEnd' }
 
-/** The caller must have proof: it has read the WAL up to this position, or the member that read it has reported so. */
+/** Marks a position as the end of a member's WAL. The caller must have read the WAL up to there, or have the position from the member that did. */
 export function walEnd(position: number): WalEnd {
   return position as WalEnd
 }
 
-/** A proven end of a standby's WAL. It is valid only for one `run`, that is, until the server restarts or a backend crashes. */
+/**
+ * The end of a standby's WAL, once it is known for certain. It is valid only for one `run`, that is, until the server restarts or a backend crashes.
+ */
 export interface WalProof {
   readonly run: string
   readonly end: WalEnd
@@ -29,7 +31,7 @@ export interface ReplayPoint {
   readonly timeline: Timeline
 }
 
-/** What a standby shows of itself. */
+/** What a standby's PostgreSQL reports about itself. */
 interface Standby {
   readonly receivedLsn: Lsn
   readonly replayedLsn: Lsn

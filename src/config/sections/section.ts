@@ -51,7 +51,7 @@ export class Section {
     const value = this.get(key)
     if (value === undefined || value === null || value === '') return null
     if (typeof value !== 'object') return textForm(value)
-    // A top-level key without a value has become an empty mapping, which deserves no warning.
+    // An empty mapping gets no warning, because that is what a top-level key without a value has been turned into.
     if (isTruthy(value)) this.warning(key, 'is not a string, ignored')
     return null
   }

@@ -4,8 +4,8 @@ import { hostTls } from './certificate-change.ts'
 import { certificatesIn, type FileTexts, isSignedBy } from './certificates.ts'
 
 /**
- * Describes an unfinished CA rotation, or returns `null`. `rotate-ca` adds the new CA first and drops the old one last, so two CAs with
- * this cluster's name show that it has not ended. CAs with other names are the user's.
+ * Describes an unfinished CA rotation, or returns `null`. `rotate-ca` adds the new CA first and drops the old one last, so two CAs with this
+ * cluster's name in the CA file show that it has not ended. CAs with other names were added by the user, and are ignored.
  */
 export function unfinishedRotation(document: JsonObject, texts: FileTexts): string | null {
   const files = hostTls(document)

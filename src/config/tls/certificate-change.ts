@@ -38,8 +38,8 @@ export async function readHostCertificates(files: HostTls): Promise<HostCertific
 }
 
 /**
- * Replaces the certificate or the CA file, if the host's servers will work with the result. The key stays, so the change is one write, and
- * a host that is killed at any point has files that belong together.
+ * Replaces the certificate or the CA file, if the host's servers will work with the result. The private key is not replaced, so the change is one
+ * write, and a host that crashes at any point is left with a matching certificate and key.
  * @returns why nothing was changed, or `null` after a change
  */
 export async function changeHostCertificates(
@@ -57,7 +57,7 @@ export async function changeHostCertificates(
   if (unread) return `${unread} cannot be read`
   const known = judgeCertificates(uses, before, nowMs).findings
   const after = judgeCertificates(uses, new Map([...before, [files[part], text]]), nowMs).findings
-  // A fault that is there already, such as an expired certificate, must not prevent the first step of its repair.
+  // Only new faults refuse the change. An existing fault, such as an expired certificate, must not prevent the first step of its own repair.
   const harm = after.filter((one) => one.kind !== 'expiry' && !known.some((old) => old.message === one.message))
   if (harm.length > 0) return `after this change ${harm.map((one) => one.message).join('; ')}`
   await rewrite(await realpath(files[part]), text)

@@ -25,7 +25,7 @@ export interface CertificateFinding extends Pick<Problem, 'key' | 'message'> {
 
 export interface CertificateVerdict {
   readonly findings: readonly CertificateFinding[]
-  /** For each file, the earliest expiry of a relevant certificate in it, in milliseconds since 1970. */
+  /** For each file, when the first of its certificates that are in use expires, in milliseconds since 1970. */
   readonly expiries: ReadonlyMap<string, number>
 }
 

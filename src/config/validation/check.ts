@@ -18,7 +18,7 @@ export interface Issue extends Pick<KeyProblem, 'message'> {
   readonly path: readonly string[]
   /** The value as the message shows it. It is empty for a missing key. */
   readonly shown: string
-  /** `type` means that the value has the wrong type. That says less than an error in a value of the right type. */
+  /** `type`: the value has the wrong type. `value`: its type is right, but it is not acceptable. */
   readonly kind: 'type' | 'value'
 }
 

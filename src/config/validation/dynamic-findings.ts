@@ -8,7 +8,7 @@ import { postgresqlConfig } from '../sections/section-postgresql.ts'
 import { misplacedKeys } from './misplaced-keys.ts'
 import { slotFindings } from './slot-findings.ts'
 
-/** These keys may also be in a member's file, so the table of dynamic settings has no parser for them. */
+/** Parsers for the keys that may be in the dynamic configuration as well as in a member's file. The table of dynamic settings has none for them. */
 const SHARED_WITH_FILE = [
   ['postgresql.parameters', { ...MAPPING, instead: LAST_GOOD }],
   ['postgresql.pg_ctl_timeout', { parse: parseReal, expected: 'a number of seconds' }],
@@ -25,7 +25,7 @@ export function dynamicFindings(document: JsonObject): Finding[] {
   return [...wrong, ...misplacedKeys(document), ...slotFindings(document), ...sectionFindings(document['postgresql'])]
 }
 
-/** Returns the findings of the section's parser, except those about keys that only the local file can have. */
+/** Returns the findings in the section `postgresql` of a dynamic document, except those about keys that only the local file can have. */
 function sectionFindings(section: Json | undefined): Finding[] {
   if (!isObject(section)) return []
   const findings: Finding[] = []

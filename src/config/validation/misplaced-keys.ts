@@ -8,9 +8,9 @@ import { unknownKey } from './similar-name.ts'
 interface Place {
   readonly path: readonly string[]
   readonly known: ReadonlySet<string>
-  /** Known keys that count only in the file of each member. */
+  /** Known keys that take effect only in the local file of each member. */
   readonly localOnly: ReadonlySet<string>
-  /** Any other name may be that of a replica method, which has a mapping. */
+  /** An unknown key whose value is a mapping is accepted in this section, because it may configure a replica method. */
   readonly hasMethods?: true
 }
 

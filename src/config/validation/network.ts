@@ -46,7 +46,7 @@ export function reachable(defaultPort: number): Check {
   }, TEXT)
 }
 
-/** Checks the address of a Raft partner. It need not answer, because on the first day no member runs yet. */
+/** Checks the address of a Raft partner. The partner need not answer, because no member runs yet while a new cluster is being set up. */
 export const partner: Check = described(async (value: Json, { world }: Context) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
   const parsed = addressOf(value, null)

@@ -16,7 +16,10 @@ const ANY_OF: Readonly<Record<string, readonly string[]>> = {
   etcd3: ETCD_ADDRESSES,
 }
 
-/** The order of messages (spec configuration.md 9.3): these keys, then the others as in the table. A new key needs no entry. */
+/**
+ * The order in which errors are reported (spec configuration.md 9.3). In each section the keys listed here come first, and the others follow in the
+ * order of the settings table. So a new key needs no entry here.
+ */
 const REPORTED_FIRST: Readonly<Record<string, string>> = {
   '': `name scope site thread_pool_size thread_stack_size log ctl restapi bootstrap consul etcd etcd3 exhibitor
     kubernetes raft zookeeper citus postgresql`,
@@ -79,7 +82,7 @@ export async function configurationIssues(document: JsonObject, context: Context
   return mapping(isWitness(document) ? stores : rulesBelow(''), STORE_KINDS)(document, context)
 }
 
-/** Returns the same checks as a JSON Schema for editors. Checks of the machine, such as files and ports, are left to `--validate-config`. */
+/** Returns the checks of `--validate-config` as a JSON Schema for editors, without the checks of the machine, such as files and ports. */
 export function configurationSchema(): JsonObject {
   const { anyOf = [], ...rest } = schemaOf(mapping(rulesBelow(''), STORE_KINDS))
   const head = {

@@ -30,7 +30,7 @@ function checkRestapi(restapi: Section): void {
 function checkCredentials(section: Section): void {
   const authentication = section.get('authentication')
   if (isTruthy(authentication)) {
-    // Keys that are there but empty come from templates, and ask for nothing.
+    // An `authentication` section whose keys are all empty is no error. Templates write such sections when no authentication is wanted.
     const hasValues = !isObject(authentication) || Object.values(authentication).some(isTruthy)
     const user = section.section('authentication')
     if (hasValues && user.text('username') === null && user.text('password') === null)

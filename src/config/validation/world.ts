@@ -58,7 +58,7 @@ export const realWorld: World = {
     ),
   agentStatus: (url) =>
     new Promise((resolve) => {
-      // The certificate is not verified, because no secret is sent and the answer is only compared with the file's names.
+      // The certificate is not verified, because no secret is sent, and the answer is only compared with the configured `name` and `scope`.
       const options = { timeout: LIMIT_MS, rejectUnauthorized: false, signal: AbortSignal.timeout(LIMIT_MS) }
       const call = url.startsWith('https:') ? https.get : http.get
       const request = call(url, options, (response) => {

@@ -28,9 +28,9 @@ export interface Texts {
 }
 
 /**
- * Converts names and secrets to text where YAML 1.1 reads another type: `0123` is 83, `12:30` is 750, `1.10` is 1.1 and `yes` is `True`. A
- * user who writes a password does not mean that, so each such place is reported. The value is kept as YAML reads it, because Patroni has
- * created the roles of running clusters with it, and its members log in with it.
+ * Converts names and secrets to text where YAML 1.1 reads another type: `0123` is 83, `12:30` is 750, `1.10` is 1.1 and `yes` is `True`. A user who
+ * writes a password does not mean that, so each such place is reported. The text is still that of the value which YAML reads, such as "83". Patroni
+ * has created the roles of existing clusters with that password, and its members log in with it.
  */
 export function textsIn(document: JsonObject, { writtenAt }: Pick<YamlDocument, 'writtenAt'>): Texts {
   const ambiguous: (readonly (string | number)[])[] = []

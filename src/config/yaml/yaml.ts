@@ -42,7 +42,7 @@ export interface YamlError {
   readonly kind: 'error'
   readonly message: string
   readonly line: number | null
-  /** The keys that lead to the line, as far as its surroundings show them. */
+  /** The dotted path of the keys that enclose the faulty line, as far as the indentation shows them. */
   readonly key: string
 }
 
@@ -280,7 +280,7 @@ interface Entry {
   readonly place: Place
 }
 
-/** The offset of an entry in the text. `written` is the spelling of its value, if that is a plain scalar and no text. */
+/** The offset of an entry in the text. `written` is the spelling of its value if that is an unquoted number, boolean or date. */
 interface Place {
   readonly offset: number
   readonly written: string | null

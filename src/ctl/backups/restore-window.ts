@@ -23,7 +23,7 @@ interface Wanted {
   /** The recovery target time, or `null` for the end of the archive. */
   readonly atMs: number | null
   readonly followed: Timeline
-  /** The cluster's current timeline, which a complete restore has to reach. If it is `null`, the timeline `followed` takes its place. */
+  /** The cluster's current timeline, which a restore has to reach in order to lose no commit. If it is `null`, `followed` is used instead. */
   readonly present: Timeline | null
   readonly host: ReadingHost
 }
@@ -67,7 +67,8 @@ export async function reachOf(session: Session, wanted: Wanted): Promise<Reach> 
   const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
   const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
   if (atMs === null) return { backups, shortfall: why }
-  // If the time of the last commit is unknown, a target before the time of archiving is accepted. PostgreSQL fails if it does not reach the target.
+  // If the time of the last archived commit is unknown, any target before the time at which that WAL was archived is accepted. PostgreSQL then fails
+  // during the restore if it does not reach the target.
   if (atMs >= (commitMs ?? span.archivedMs)) throw refusal(why)
   return { backups, shortfall: null }
 }

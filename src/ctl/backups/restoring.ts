@@ -92,7 +92,7 @@ export async function findOrigin(
   const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
   const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
   if (read.kind === 'unknown') {
-    // pgBackRest refuses to run as root from 2.59 on. PostgreSQL refuses root too, so the advice is right with any backup tool.
+    // The advice not to run as root is given for any backup tool. pgBackRest refuses root from 2.59 on, and PostgreSQL always does.
     const advice = process.geteuid?.() === 0 ? `\n${NOT_AS_ROOT}` : hint
     throw new CtlError(`The repository cannot be read from this host: ${read.reason}${advice}`)
   }
@@ -196,7 +196,7 @@ export async function passUsedTimelines(origin: Origin, dataDir: string): Promis
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
 
-/** Returns the warning for the confirmation before a cluster gets the restored data. */
+/** Returns the warning that the restored data lack later commits, for the confirmation prompt. It is empty if none is known to be missing. */
 export function shortfallText({ shortfall }: Origin): string {
   return shortfall === null ? '' : `WARNING: the restored data lack later commits: ${shortfall}\n`
 }

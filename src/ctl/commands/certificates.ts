@@ -143,8 +143,8 @@ async function rotate(
       'The members still use their old certificates. Run the same command again when the clients are ready',
     )
   for (const holder of present) await sign(session, holder, authority, days)
-  // The order is reversed so that a member, not a witness, is the last to trust the old CA. Only members report problems, so `status` can then show a
-  // rotation that was interrupted here.
+  // Witnesses are last in the list, and the order is reversed so that a member is the last to trust the old CA. Only members report problems, so
+  // `status` can then show a rotation that was interrupted here.
   for (const holder of present.toReversed()) {
     await holder.change({ part: 'authorities', pem: certificate })
     terminal.write(`${holder.name}: no longer trusts the old CA\n`)

@@ -84,8 +84,8 @@ async function slotsOfMembers(session: Session, place: Place): Promise<readonly 
   // A failure is ignored here, because the agents already report a DCS that does not answer.
   const read = await tryStore(session, place, (store, budget) => store.load(budget)).catch(() => null)
   if (read?.kind !== 'done') return []
-  // With the built-in Raft, replication slots are not used to find absent members. `status` already reports an absent voter until it is removed,
-  // and its slot would still be there after the removal.
+  // `doctor` reports a member that is absent from the DCS but still has a replication slot. With the built-in Raft this check is skipped: `status`
+  // already reports an absent voter, and the slot would go on being reported after that voter was removed.
   return read.value.members.some(({ data }) => raftAddressOf(data) !== undefined) ? [] : read.value.status.retainSlots
 }
 

@@ -223,8 +223,8 @@ async function finish(
   await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
   const note = await readNote(own.dataDir)
-  // Replicas whose agents could rewind wrongly after a PITR get a new copy. This is done even if the cluster is not paused: if the DBA has ended the
-  // pause of a failed run, such a replica may already have rewound.
+  // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
+  // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
   const copied = note?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
   await resume(session, cluster)
   if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })

@@ -34,14 +34,14 @@ export default defineCommand({
   async run(session, args, options) {
     const name = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
-    // Clients of a Citus formation connect to the coordinator, and need every worker.
+    // The status of a Citus coordinator also covers the worker groups, because the coordinator's clients need every worker.
     const coversWorkers = options.group === null && session.config.citus?.group === 0
     let past: { readonly of: string; readonly stories: readonly Story[] } | null = null
     const render = async (): Promise<string> => {
       const { state: told, failed } = await askAgents(session, name, group)
       if (told === null) {
         session.exitWith(EXIT.unknown)
-        // A witness, and an agent in its first seconds, answer only on the Raft port.
+        // The Raft port is asked too, because a witness, and an agent in its first seconds, answer only there.
         return unknownText(name, failed, await raftTrouble(session), options.json)
       }
       // The journals are read again only when something has changed, not at each refresh of `--watch`.
@@ -79,7 +79,8 @@ To ask another member, run this on its host, or name its configuration file with
 }
 
 async function storiesOf(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
-  // Diverged commits need the whole journal, because the settings under which they were made may have been journalled long ago.
+  // If diverged commits are reported, the whole journal is read. It tells whether those commits waited for a standby, and that may have been
+  // journalled long ago.
   const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - STORY_SINCE_MS
   const answering = members.filter(({ answers }) => answers)
   const { journals } = await readJournals(session, answering, sinceMs, STORY_LIMIT_MS)

@@ -7,7 +7,7 @@ import { answerText, callAt } from '../members/calls.ts'
 import type { MemberCall, Session } from '../session.ts'
 import { type Asked, askAgents } from '../status/ask.ts'
 
-/** All browser tabs share one answer for this long. */
+/** A cluster's state is cached for this long, so that several browser tabs cause only one request. */
 const SHARED_FOR_MS = 1_500
 /** At most this many clusters are asked at the same time. */
 const AT_ONCE = 16

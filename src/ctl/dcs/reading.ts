@@ -78,7 +78,7 @@ export interface Place {
 
 type Question<T> = (store: ClusterStore, budget: Budget) => Promise<StoreOutcome<T>>
 
-/** Asks the DCS, and throws unless the operation is done. */
+/** Runs one DCS operation, and throws unless it has succeeded. */
 export async function askStore<T>(
   session: Session,
   place: Place,
