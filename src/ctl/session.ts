@@ -28,7 +28,7 @@ export interface Session {
   withConfigFile(path: string): Promise<Session>
   /** Notes that a server refused or that the outcome is unknown. This changes the exit code only with `--strict`. */
   noteFailure(): void
-  /** Sets the exit code of a command whose answer is that code, such as `status`. */
+  /** Sets the exit code, for a command such as `status` that reports its result through that code. */
   exitWith(code: number): void
 }
 
@@ -126,7 +126,7 @@ export interface RaftMember {
   readonly isVoter: boolean
   readonly isLeader: boolean
   readonly isThere: boolean
-  /** The last log index that it is known to have, or `null` if the asked member does not know. */
+  /** The last Raft log index that this member is known to have, or `null` if the member that reports the status does not know it. */
   readonly match: number | null
 }
 
@@ -139,7 +139,7 @@ export interface RaftStatus {
   readonly committed: number
   readonly applied: number
   readonly logLength: number
-  /** `null` from a release without group IDs. */
+  /** The ID of the Raft group. It is `null` if the reporting member runs a release without group IDs. */
   readonly group?: string | null
   /** Why the reporting member takes no part in a group, if it gives a reason. */
   readonly waiting?: string | null

@@ -110,7 +110,7 @@ async function run(action: Action): Promise<void> {
   const { method, path, body } = action.request
   change({ asked: { action, step: 'running', answer: '' } })
   const answer = await ask(path, { method, body: body === null ? null : JSON.stringify(body), limitMs: LIMIT_MS })
-  // A user who has closed the dialog sees the result on the page itself.
+  // If the user has closed the dialog meanwhile, the answer is dropped. The page itself shows the result.
   if (current().asked?.action !== action) return
   if (answer === null)
     return change({

@@ -73,7 +73,7 @@ function isIncident({ kind }: Story): boolean {
   return kind !== 'start' && kind !== 'refusal'
 }
 
-/** The first view is the last hour, or less if that shows the last incident better or nothing older is known. */
+/** Chooses the initial time range. It is the last hour, or less if a shorter range includes the last incident or nothing older is known. */
 function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
   const last = lastThatMatters(stories)
   const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
@@ -82,7 +82,7 @@ function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Z
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
-/** The span grows with an incident that is still going on. */
+/** Returns the time range that is shown for an incident. The range grows while the incident is still going on. */
 function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
   const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
   return { from, until: Math.max(incident.until, Math.min(until, at)) }

@@ -137,7 +137,7 @@ function runsOf(points: readonly Point[]): readonly (readonly Point[])[] {
   return runs
 }
 
-/** Zero lies just above the edge, so that a line there stays visible. */
+/** Returns the y coordinate of a value. Zero lies just above the lower edge, so that a line at zero stays visible. */
 function heightOf(value: number, top: number): string {
   return (99 - (value / top) * 98).toFixed(1)
 }

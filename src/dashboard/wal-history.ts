@@ -6,7 +6,7 @@ import { change, current } from './model.ts'
 
 const AGAIN_MS = 5_000
 const LIMIT_MS = 5_000
-/** Beyond this many samples, the page starts over with the agent's condensed history. */
+/** Once the page has more samples of a member than this, it drops them and fetches that member's history anew, in which old samples are merged. */
 const SAMPLES_MAX = 3_000
 
 let readAt = Number.NEGATIVE_INFINITY

@@ -4,7 +4,10 @@ import type { ClusterState } from '../diagnostics/status/state.ts'
 import { ask, BASE, follow } from './ask.ts'
 import { change, current } from './model.ts'
 
-/** A member sends a state every second, but takes two seconds if other members do not answer it. */
+/**
+ * The live stream counts as broken after this long without data. A member sends the cluster's state every second, or every two seconds if other
+ * members do not answer it.
+ */
 const SILENCE_MS = 4_000
 const AGAIN_MS = 1_000
 /** If the member that served the page is silent for this long, the page tries to move to another member. */

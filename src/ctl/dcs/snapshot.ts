@@ -43,7 +43,7 @@ export function groupOf(number: number | null, view: ClusterView): Group {
   return { number, view, settings, rows: memberRows(view, settings) }
 }
 
-/** If the DCS has lost the configuration, members keep the last one that they knew, including a pause. */
+/** Whether the cluster is paused although the DCS has lost its configuration. Members then keep the last configuration that they knew. */
 function isPauseRemembered({ config, members }: ClusterView): boolean {
   return config === null && members.some(({ data }) => data.paused)
 }

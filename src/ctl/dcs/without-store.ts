@@ -129,7 +129,7 @@ const NO_GROUP_YET =
 
 export interface RaftTrouble {
   readonly text: string
-  /** The Raft address of the agent that answered, if it takes no part in a group. */
+  /** The Raft address of the agent that answered, if that agent is still waiting to take part in a Raft group. */
   readonly waitingAgent?: string
 }
 

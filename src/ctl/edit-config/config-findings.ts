@@ -16,7 +16,7 @@ export interface ServerParameter {
 
 /**
  * Finds only the faults that the change introduces, so that an older fault does not block it.
- * @param ofServer returns those of the names that the cluster's PostgreSQL has
+ * @param ofServer asks the cluster's PostgreSQL which of these parameter names it knows
  */
 export async function newFindings(
   before: JsonObject,
@@ -72,7 +72,7 @@ export function refuseUnusable(found: readonly Finding[]): void {
   throw new CtlError(`Nothing was changed, members could not use this:\n  ${told}\n(--force stores it all the same)`)
 }
 
-/** Without a warning, a misspelled key would have no effect and the user would not know why. */
+/** Logs each finding as a warning. Otherwise a misspelled key would have no effect, and the user would not know why. */
 export function tellFindings(log: Log, found: readonly Finding[]): void {
   for (const one of found) log.warning(print(one))
 }

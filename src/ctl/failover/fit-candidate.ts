@@ -12,8 +12,8 @@ import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /**
- * Keeps a switchover away from an unfit member. The agents do not refuse such a switchover, because Kubernetes operators and rolling updates of any
- * release have to get through an update of the C library, during which every updated replica is unfit.
+ * Keeps a switchover away from an unfit member. The agents themselves accept such a switchover, because Kubernetes operators and
+ * rolling updates, including those of older releases, need one during an update of the C library, when every updated replica is unfit.
  * @param named the requested candidate, which is empty or `null` if any member will do
  * @returns the candidate to send, which is `named`, or a fit one if the cluster might choose an unfit one
  * @throws {CtlError} if the switchover would end on an unfit member

@@ -1,4 +1,4 @@
-/** Warns of the commits that a command gives up. */
+/** The warnings about commits that `failover`, `member remove`, `remove` and `reinit` may lose. */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { lackWords, lastLeaderOf, provenLack, type ReportedEnd, sharedEnd } from '../../cluster/keys/last-leader.ts'
 import { type Member, type MemberData, mayBePromoted } from '../../cluster/keys/member.ts'

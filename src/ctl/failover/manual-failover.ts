@@ -188,7 +188,7 @@ async function send(session: Session, group: Group, order: Order): Promise<Membe
   const name = lockOwner(group.view) ?? order.candidate
   const member = memberNamed(group.view, name)
   if (name === null || !member) return { kind: 'not sent', reason: `member ${name} has no REST address` }
-  // The limit exceeds the time for which the server awaits the outcome before it answers "status unknown".
+  // The time limit is longer than the member itself waits for the outcome, so that its answer "status unknown" can still arrive.
   const limitMs = 2 * Math.max(10, loopWaitSeconds(group)) * 1000 + 10_000
   const body: JsonObject = {
     candidate: order.candidate,
@@ -217,7 +217,7 @@ async function showResult(session: Session, snapshot: Snapshot, text: string): P
   }
 }
 
-/** The old leader has to come back as a replica, perhaps by a rewind, and the others have to turn to the new one. */
+/** Waits until the old leader is back as a replica, perhaps after a rewind, and the other members follow the new leader. */
 async function followNewLeader(session: Session, after: Snapshot): Promise<void> {
   const [group] = after.groups
   const leader = lockOwner(group.view)

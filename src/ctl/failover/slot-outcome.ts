@@ -10,7 +10,7 @@ import { isSameValue } from '../edit-config/config-edit.ts'
 import type { Session } from '../session.ts'
 
 const POLL_MS = 500
-/** The time beyond `loop_wait` for the attempt to create the slot and for the update of the member key. */
+/** How much longer than `loop_wait` the command waits, so that the primary can try to create the slot and update its member key. */
 const MARGIN_MS = 3000
 
 function slotProblem(view: ClusterView): string | null {

@@ -33,7 +33,8 @@ export function planAdmission(
   const before = otherSiteHosts(facts.dynamic)
   const gone = before.filter((address) => !addresses.includes(address))
   const { standbyCluster } = clusterSettings(facts.dynamic, DEFAULT_TIMING)
-  // `standby_cluster.host` stays if it is the user's own choice, such as a load balancer's address or a port for each host.
+  // `standby_cluster.host` is updated only if it lists hosts that were admitted before. Any other value is the user's own choice and stays, as with a
+  // load balancer's address or a separate port for each host.
   const follows =
     standbyCluster?.host?.split(',').every((host) => before.includes(host)) && !standbyCluster.port?.includes(',')
   const host = addresses.join(',')

@@ -48,7 +48,7 @@ function fromDirectory<T>(directory: string | null, read: (directory: string) =>
   }
 }
 
-/** The file that clients trust during a rotation. */
+/** The file with both the old and the new CA, which clients should trust during a CA rotation. */
 export const BOTH_AUTHORITIES = 'old-and-new-ca.crt'
 
 /**

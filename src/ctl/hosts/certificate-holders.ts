@@ -66,7 +66,7 @@ export async function localHolder({ config, clock }: Pick<Session, 'config' | 'c
   }
 }
 
-/** Reads the certificates of all hosts through their agents. Only the built-in Raft knows of hosts that are down. */
+/** Reads the certificates of all hosts through their agents. A host that is down is reported only with the built-in Raft, which still lists it. */
 export async function clusterHolders(session: Session): Promise<Holders> {
   const listed = allTargets(await readSnapshot(session, clusterName(session, null), null))
   const group = session.stores.section === 'raft' ? (await raftStatus(session)).members : null

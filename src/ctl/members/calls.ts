@@ -9,7 +9,7 @@ import { withProgress } from '../term/progress.ts'
 /** The time limit for requests that a member answers at once. */
 export const QUICK_MS = 10_000
 
-/** These requests change the DCS, and have the same effect on any member. */
+/** These requests change the DCS, so it does not matter which member gets them. */
 const OF_CLUSTER: readonly MemberCall['endpoint'][] = ['config', 'switchover', 'failover']
 
 type Called = Pick<Target, 'name' | 'member'> & Partial<Pick<Target, 'group'>>

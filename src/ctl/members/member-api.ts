@@ -9,7 +9,7 @@ import type { RestAccess } from '../configuration/configuration.ts'
 import type { Addressee, MemberAnswer, MemberApi, MemberCall } from '../session.ts'
 
 const CONNECT_MS = 5000
-/** A member tells its name within this time, even if its PostgreSQL hangs. */
+/** The time limit for asking an agent for its member name. An agent answers within this time even if its PostgreSQL hangs. */
 const NAME_MS = 10_000
 /** A request that never reached the server may be sent again. One that did is repeated only if its method is idempotent. */
 const TRIES = 3
@@ -54,8 +54,8 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
 }
 
 /**
- * Returns why the agent that sent `status` may not be the intended member, or `null`. If the status request hangs, the actual request is still sent
- * unless `isInDoubt`, because a restart may be what that member needs.
+ * Returns why the agent that sent `status` may not be the intended member, or `null`. An agent that gave no status is accepted unless its address is
+ * in doubt (`isInDoubt`), because a member that hangs may need the very request that follows, such as a restart.
  */
 function wrongAddressee({ name, cluster, isInDoubt }: Addressee, status: MemberAnswer): string | null {
   const document = status.kind === 'answered' ? parseJson(status.body) : undefined

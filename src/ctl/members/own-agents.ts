@@ -2,7 +2,7 @@ import type { Session } from '../session.ts'
 
 /**
  * Returns the configured agents that can report on this cluster without the DCS.
- * @param group the Citus group, of which the agents of other groups know nothing, or `null` for any
+ * @param group the Citus group, or `null` for any. An agent can report only on its own group
  */
 export function ownAgents({ config }: Session, cluster: string, group: number | null): readonly string[] {
   const { scope, citus, agentUrls, observerUrl } = config

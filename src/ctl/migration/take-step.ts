@@ -68,7 +68,7 @@ async function pauseConfirmed(session: Session, place: Place): Promise<void> {
   }
 }
 
-/** Returns the member under its new agent, or `null` if the limit has passed. */
+/** Waits until the user has replaced the member's agent. Returns the member as its new agent reports it, or `null` after `LIMIT_MS`. */
 async function exchanged(
   session: Session,
   { cluster, group }: Place,

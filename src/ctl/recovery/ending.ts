@@ -61,8 +61,8 @@ export async function suspendStrictMode(session: Session, cluster: string, group
 }
 
 /**
- * Tells the user what strict mode does to commits from now on. With `suspends`, it suspends strict mode if commits wait for a standby, as they may
- * after an earlier run.
+ * Tells the user what strict mode does to commits from now on. If `suspends` is set and commits are waiting for a standby, it also suspends strict
+ * mode. Commits may be waiting because of an earlier run of the command.
  */
 export async function settleStrictMode(
   session: Session,

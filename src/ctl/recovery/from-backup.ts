@@ -192,7 +192,7 @@ async function withStorageOfHost(
   }
 }
 
-/** The new hosts may have other addresses than those that `pg_hba` admits. */
+/** Makes the `pg_hba` rules admit this host and its Raft partners, which may have other addresses than the lost hosts. */
 function withOwnHosts(session: Session, document: JsonObject): JsonObject {
   if (!isRaft(session) || hostTls(session.config.document) === null) return document
   const { selfAddress, partners } = ownRaft(session)

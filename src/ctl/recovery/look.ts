@@ -77,7 +77,11 @@ export async function lookAround(
   }
 }
 
-/** @returns a text if the peer cannot be reached @throws {CtlError} if it answers, but its answer is of no use */
+/**
+ * Asks another host for its report.
+ * @returns the report, or the reason why the host cannot be reached
+ * @throws {CtlError} if the host answers, but its answer is of no use
+ */
 export async function askPeer({ raft, clock, signal }: Session, address: string): Promise<Peer | string> {
   const end = clock.now() + MEASURE_MS
   const refuse = (why: string): CtlError =>

@@ -49,7 +49,7 @@ export function newGroup(
 ): Refounding {
   const { name, systemIdentifier, dynamic, walEnd } = own.host
   const surveys = [own, ...peers].map(({ survey }) => survey)
-  // These keys are dropped. They would name the lost hosts as those that have the commits, or whose consent is needed.
+  // The keys `sync` and `failsafe` are dropped, because they name lost hosts as synchronous standbys, or as members whose consent is needed.
   const outdated = [KEYS.sync, KEYS.failsafe, KEYS.legacyOptime].map((key) => prefix + key)
   const kept = own.survey.keys.filter(({ key, isLeased }) => !isLeased && !outdated.includes(key))
   // The `status` key keeps its reserved timeline and its slots. Its WAL position is lowered to this member's, or the difference would count as lag.
@@ -60,7 +60,7 @@ export function newGroup(
   return {
     group,
     replaces: [...new Set(groups.filter((one) => typeof one === 'string'))],
-    // A member without a Raft log is not listed, because it joins by itself.
+    // A member without a Raft log is not listed as a learner, because it joins the new group by itself.
     learners: followers({ own, peers }).flatMap(({ survey }) => (survey.group === null ? [] : [survey.id])),
     lastIndex: Math.max(...surveys.flatMap(({ lastIndex, successor }) => [lastIndex, successor?.lastIndex ?? 0])),
     keys: {

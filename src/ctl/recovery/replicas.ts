@@ -14,7 +14,7 @@ import type { Session } from '../session.ts'
 
 const DAY_MS = 86_400_000
 const RETRY_MS = 2000
-/** The copy of a small database takes less than a second, and must not fall between two polls. */
+/** The interval is short, because the command has to see the copy under way, and the copy of a small database takes less than a second. */
 const COPY_POLL_MS = 100
 const COPY_ATTEMPTS = 3
 /** A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. */

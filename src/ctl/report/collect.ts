@@ -21,7 +21,7 @@ import { type MemberAddress, readJournals } from '../why/journals.ts'
 /** No request to a member outlasts this. */
 export const REPORT_MS = 120_000
 const DAYS = 7
-/** No line is wrapped, because the parts of a secret on two lines would not be recognized. */
+/** The width is so large that no line is wrapped, because the redaction would miss a secret that is split over two lines. */
 const UNLIMITED_WIDTH = 100_000
 
 const DIAGNOSES: readonly (readonly [file: string, command: AnyCommand, ...flags: string[]])[] = [
@@ -35,7 +35,7 @@ const DIAGNOSES: readonly (readonly [file: string, command: AnyCommand, ...flags
 /** Nothing in here is redacted yet. */
 export interface Collected {
   readonly view: ClusterView | null
-  /** It is `null` if neither the DCS, nor a member, nor the data directory on this host has it. */
+  /** The dynamic configuration. It is `null` if neither the DCS, nor a member, nor the data directory on this host has it. */
   readonly dynamic: JsonObject | null
   /** The output of commands, by file name. */
   readonly diagnoses: ReadonlyMap<string, string>

@@ -15,7 +15,7 @@ const PASSED_ON = /^(basebackup|initdb|https?_extra_headers)$/
 export class HostRedaction extends Redaction {
   #isConfiguration = false
 
-  /** Exempts these names from redaction, even if a hidden command contains them. The report shows them anyway. */
+  /** Exempts these names from redaction, even if they also occur in a command that is hidden as a secret. The report shows them elsewhere anyway. */
   keepReadable(names: readonly string[]): void {
     for (const name of names) this.known.addOpen(name)
   }

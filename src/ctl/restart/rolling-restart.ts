@@ -56,7 +56,10 @@ export function textOf(answer: MemberAnswer): string | null {
   return answer.kind === 'answered' ? answerText(answer.body) : null
 }
 
-/** A replica that streamed has to stream again, because replay from the archive confirms no commit. Any other member only has to run. */
+/**
+ * Defines when a restarted member counts as back. A replica that streamed before has to stream again, because replay from the archive confirms no
+ * commit. Any other member only has to run.
+ */
 function asBefore({ name, member, group }: Target): Work {
   const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name
   return {

@@ -70,7 +70,10 @@ async function updateGroup(
   const { terminal, clock, signal } = session
   const display = new ProgressDisplay(session)
   const done = new Set<string>()
-  /** When each kind of delay began, keyed by its limit. So a long wait for a member does not use up the switchover's time. */
+  /**
+   * When each kind of wait began, keyed by its time limit. The kinds are timed separately, so that a long wait for a member does not use up the time
+   * allowed for the switchover.
+   */
   const delayedSince = new Map<number, Instant>()
   let announced = ''
   const take = (step: Action, total: number): Promise<Outcome> => {

@@ -14,7 +14,7 @@ import { type Cuts, todoLines } from './todo.ts'
 import { wrap } from './wrap.ts'
 
 const WIDTH = 80
-/** One incident has to fit a terminal of this size. A narrower terminal shows the same words on more lines. */
+/** The output is shortened until it fits a terminal of this size. A narrower terminal shows the same words on more lines. */
 const SCREEN = { lines: 24, columns: 100 }
 
 interface Brevity extends Cuts {
@@ -84,7 +84,7 @@ function lastLines(last: Story, lockOwner: string | null, width: number, cuts: B
 
 const HEAD = ['Member', 'Role', 'State', 'TL', 'Received', 'Replayed', 'Could take over']
 
-/** The last column is wrapped, unless long names leave it less than this. */
+/** The last column is wrapped, unless long member names leave it narrower than this many characters. */
 const LAST_COLUMN_MIN = 20
 
 function memberLines({ members, witnesses }: ClusterState, width: number): string[] {

@@ -4,11 +4,11 @@ import { wrap } from './wrap.ts'
 
 const SIGNS = { error: ' ! ', warning: ' ! ', note: ' - ' } as const
 
-/** What a crowded screen leaves out of its items. */
+/** What is left out of the items under TO DO when the output of `status` would not fit the screen. */
 export interface Cuts {
   /** Leaves out the advice of notes, and advice that repeats that of the item above. */
   readonly lesserAdvice: boolean
-  /** Consequences without a remedy of their own are shortened to their first statements. */
+  /** Shows only the headline of a problem that follows from another one and has no remedy of its own. */
   readonly consequences: boolean
 }
 

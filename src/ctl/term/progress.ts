@@ -2,7 +2,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { Session } from '../session.ts'
 import type { Terminal } from './terminal.ts'
 
-/** A shorter wait is not shown. */
+/** The progress line appears only once a wait has lasted this long. */
 const SILENT_MS = 1500
 
 /** A terminal line that changes in place and disappears in the end. A pipe gets nothing. */

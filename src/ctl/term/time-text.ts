@@ -30,7 +30,7 @@ export function exampleTime(wallMs: number): string {
 export function parseScheduled(text: string | null, wallMs: number): Timestamp | null {
   if (text === null || text === '' || text === 'now') return null
   const parsed = parseTimestamp(text, localDate(wallMs))
-  // A zone abbreviation such as EST is ambiguous.
+  // A time with a zone abbreviation such as EST is refused too, because such abbreviations are ambiguous.
   if (!parsed || (parsed.offsetMinutes === null && /(?:\d|[ap]m)\s*(?!am$|pm$)[a-z]{3,5}$/i.test(text)))
     throw new CtlError(
       `Unable to parse scheduled timestamp (${text}). It should be in an unambiguous format (e.g. ISO 8601)`,

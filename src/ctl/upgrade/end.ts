@@ -62,7 +62,8 @@ function abandonedWrites(session: Session, scope: string, record: UpgradeRecord)
 }
 
 /**
- * Records that clients stay on `side`, the old or the new cluster. This write is the first change, so that either it or a concurrent cutover fails.
+ * Marks the upgrade record as finished, with the clients on `side`, the old or the new cluster. The write is conditional and precedes every other
+ * change, so if a cutover begins at the same time, only one of the two succeeds.
  * @param review runs before the write, and throws if the upgrade must not end yet
  */
 async function lastRecord(

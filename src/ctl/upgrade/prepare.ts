@@ -146,8 +146,8 @@ async function connect(session: Session, record: UpgradeRecord, old: ClusterSide
   const missing = await missingSlots(next.server, record.slots)
   if (missing.length > 0)
     throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
-  // As a copy, the new cluster has inherited the record of the timeline that the old cluster's primary is on. The new cluster's own timeline is
-  // recorded instead, because a different timeline would be taken for a failover that may have lost rows.
+  // Each cluster records its primary's timeline, and a change of that timeline is taken for a failover that may have lost rows. As a copy, the new
+  // cluster has inherited the old cluster's record, so its own timeline is recorded now.
   if (isFresh) await acceptLeader(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)

@@ -22,7 +22,7 @@ export interface ClusterSide extends MovingSide {
   readonly server: LeaderServer
   /** Reads the names of the routers that are currently connected to its leader. */
   readonly routers: () => Promise<readonly string[]>
-  /** Waits until these routers send their clients here. Returns `null` on success, and otherwise the reason. */
+  /** Waits until these routers send their clients to this cluster. Returns `null` on success, and otherwise the reason. */
   readonly awaitRouters: (routers: readonly string[]) => Promise<string | null>
 }
 

@@ -107,7 +107,7 @@ async function verifyData(
           `  ${work.database}: ${name} ${verdict.kind === 'different' ? 'differs' : 'was not checked'}: ${verdict.reason}\n`,
         )
       }
-      // Saving at once keeps a difference on record if the command is interrupted.
+      // A difference between the clusters is saved at once, so that it stays on record if the command is interrupted.
       if (verdict.kind === 'different') await saveVerification(servers, result)
     }
   }

@@ -11,7 +11,7 @@ import { type LeaderServer, leaderServer } from './leader-server.ts'
 
 const NAMES_MAX = 10
 
-/** Warns of backups, slots and settings that only the old cluster has. Its servers may be gone already. */
+/** Warns of backups, slots and settings that the old cluster has and the new one lacks. The old cluster's servers need not be running. */
 export async function warnOfSetup(session: Session, scope: string, { peer }: UpgradeRecord): Promise<void> {
   const { config, log } = session
   const [old, next] = [await setupOf(session, scope), await setupOf(session, peer)]

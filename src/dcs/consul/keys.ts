@@ -15,7 +15,7 @@ type Operation = Readonly<Record<string, string>> & { readonly Verb: string }
 
 /**
  * Builds a conditional write of one key as an atomic transaction.
- * @param conditions Consul cannot compare texts, so the caller passes the version at which it has read the text
+ * @param conditions none may compare a key's value, which Consul cannot do. The caller passes the version at which it has read that value instead
  * @param session the session to which the key is bound, or that holds the lock on which the write depends
  * @param frees the key is bound to another session now, so it is deleted first to free it
  */
@@ -34,7 +34,7 @@ export function transaction(
   const Key = name(key)
   const Value = Buffer.from(to?.text ?? '', 'utf8').toString('base64')
   const changes: Operation[] = []
-  // Consul keeps the index of a key that is written with the same value, so a new version needs a deletion first.
+  // Consul does not change a key's index if the same value is written again. So for `strictVersion` the key is deleted first.
   if (to === null || frees || strictVersion) changes.push({ Verb: 'delete', Key })
   if (to) changes.push(session === null ? { Verb: 'set', Key, Value } : { Verb: 'lock', Key, Value, Session: session })
   return printJson([...checks, ...changes].map((KV) => ({ KV })))

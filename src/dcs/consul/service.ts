@@ -20,7 +20,7 @@ interface Deps {
 
 type ServiceRequest = ReturnType<typeof deregistration> | NonNullable<ReturnType<typeof registration>>
 
-/** Means that Consul's registration is unknown, because a request that failed may have been applied all the same. */
+/** Means that it is unknown whether the service is registered, because a request that failed may have been applied all the same. */
 const IN_DOUBT = 'in doubt'
 const FINISH_LIMIT_MS = 2000
 const LONGEST_NAME = 230

@@ -121,7 +121,7 @@ export class OwnSession {
 
   async #create(budget: Budget): Promise<SessionOutcome> {
     const { gateway, name, node, checks, log } = this.#deps
-    // The catalog node is registered for each new session, because the token may have been granted that right since the last attempt.
+    // The catalog node is registered for each new session, because the ACL token may have gained the right to do so since the last attempt.
     if (checks.length === 0) {
       const body = printJson({ Node: node, Address: '127.0.0.1' })
       const answer = await gateway.call({ method: 'PUT', path: '/v1/catalog/register', body }, budget, 'persist')

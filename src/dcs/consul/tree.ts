@@ -84,7 +84,7 @@ export class ConsulTree implements Tree {
         outcome = await this.#attempt(write, conditions, budget)
         if (outcome.kind !== 'not-applied') break
       }
-      // The answer to a deletion does not say as of which revision the key is gone.
+      // The keys are listed again after a deletion, because Consul's answer does not say as of which revision the key is gone.
       if (outcome.kind === 'applied' && write.to === null) await mirror?.refresh(budget)
       return outcome
     } finally {
@@ -246,7 +246,7 @@ export class ConsulTree implements Tree {
     return { kind: 'applied', version: stored.version, lease }
   }
 
-  /** This is always a consistent read, because a decision rests on it or an operator sees it. */
+  /** Lists the keys in Consul's `consistent` mode, because the agent decides on the result, or an operator sees it. */
   async #list(budget: Budget): Promise<Listing | string> {
     const { gateway, prefix } = this.#parts
     const request = { method: 'GET', path: pathOf(prefix), query: { recurse: '1', consistent: '1' } } as const

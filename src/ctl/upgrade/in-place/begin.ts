@@ -25,7 +25,7 @@ export interface InPlaceOptions {
 
 const NO_CITUS = 'A Citus formation cannot be upgraded in place'
 
-/** What `upgrade in-place` refuses before it checks the database. */
+/** Returns the reasons for which `upgrade in-place` refuses to begin, as far as they are known before the database is checked. */
 export function refusalsInPlace(
   { config }: Session,
   { view, settings }: Group,
@@ -46,7 +46,7 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
   if (!known || isOver(known.record) || known.group.settings.standbyCluster) await begin(session, scope, options)
   else if (known.record.new.major !== options.to)
     throw new CtlError(`Another upgrade is not finished. ${inPlaceText(known).trim()}`)
-  // The rollback to the replica with the old data did not complete, so the new version starts again.
+  // An earlier `upgrade back` has not completed. That rollback is given up, and the new version is started again.
   else if (known.record.phase === 'returning')
     await writeInPlace(session, { ...known, record: nextStep(known.record, { phase: 'starting' }) })
   const done = await awaitPrimary(session, scope)
@@ -112,7 +112,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
 }
 
 /**
- * Gathers rough statistics first, because they take seconds and prevent the worst plans.
+ * Runs ANALYZE in every database. A first pass gathers rough statistics, which take only seconds and prevent the worst plans.
  * From PostgreSQL 18 on that pass is skipped, because pg_upgrade carries better statistics over.
  */
 async function analyze(session: Session, { scope, group, record }: InPlace): Promise<void> {
