@@ -1,8 +1,8 @@
 /*
- * Where the settings say that etcd's servers are, as a list of candidates in order of precedence.
+ * Turns the settings into a list of candidates, in order of precedence. A candidate is one way to find etcd's servers, such as a list of URLs or an
+ * SRV record.
  *
- * Invariant: the servers come from one candidate alone, the first that names any. Mixing candidates could mix TLS with plain text,
- * or two etcd clusters.
+ * Invariant: all servers come from the first candidate that yields any. Mixing candidates could mix TLS with plain text, or two etcd clusters.
  */
 import { isIP } from 'node:net'
 import type { HostAddress } from '../section-reader.ts'

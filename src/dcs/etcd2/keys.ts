@@ -41,8 +41,8 @@ function inWords(condition: Condition): readonly [string, string] {
     case 'absent':
       return ['prevExist', 'false']
     case 'version':
-      // Version 0 must match no key, but the server takes index 0 for "any version". So the highest possible index, which no key has, is sent
-      // instead.
+      // A condition on version 0 must always fail, but etcd reads `prevIndex=0` as "any version". So the highest possible index, which no key has, is
+      // sent instead.
       return ['prevIndex', condition.version === '0' ? '9223372036854775807' : condition.version]
     case 'text':
       return ['prevValue', condition.text]

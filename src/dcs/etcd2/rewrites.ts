@@ -31,7 +31,7 @@ export class Rewrites {
     this.#parts = parts
   }
 
-  /** Call this before the existing leader key is written. @returns why it must not be written; `null`: it may */
+  /** Call this before the existing leader key is written. @returns why the leader key must not be written, or `null` if it may be */
   async announce({ strictVersion, effort }: Write, budget: Budget): Promise<string | null> {
     if (this.#isWitnessOurs && !strictVersion) return null
     const { gateway, prefix } = this.#parts
@@ -47,7 +47,10 @@ export class Rewrites {
     return null
   }
 
-  /** Notes that this agent has created the leader key. Its creation index is above every version announced before, so none of those can revoke it. */
+  /**
+   * Notes that this agent has created the leader key. The new key's creation index is above every version that an earlier leader announced, so no
+   * replica can delete it with such a version.
+   */
   noteCreated(): void {
     this.#isWitnessOurs = true
   }

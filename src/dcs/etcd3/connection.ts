@@ -75,7 +75,7 @@ export class Connection {
     return { kind: 'answer', answer, header, sentAt }
   }
 
-  /** Opens a watch. Its messages are to be passed to `accept` as well. */
+  /** Opens a watch. The caller must pass the header of each of its messages to `accept`. */
   async openWatch(endpoint: string, body: JsonObject, limits: AttemptLimits): Promise<HttpStream | HttpFailure> {
     const request = this.#post(endpoint, '/watch', body)
     // Without this header, a watch on a server that has lost its quorum stays open and silent.
@@ -91,7 +91,9 @@ export class Connection {
     return this.#http.request({ method: 'GET', url }, limits)
   }
 
-  /** @returns false for a server that has missed an election of its cluster, because its keys may be outdated */
+  /**
+   * Checks the header of an answer. Returns false if the server is in an older Raft term than another has reported, because its keys may be outdated.
+   */
   accept(header: Header): boolean {
     const known = this.#believed
     const clusterId = header.clusterId ?? known.clusterId

@@ -40,7 +40,7 @@ interface Deps {
   readonly timing: () => DcsTiming
   /** Aborts when the adapter closes, which ends the work that runs in the background. */
   readonly closing: AbortSignal
-  /** This is called when a call has failed on every endpoint, so that the cached keys may be outdated. */
+  /** This is called when a call has failed on every endpoint, which means that the cached keys may be outdated. */
   readonly failedHard: () => void
 }
 
@@ -167,7 +167,7 @@ export class Gateway {
       attempt = await connection.call(endpoint, path, body, limits)
     }
     if (attempt.kind !== 'error' || !needsToken(attempt.error)) return attempt
-    // There is one login for each error text, because more logins do not cure a real lack of permission.
+    // A call logs in again only once for each error text, because more logins do not cure a real lack of permission.
     if (progress.loginsTried.has(attempt.error.message)) return attempt
     progress.loginsTried.add(attempt.error.message)
     const login = await session.login(budget, [endpoint])

@@ -125,7 +125,10 @@ function failed(outcome: Exclude<CallOutcome, { readonly kind: 'answer' }>): Att
   return { kind: outcome.doubtful ? 'unknown' : 'forbidden', reason }
 }
 
-/** If the lease and its replacement have both expired during the write, it counts as refused, unless an attempt may have got through. */
+/**
+ * If the lease and its replacement have both expired during a write, the write counts as refused. If an attempt may have been applied, the outcome is
+ * unknown.
+ */
 function asWritten(attempt: Attempt): WriteOutcome {
   if (attempt.kind !== 'no-lease') return attempt
   return { kind: attempt.doubtful ? 'unknown' : 'forbidden', reason: attempt.reason }

@@ -54,7 +54,8 @@ export class KnownObjects {
   }
 
   /**
-   * Notes an object from a watch or from the answer to a write. The newest version counts. @param object `null`: it was deleted at that version
+   * Notes an object from a watch or from the answer to a write, unless a newer version of it is known.
+   * @param object `null`: it was deleted at that version
    */
   heard(part: Part, object: KubeObject | null, resourceVersion: string): void {
     const known = this.#parts.get(part)

@@ -16,8 +16,8 @@ export interface Holder {
 }
 
 /**
- * Only Matriarch writes this annotation. It holds the `uid` of the pod that took the lock, and the lock's `acquireTime`. When Patroni takes the lock
- * it changes only `acquireTime`, so an annotation with another time is outdated and is ignored.
+ * Only Matriarch writes this annotation. It holds the `uid` of the pod that took the lock, and the lock's `acquireTime`. When Patroni takes the lock,
+ * it sets a new `acquireTime` but leaves this annotation. So the annotation is ignored if its time differs from the lock's.
  */
 const HOLDER = 'holder'
 /** A change of any of these annotations counts as a renewal. */
@@ -38,7 +38,7 @@ export function isHeldBy({ annotations }: Pick<KubeObject, 'annotations'>, { nam
   const { leader, acquireTime = '', [HOLDER]: holder } = annotations
   if (leader !== name) return false
   if (holder?.endsWith(` ${acquireTime}`)) return holder === `${uid} ${acquireTime}`
-  // Patroni took the lock, and it records only a name.
+  // Patroni took the lock, and it records no pod `uid`. So the lock is this pod's only if it was taken while Patroni may have run here.
   const takenMs = Date.parse(acquireTime)
   return before !== undefined && takenMs >= before.fromMs && takenMs <= before.toMs
 }

@@ -21,7 +21,7 @@ import { labelledAsLeader, removeLeaderLabel } from './stale-labels.ts'
 
 /** The most attempts for one write, while other clients keep changing the same object. */
 const ROUNDS = 5
-/** The control plane removes Endpoints without a Service, unless they look like a leader election's lock. Any value will do. */
+/** The control plane removes Endpoints without a Service, unless they have this annotation of a leader election. Its value does not matter. */
 const STAYS = { 'control-plane.alpha.kubernetes.io/leader': '{}' }
 
 /** Only Matriarch writes this annotation. It names the member that is initializing the cluster. */
@@ -56,7 +56,8 @@ export class ObjectWriter {
         isFresh = true
       }
       const object = known.get(part) ?? null
-      // No other client writes exactly these values, so the attempt whose answer was lost has been carried out.
+      // If the object has the values of an attempt whose answer was lost, that attempt was applied, because no other client writes exactly these
+      // values.
       if (tried && object && !isChanged(object.annotations, tried.changes))
         return this.#applied(part, write, object, tried.lease)
       const keys = known.keys(part)

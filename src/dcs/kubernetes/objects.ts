@@ -14,7 +14,7 @@ export type AnnotationChanges = Readonly<Record<string, string | null>>
 export interface KubeObject {
   readonly name: string
   readonly uid: string
-  /** The version of the whole object. It grows with each change anywhere in the API server. */
+  /** The version of the whole object. The API server takes the versions of all objects from one growing counter. */
   readonly resourceVersion: string
   readonly labels: Annotations
   readonly annotations: Annotations

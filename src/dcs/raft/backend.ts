@@ -97,8 +97,8 @@ export class MemberBackend implements Backend {
   }
 
   /**
-   * Reports the members that stay out because their Raft log is of another group. They cannot write a member key, so they cannot report that
-   * themselves.
+   * Reports the hosts that do not join this Raft group because their Raft log is from another group. They cannot write a member key, so they cannot
+   * report that themselves.
    */
   #reportOutsiders(addresses: readonly string[]): void {
     const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null

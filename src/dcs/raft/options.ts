@@ -55,7 +55,7 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
   return { kind: 'options', options }
 }
 
-/** Both sides of a connection show a certificate, so the CA alone would be of no use. */
+/** Reads the paths of the TLS files. Both ends of a Raft connection present a certificate, so `cacert` and `cert` are needed together. */
 function tlsPaths(section: JsonObject, complain: (key: string, message: string) => void): TlsPaths | null {
   const [cacert, cert, key] = (['cacert', 'cert', 'key'] as const).map((name) =>
     isTruthy(section[name]) ? textForm(section[name]) : null,

@@ -158,7 +158,7 @@ export class RaftTree implements Tree {
   /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<Transacted> {
     if (!this.#requests) return { kind: 'unknown', reason: 'raft: not started' }
-    // The time is taken before the request is sent, so that the lease never runs longer here than in the group.
+    // The time is taken before the request is sent, so that this member never counts on the lease for longer than the Raft group grants it.
     const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requests.transact({ branches }, budget)
     if (outcome.kind === 'unknown') return outcome

@@ -41,8 +41,8 @@ export class Cache {
   }
 
   /**
-   * The changes that a complete listing shows and the cache lacks. The listing overrules everything except this agent's own later writes. A
-   * revision older than the known one means that the DCS was restored from a backup, and then the known revisions are void.
+   * Returns the changes that a complete listing shows and the cache lacks. The listing overrules everything except this agent's own later writes. A
+   * listing with an older revision than the cache's means that the DCS was restored from a backup, and the cached revisions are then forgotten.
    */
   newsIn({ revision, keys }: Listing): Change[] {
     if (isNewer(this.revision, revision)) this.forgetRevisions()

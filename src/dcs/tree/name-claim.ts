@@ -47,7 +47,8 @@ export class NameClaim {
   judge(view: ClusterView): ClusterView {
     const key = memberNamed(view, this.#name)
     if (key) this.notice(key)
-    // The other agent's member key is gone. But while the leader key has this member's name, that agent's lease may still run.
+    // The rival's member key is gone. This agent stays displaced while the leader key has this member's name, because the rival's lease may still
+    // run.
     else if (lockOwner(view) !== this.#name) this.#objection = null
     if (this.#objection === null) return view
     const name = `${this.#name} (another agent of this name)`

@@ -68,7 +68,7 @@ export class TreeDcs implements Store {
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
     if (this.#lock.isUnproven) {
       const proof = await this.#lock.prove(budget)
-      // The lock was released just now, so the DCS no longer has it.
+      // A condition of the election no longer held, so `prove` has just released the lock, which the view still shows.
       if (proof.kind === 'refused') return { kind: 'done', value: { ...view, leader: null } }
       if (proof.kind === 'unknown') return proof
     }
@@ -221,7 +221,7 @@ export class TreeDcs implements Store {
 
   async writeSync(state: SyncWrite, seen: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>> {
     const document = printSyncState(state.leader, state.voters, state.quorum)
-    // Without a version the writer saw no key. If there is one now, another writer was faster.
+    // If `seen` is `null`, the caller saw no `sync` key, and the write fails if another member has created one since.
     return asVersion(await this.#put(KEYS.sync, document, [[asRead(KEYS.sync, seen)]], 'persist', budget))
   }
 

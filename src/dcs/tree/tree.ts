@@ -16,7 +16,7 @@ export interface Tree {
   readonly atomic: Atomic
   /** The DCS may end a session before its TTL has passed, without the leader noticing. */
   readonly losesSessions?: boolean
-  /** The DCS itself keeps two agents of one name apart. */
+  /** The adapter itself can tell two agents with the same member name apart, so the check in `name-claim.ts` is not needed. */
   readonly separatesNamesakes?: boolean
   /**
    * The keys as far as they are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the
@@ -83,9 +83,10 @@ export interface Write {
   readonly when: readonly (readonly Condition[])[]
   readonly effort: Effort
   /**
-   * For fast failover. A write gives the key a new version even if its text is the same. A deletion that is conditional on such a version never
-   * deletes the value of a later write, however late it arrives. On a DCS where `keep` changes the version, the deletion still succeeds if the
-   * process that wrote the value has only renewed it since.
+   * Makes the key's version reliable enough for fast failover, in which a replica deletes the leader key by its version. A write with this flag gives
+   * the key a new version even if its text is the same. A deletion that is conditional on such a version never deletes the value of a later write,
+   * however late it arrives. On a DCS where `keep` changes the version, the deletion still succeeds if the process that wrote the value has only
+   * renewed it since.
    */
   readonly strictVersion?: true
 }

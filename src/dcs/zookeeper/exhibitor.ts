@@ -60,7 +60,7 @@ export class Exhibitor {
     const { clock, log } = this.#deps
     const over = new AbortController()
     const budget = { deadline: later(clock.now(), POLL_LIMIT_MS), signal: AbortSignal.any([signal, over.signal]) }
-    // Each request listens to the signal.
+    // Each request adds a listener to the signal, so Node's warning about too many listeners is turned off.
     setMaxListeners(0, budget.signal)
     const lists: ServerList[] = []
     const failures: string[] = []

@@ -30,7 +30,7 @@ export class Lifetime {
 
   answered(sentAt: Instant, now: Instant): void {
     const last = this.#words.at(-1)
-    // It is enough to record a request now and then.
+    // A request that closely follows the last recorded one is not recorded, because it would hardly lengthen the lease.
     if (last && elapsedMs(last.sentAt, sentAt) < this.timeoutMs / 50) return
     this.#words = this.#words.filter((word) => elapsedMs(word.sentAt, now) < this.timeoutMs)
     this.#words.push({ sentAt, knownAt: later(now, this.reportMs) })

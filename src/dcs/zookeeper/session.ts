@@ -146,9 +146,9 @@ export class Session {
     const { clock, timing, ensemble, log } = this.#deps
     this.#connection?.close('a new session is needed')
     const { ttlMs, retryTimeoutMs } = timing()
-    // A new ttl needs a new session. The next write of each key moves it there.
+    // A changed `ttl` needs a new session. The next write of each key binds that key to the new session.
     if (this.#held?.askedMs !== ttlMs) this.#held = null
-    // The servers may have been restored from a backup, and then all would refuse the remembered zxid.
+    // After `ttl` without an answer, the remembered zxid is dropped. The servers may have been restored from a backup, and then all would refuse it.
     if (elapsedMs(this.#lastAnswerAt, clock.now()) > ttlMs) this.#lastSeen = 0n
     const servers = await ensemble.servers(this.#closing.signal)
     if (typeof servers === 'string') return servers
@@ -225,8 +225,8 @@ export class Session {
    * Pings as long as the session is needed, and gives up a server whose answer is overdue.
    *
    * The lease of the lock counts from the last request that has been reported to the ZooKeeper leader (see `Lifetime`), so a recent ping makes it
-   * longer. One ping is therefore sent as late as still lets it be reported before the next renewal of the lock. Another is sent about halfway
-   * through the cycle.
+   * longer. One ping is therefore sent at the last moment at which it is still reported before the next renewal of the lock. Another is sent about
+   * halfway through the cycle.
    */
   async #beat(connection: Connection, lifetime: Lifetime): Promise<void> {
     const { clock, timing } = this.#deps

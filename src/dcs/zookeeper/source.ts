@@ -21,7 +21,7 @@ interface Deps {
  */
 export class NodeSource implements Source {
   readonly #deps: Deps
-  /** A server that does not know persistent watches also closes the connection, so the agent asks for one only once. */
+  /** Becomes false once a server has refused a persistent watch. The agent does not ask again, because such a server also closes the connection. */
   #hasLastingWatch = true
 
   constructor(deps: Deps) {

@@ -117,8 +117,8 @@ export class ZooKeeperTree implements Tree {
     }
     const kept = await writer.prove(held, budget)
     if (kept.kind !== 'kept' || !held.always) return kept
-    // After a stall of the agent, the ZooKeeper leader has heard of no recent request, so the lease is short. A second attempt a moment later
-    // gets a longer one.
+    // After the agent has been frozen, the ZooKeeper leader knows of no recent request of this session, so the lease is short. A second attempt a
+    // moment later gets a longer lease.
     const { lastsMs, sentAt } = kept.lease
     const waitMs = session.reportMs
     if (lastsMs > session.timeoutMs / 2 || elapsedMs(sentAt, clock.now()) + waitMs * 2 > timeLeftMs(clock, budget))

@@ -23,7 +23,7 @@ export interface DoctorFacts {
   }
   /** Each member's checkup, or the reason why the member returned none. */
   readonly checkups: ReadonlyMap<string, Checkup | string>
-  /** A member that stops cleanly leaves the DCS. Only the names in `--members` and the slots kept for members still reveal it. */
+  /** The names given with `--members`. A member that stops cleanly leaves the DCS, so only these names and `memberSlots` show that it is missing. */
   readonly expected: readonly string[]
   readonly memberSlots: readonly string[]
 }
@@ -67,8 +67,8 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   }
   found.push(...latentFindings(members))
   const outage = outageOf(state)
-  // Whether a problem from `status` would repeat a finding. The problems of a member that does not answer normally count as repeats, but not in an
-  // outage, because one of them may say how to end it.
+  // Whether a problem from `status` would repeat a finding, and so is left out. The problems of a member that does not answer are normally left out
+  // too. They are kept while clients cannot write, because one of them may say how to end the outage.
   const isTold = ({ member, reason, text }: Problem): boolean =>
     found.some((one) => one.text === text || (one.code === 'no_backup' && reason === 'site_without_backups')) ||
     (outage ? text === state.verdict.sentence : state.members.some(({ name, answers }) => name === member && !answers))

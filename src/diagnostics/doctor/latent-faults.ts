@@ -12,7 +12,7 @@ export function readLatentFaults(document: Fields): readonly LatentFault[] {
   })
 }
 
-/** Returns the fault's text with the lines that the fault quotes. Because of those lines, show it only to readers that have given credentials. */
+/** Returns the fault's text with the access rules that it refers to. Because of those rules, show it only to authenticated readers. */
 export function faultText({ text, quotes = [] }: LatentFault): string {
   return quotes.length === 0 ? text : `${text} (${quotes.join('; ')})`
 }

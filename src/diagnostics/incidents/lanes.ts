@@ -80,7 +80,7 @@ export function inferredLane(member: string, { events, lockOwner, known, replica
   const followed: Stretch[] = []
   for (const { from, until } of replicated)
     if (!led.some((one) => one.from < until && from < one.until))
-      // The margin joins consecutive samples, whose times are rounded.
+      // Each period begins 50 ms early, so that consecutive periods join although their times are rounded.
       append(followed, { from: from - 50, until, part: 'follows' })
   return [...led, ...followed].sort((a, b) => a.from - b.from)
 }

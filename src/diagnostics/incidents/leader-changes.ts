@@ -5,14 +5,14 @@ import type { Request, Story } from './story.ts'
 
 /** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
 const CONSEQUENCE_MS = 60_000
-/** A check of the candidates up to this long before a request was accepted belongs to that request. */
+/** A check of the candidates up to this long before a switchover or failover request was accepted belongs to that request. */
 const LOOK_MS = 3000
 /**
  * A release of the lock may be journalled up to this long after the successor's acquisition, because it is journalled only when the DCS has
  * answered.
  */
 const RELEASE_MS = 5000
-/** A request is carried out at once or not at all, so an older request than this caused no change of leader. */
+/** A switchover or failover request is carried out at once or not at all, so one that is older than this has not caused a change of leader. */
 const REQUEST_MS = 180_000
 
 /** A member acquired the lock. The event is from its own journal, or from another member's if its own cannot be read. */
@@ -119,15 +119,16 @@ export function leaderChanges(events: readonly JournalEvent[]): Story[] {
     // A fault from which the former leader had recovered is no cause of this change.
     const well = before.findLast((event) => event.member === former && isWell(event))
     const wellAt = well?.at ?? 0
-    // A journal that has lost its end may show the former leader only as a replica. Its faults of that time are no cause either.
+    // If a crash has erased the end of the former leader's journal, the journal may show that member only as a replica. Its faults as a replica did
+    // not cause this change of leader.
     const isSeenAsReplica =
       well !== undefined && previous?.member !== former && partOf({ rule: well.what }) === 'follows'
     const signs = isSeenAsReplica ? before.filter((event) => !canBefallReplica(event)) : before
-    // The new leader writes down the request in the cycle in which it takes the lock.
+    // The new leader journals the switchover or failover request in the cycle in which it takes the lock, so the rest of that cycle is searched too.
     const { cycle, member } = taking.event
     const own = events.filter((event) => event.cycle === cycle && event.member === member && event.at > taking.at)
     const request = requestIn([...before, ...own], taking.member, former)
-    // A bootstrap is over if the DCS has had a leader since, even if the journal has lost that acquisition.
+    // A bootstrap is not the cause of this change if the DCS has had a leader since, even if no journal shows that leader taking the lock.
     const ledAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
     const cause = signs.find(
       (event) =>

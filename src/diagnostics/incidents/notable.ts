@@ -19,7 +19,7 @@ export function isWell({ kind, what }: JournalEvent): boolean {
 export function isNotable(event: JournalEvent): boolean {
   if (event.kind === 'result') return !QUIET_RESULTS.includes(event.what)
   if (isStep(event, 'saw', 'last leader')) return event.detail.hasKey !== true
-  // A REST request and the step `commits wait for a standby` get no line, because each is reported with its effects.
+  // A REST request and the step `commits wait for a standby` get no line, because they are only mentioned in the description of other events.
   if (event.kind === 'saw') return event.what !== 'REST request' && event.what !== 'commits wait for a standby'
   if (event.kind !== 'asked') return true
   // The `considered` events already show each member's WAL position.

@@ -40,7 +40,7 @@ export function planOf(event: JournalEvent): Plan | null {
   }
 }
 
-/** Adds an incident for each step of an upgrade or a restore. It replaces the crash or the failover that this step looks like. */
+/** Adds an incident for each step of an upgrade or a restore. That incident replaces any crash or failover for which the step was mistaken. */
 export function withPlannedWork(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
   let all = stories
   for (const anchor of events) {
@@ -74,7 +74,7 @@ function lookalikes(stories: readonly Story[], { at, member }: JournalEvent, wor
   const near = stories
     .filter((story) => distance(story) <= AROUND_MS)
     .sort((one, other) => distance(one) - distance(other))
-  // A restore runs on the leader, so an acquisition of the lock from another member is a real failover that preceded the restore.
+  // A restore runs on the leader. So if this member took the lock over from another member, that was a real failover before the restore.
   const taking = near.find(
     ({ kind, leaders }) =>
       kind === 'failover' && leaders?.after === member && (work === 'upgrade' || (leaders.before ?? member) === member),

@@ -34,7 +34,7 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
 
 export function storyTitle(story: Story): string {
   const { from, leaders, subject, outage } = story
-  // The title of an outage says "after", because its time is only where the journals end, and the members went down later.
+  // The title of an outage says "after", because the only known time is that of the last journal record, and the members went down later.
   const when = `${outage ? 'after' : story.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
   if (outage && !story.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage ${when}: ${namesText(outage.members)}`

@@ -65,7 +65,9 @@ function ruleWords(story: Story): string {
   return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
 }
 
-/** A crash can erase the end of a journal, and another member's journal may be missing, so this says only what each journal shows. */
+/**
+ * Describes an outage of all members. It says only what each journal shows, because a crash can erase a journal's end, and a journal may be missing.
+ */
 function outageWords({ subject, request, leaders }: Story, { gaps }: Outage): string {
   const each = gaps.map(({ member, from, until }) => `${member} from ${printSeconds(from)} to ${printSeconds(until)}`)
   const down = `The journals have a gap until the agents started again: ${namesText(each.sort())}. Commits may have gone on for a part of that time.`
@@ -141,7 +143,9 @@ function isUnaskedPromotion(event: JournalEvent): boolean {
   return event.kind === 'result' && event.what === 'demote-no-lock' && wasFollowing(event)
 }
 
-/** Returns the reason if the agent began to stop its primary on purpose. A lease that ended during that stop is not the cause. */
+/**
+ * Returns the reason if the agent began to stop its primary on purpose. That reason counts as the cause even if the lease expired during the stop.
+ */
 function onPurpose(own: readonly JournalEvent[]): string | null {
   for (const event of own) {
     if (isStep(event, 'did', 'accept request'))
@@ -154,7 +158,7 @@ function onPurpose(own: readonly JournalEvent[]): string | null {
   return null
 }
 
-/** Explains a lock that was released and did not expire, by the rule of the releasing cycle. */
+/** Explains why the leader released its lock, from the rule that decided that cycle. Returns `null` if the lock was not released. */
 function releaseWords(own: readonly JournalEvent[], { events }: Story): string | null {
   const released = own.find(isRelease)
   if (!released) return null
