@@ -1,8 +1,8 @@
 import { PROBLEMS, type ProblemCode } from '../cluster/reports/member-problem.ts'
 
 /**
- * Remedies for PostgreSQL's well-known errors at a first start or a first copy. PostgreSQL's own hints are not part of the line that a member
- * reports.
+ * Remedies for PostgreSQL's well-known errors at a first start or a first copy. They are needed because a member reports only the error's line,
+ * without PostgreSQL's hint.
  */
 const KNOWN_ERRORS: readonly (readonly [error: RegExp, remedy: string])[] = [
   [
@@ -36,7 +36,7 @@ const KNOWN_ERRORS: readonly (readonly [error: RegExp, remedy: string])[] = [
 ]
 
 /**
- * The remedy for a problem, as plain text. It is the manual's, unless the problem quotes a well-known error.
+ * Returns the remedy for a problem as plain text. It is the one in docs/problems.md, unless the problem quotes a well-known error.
  * @param text the member's description of the problem
  */
 export function remedyText(code: ProblemCode, text = ''): string {

@@ -18,7 +18,8 @@ export class FenceLayers implements Fence {
   }
 
   /**
-   * If a watchdog is required, a running lease guard alone is not enough. This is then false, so the next cycle activates the watchdog or demotes.
+   * Whether the primary is protected by a fence. If a watchdog is required, the lease guard alone does not count, so that the next cycle activates
+   * the watchdog or demotes the primary.
    */
   get isRunning(): boolean {
     return this.#watchdog.isRunning || (this.#guard.isRunning && !this.#watchdog.isRequired)

@@ -58,7 +58,7 @@ export class LeasePlace {
   }
 }
 
-/** The last resort is a folder that each data directory has, and whose content neither pg_basebackup nor pg_rewind copies. */
+/** The folders to try for the lease file. The last resort is `pg_stat_tmp`, whose content neither pg_basebackup nor pg_rewind copies. */
 export function leaseFolders(dataDir: string): readonly string[] {
   return [...FOLDERS, join(dataDir, 'pg_stat_tmp')]
 }

@@ -31,7 +31,7 @@ interface Binding {
 }
 
 const START_MS = 2000
-/** The place of the `LeaseTerms` in the file. They are stored as JSON, after all the bytes of the records of any release. */
+/** The offset and the size limit of the `LeaseTerms` in the file. They are stored as JSON, beyond the end of any release's binary records. */
 const TERMS = { at: 512, maxBytes: 128 * 1024 }
 /** How far the agent's reading of the guard's clock may be behind. */
 const TICK_MS = 10

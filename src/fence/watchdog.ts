@@ -60,14 +60,14 @@ export class Watchdog implements Fence {
   readonly #deps: WatchdogDeps
   #open: Open | null = null
   #last: Promise<unknown> = Promise.resolve()
-  /** How much of `ttl` the DCS has granted. */
+  /** How much of `ttl` the DCS has granted for the lease, which may be less than was configured. */
   #termMs = Infinity
   /** When the device was last fed, and the timeout that it has confirmed, in seconds. */
   #fedAt: Instant = LONG_AGO
   #timeout = 0
   /** Why the device could not be used, so that the log says it only once. */
   #told: string | null = null
-  /** Until this agent has opened the device or looked at it, the countdown of a killed agent may be running. */
+  /** A killed earlier agent may have left the device counting down. This is true until this agent has opened or checked the device. */
   #mayInherit = true
 
   constructor(deps: WatchdogDeps) {
@@ -175,7 +175,7 @@ export class Watchdog implements Fence {
     }
     const reason = await this.#setTimeout(device, wanted.timeout, settings, 'activated')
     this.#open = { device, path: settings.device, driver: settings.driver, wanted: wanted.timeout }
-    // An open device counts down even if it is of no use.
+    // If the timeout could not be set, the device is closed, because an open device counts down and would reset the host.
     if (reason !== null) await this.#close()
     return reason
   }

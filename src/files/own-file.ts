@@ -44,7 +44,7 @@ export async function openOwn(
 ): Promise<FileHandle> {
   const handle = await open(path, FLAGS[purpose] | O_NOFOLLOW | O_NONBLOCK, mode).catch(async (error: unknown) => {
     const { code } = error as NodeJS.ErrnoException
-    // Linux itself refuses to write to another user's file in a world-writable folder (fs.protected_regular).
+    // EACCES may mean that the file is another user's. Linux refuses to write to such a file in a world-writable folder (fs.protected_regular).
     const found = code === 'EACCES' ? await lstat(path).catch(() => null) : null
     if (found && !isOurs(found)) throw new ForeignFileError(path, `belongs to another user (uid ${found.uid})`)
     if (code === 'ELOOP') throw new ForeignFileError(path, 'is a symbolic link')

@@ -24,7 +24,7 @@ const ATTEMPTS_MIN = 3
  * @returns `null` when there is no time for a single attempt
  */
 export function divide(timeMs: number, endpoints: number, leastMs: number): Division | null {
-  // The factor 0.95 keeps an attempt from being lost because preparing the request has used a little of a budget that would fit exactly.
+  // The factor 0.95 tolerates the time spent preparing the request. Without it, a budget of exactly N times `leastMs` would allow only N-1 attempts.
   const attempts = Math.min(Math.max(endpoints, ATTEMPTS_MIN), Math.floor(timeMs / (leastMs * 0.95)))
   if (attempts < 1) return null
   const perTryMs = timeMs / attempts
@@ -40,7 +40,7 @@ export function timeLeftMs(clock: Clock, budget: Budget): number {
   return budget.signal.aborted ? 0 : Math.max(0, elapsedMs(clock.now(), budget.deadline))
 }
 
-/** Timers count whole milliseconds, so the abort for a deadline can come before it. */
+/** A deadline's abort can come this much too early, because timers count whole milliseconds. */
 const EARLY_TIMER_MS = 3
 
 /** Whether the caller has cancelled before the deadline. The end of an attempt then says nothing about the server. */

@@ -281,7 +281,7 @@ type Body =
   | { readonly kind: 'text'; readonly text: string }
   | (Omit<HttpFailure, 'reason'> & { readonly error: unknown })
 
-/** This uses events, because an async iterator costs a tenth of the CPU time of a heartbeat. */
+/** Reads the body through stream events, because an async iterator would add about a tenth to the CPU time of a heartbeat. */
 function readBody(message: http.IncomingMessage, maxBytes: number): Promise<Body> {
   return new Promise((resolve) => {
     const pieces: Buffer[] = []

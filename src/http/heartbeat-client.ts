@@ -16,8 +16,8 @@ import { type Material, materialOf } from './renewing-agent.ts'
  * Invariant: a request is written once, and gets no other request's answer. A connection carries one request at a time, and is used
  * again only after exactly one whole answer. A timeout, an abort or a byte that no request waits for destroys it.
  *
- * It keeps no timers: the next request ends those that are overdue. A caller that waits for the answer passes a signal that aborts at
- * the deadline, as `withBudget` does.
+ * The client keeps no timers: each new request ends the earlier requests that are overdue. A caller that waits for the answer passes a signal that
+ * aborts at the deadline, as `withBudget` does.
  */
 
 const ANSWER_MAX_BYTES = 64 * 1024

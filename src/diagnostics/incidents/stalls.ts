@@ -81,7 +81,7 @@ function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): 
 function isCauseOf({ began, ended, isDisabling }: Episode, story: Story): boolean {
   const { kind, subject, anchor, from } = story
   if (!isDisabling || began.member !== subject || !LOST_ROLE.includes(kind)) return false
-  // A primary that was stalled and then lost its host was not replaced for the stall.
+  // The stall is the cause only if the primary was demoted or fenced, or a request replaced it. Otherwise its host was lost during the stall.
   const steppedDown = story.events.some(
     (one) =>
       one.member === subject &&

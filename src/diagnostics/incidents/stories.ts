@@ -37,9 +37,9 @@ function withLateness(story: Story, events: readonly JournalEvent[]): Story {
 }
 
 /**
- * Returns the events that report a stopped server but mean no crash. That is so if the server has not run since its agent started or demoted it,
- * however long ago, because a crash recovery or a rewind may take any time. An event of the lock holder is never among them, because the cluster
- * then has no primary.
+ * Returns the events that report a stopped server but do not mean a crash. That is so if the server has not run since its agent was started, or since
+ * it was demoted. There is no time limit, because a crash recovery or a rewind may take any time. An event of the lock holder is never returned,
+ * because the cluster then has no primary.
  */
 function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEvent> {
   const down = new Set<string>()
@@ -86,7 +86,7 @@ export function overtakenWords(leader: string | null): string {
 }
 
 type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
-/** The steps that can name a minor incident, with the kind that each gives it. */
+/** The journal steps that make a minor incident, which is one without a change of leader, and the kind of incident for each. */
 const SMALL: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
   saw: {
     'lease guard struck': 'demotion',
@@ -162,7 +162,8 @@ function smallStories(
     const anchor = telling.reduce((one, other) => (weight(other) > weight(one) ? other : one))
     const kind = smallKind(anchor) ?? 'restart'
     const last = anchors.at(-1) ?? anchor
-    // A primary that lost the DCS keeps its key, and is promoted again when the DCS is back.
+    // A primary that was demoted because it lost the DCS may still have its leader key when the DCS is back. Its new promotion then belongs to the
+    // same incident.
     const again =
       kind === 'demotion'
         ? events.find((one) => one.at > last.at && one.member === subject && isPromotion(one))

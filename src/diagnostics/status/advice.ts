@@ -211,8 +211,8 @@ function reinitCommand({ scope }: Place, member: string): string {
 }
 
 /**
- * Whether another member is known to lead and can be copied. An agent reports that its data can be replaced after comparing them with the leader's.
- * That no longer holds once that leader is gone.
+ * Whether another member is known to lead and can be copied. An agent reports that a new copy would help after it has compared its data with the
+ * leader's. That advice is unsafe once that leader is gone.
  */
 function hasSourceForCopy(facts: ClusterFacts, member: string): boolean {
   const leader = leaderOf(facts)
@@ -229,7 +229,7 @@ function newCopy({ code }: MemberProblem, facts: ClusterFacts, member: string): 
 
 /**
  * The commits that a new copy of a diverged member discards. A standby that has not replayed all of its WAL has more than it reports, so the size
- * is an upper bound only if the standby has proven where its WAL ends.
+ * is an upper bound only if the standby has found where its WAL ends.
  */
 function divergedLoss({ view, members }: ClusterFacts, member: string): Loss {
   const report = members.find(({ name }) => name === member)?.report

@@ -6,7 +6,7 @@ import { type Found, way } from './ways.ts'
 
 const NEARLY_FULL = 0.05
 const SOON_MS = 24 * 3_600_000
-/** A file system refuses writes a little before its last block. */
+/** A disk with less free space than this counts as full, because a file system refuses writes a little before its last block. */
 const EXHAUSTED_BYTES = 2 ** 20
 const NAMES: Readonly<Record<string, string>> = { wal: 'its WAL', raft: 'its Raft log' }
 const RETAINED_BY: Readonly<Record<string, Exclude<StatusCode, 'status'>>> = {

@@ -50,7 +50,7 @@ export function isAboutDivergedCommits({ reason }: Problem): boolean {
   return reason === 'diverged_commits'
 }
 
-/** A failed restore does not count, because it has put the original data back. */
+/** Whether the incident is a successful `matriarchctl restore`. A failed restore has put the original data back, and so has undone no commits. */
 function isRestore({ anchor }: Story): boolean {
   return isStep(anchor, 'saw', 'REST request') && anchor.detail.for === 'restore'
 }

@@ -133,7 +133,8 @@ export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
 }
 
 /**
- * Returns what keeps a member from taking the lock even if it wins the election. Failing writes on one member, as in a full DCS, count for all.
+ * Returns what keeps a member from taking the lock even if it wins the election. If DCS writes fail on one member, as when the DCS is full, they are
+ * assumed to fail on all.
  */
 export function dcsObstacle(members: readonly SeenMember[], member: string): string | null {
   const reporters = (code: ProblemCode): readonly string[] =>

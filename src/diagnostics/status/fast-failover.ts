@@ -56,7 +56,7 @@ export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
   }
 }
 
-/** Replaces the usual advice for a stopped postmaster; `null`: fast failover is off. */
+/** Returns the advice for a suspended postmaster, which replaces the usual advice if fast failover is on. Returns `null` if it is off. */
 export function suspensionAdvice({ settings }: ClusterFacts): string | null {
   if (settings.peerLeaseMs === null) return null
   return 'Fast failover suspends a primary that reaches too few replicas and not the DCS: check its network, its storage and the log of its agent. Do not resume it by hand: another member may be the primary by now.'

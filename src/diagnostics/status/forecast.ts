@@ -1,14 +1,14 @@
 /**
- * What if this host were lost now? Writes go on only if three things hold without it: the Raft group has a majority, a member
- * leads, and in strict mode that member has a standby. Who wins the election and who may be a standby is decided by the HA cycle's
- * rules, through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the answers with real losses.
+ * Forecasts what would happen if one host were lost now. Writes go on only if three things hold without that host: the Raft group has a majority, a
+ * member leads, and in strict mode that member has a standby. Who wins the election and who may be a standby is decided by the HA cycle's rules,
+ * through ha/leadership/preview.ts. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses.
  */
 
 import { type ClusterSettings, minimumSync, syncMode } from '../../cluster/settings/settings.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { majority } from '../../raft/core/membership.ts'
 
-/** A running cluster, or a planned one. A witness is a voter that is no server. */
+/** The hosts of a running or a planned cluster. A witness is listed in `voters`, but not in `servers`. */
 export interface Layout {
   readonly settings: ClusterSettings
   readonly leader: string

@@ -35,7 +35,7 @@ export function itemsOf(problems: readonly Problem[]): readonly Item[] {
     const { code, severity, member, text } = problem
     const advice = shownWays(problem).map((one) => one.text)
     const kind = JSON.stringify([code, severity, member === null, vague(split(text).headline), advice])
-    // A member's second problem of one kind is another problem, such as another slot.
+    // If one member has two problems of the same kind, as for two slots, they become separate items.
     let nth = 0
     while (groups.get(`${nth} ${kind}`)?.some((one) => one.member === member)) nth += 1
     groups.set(`${nth} ${kind}`, [...(groups.get(`${nth} ${kind}`) ?? []), problem])

@@ -106,7 +106,7 @@ function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lo
   if (leaderStays && leader.report.holdsLock === null) return `${leader.name} runs Patroni or an older release`
   if (leaderStays && settings.paused) return `${PAUSED}, so no agent adapts to a loss`
   if (isQuorumSurelyLost(facts, layout, lost)) return null
-  // A leader that needs neither votes nor a standby depends on no other member.
+  // A leader that needs neither a Raft majority nor a synchronous standby depends on no other member.
   const isSelfSufficient = leaderStays && !layout.voters && standbysNeeded(settings) === 0
   const survivors = isSelfSufficient ? [leader] : members.filter(({ name }) => name !== lost)
   const doubts = survivors.flatMap((member) => {
@@ -116,7 +116,7 @@ function doubtAbout(facts: ClusterFacts, layout: Layout, leader: HeardMember, lo
   return (
     (hearsStore(facts) ? doubts[0] : null) ??
     whyKeysAreUnsettled(facts, leader) ??
-    // An asynchronous failover needs no other member.
+    // Broken connections between standbys matter only in a synchronous mode, because otherwise the new leader needs no other member.
     (leaderStays || syncMode(settings) === 'off' ? null : brokenLinks(facts)[0]) ??
     (!leaderStays || isAsIntended(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`)
   )
@@ -139,8 +139,8 @@ export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | n
   const { candidates, members } = facts
   const candidate = candidates.find(({ member }) => member === name)
   const report = members.find((one) => one.name === name)?.report
-  // Two verdicts are normal for one cycle: that a standby has not proven where its WAL ends, after a start of its server, and that it is on an old
-  // timeline, after a change of leader.
+  // Two reasons for rejecting a candidate normally last only one cycle. After a start of its server, a standby has not yet found where its WAL ends.
+  // After a change of leader, it still reports the old timeline.
   const isUnproven = candidate?.verdict === 'unreachable' && report?.state === 'running' && report.inRecovery
   if (isUnproven && !report.problems.some(({ code }) => code === 'wal_incomplete'))
     return 'has not proven the end of its WAL yet'

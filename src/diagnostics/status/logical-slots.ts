@@ -54,7 +54,7 @@ export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): F
   }
 }
 
-/** The leader reports a slot gap with its remedy, so callers need not report that slot again. */
+/** Whether this slot has a slot gap. The leader reports such a gap with its remedy, so callers need not report that slot again. */
 export function hasGap({ view }: ClusterFacts, slot: string): boolean {
   return ofSlot(view.status.logicalSlots, slot)?.gap !== undefined
 }

@@ -137,8 +137,8 @@ function bestStandby(facts: ClusterFacts): HeardMember | undefined {
 }
 
 /**
- * How much of the last leader's WAL a standby is proven to lack. Only a proven end of its WAL counts, because a standby that has not replayed all
- * of its WAL since its start has more than it reports.
+ * How many bytes of the last leader's WAL a standby is certain to lack. This is known only once the standby has found where its WAL ends, because
+ * until it has replayed all of its WAL after a start, it has more than it reports.
  */
 function lackOf({ view }: ClusterFacts, { report }: HeardMember): number {
   return provenLack(view, { lsn: report.provenLsn ?? null, timeline: report.timeline })

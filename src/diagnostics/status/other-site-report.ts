@@ -51,7 +51,7 @@ function readCommonPart(fields: Fields): CommonPart {
 
 /** The field `otherSite` of `status --json`. */
 export interface OtherSiteState extends CommonPart {
-  /** All of this in one line. */
+  /** A summary of the other fields in one line. */
   readonly text: string
 }
 
@@ -60,7 +60,7 @@ export function readOtherSiteState(fields: Fields): OtherSiteState | null {
   return text === null ? null : { ...readCommonPart(fields), text }
 }
 
-/** @param report `null`: this site has no leader, or its leader is of an older release or has only just begun to ask */
+/** @param report `null`: this site has no leader, or its leader is of an older release or has not finished its first poll of the other site */
 export function otherSiteState(report: OtherSiteReport | null, isStandbySite: boolean): OtherSiteState {
   if (!report) {
     const text = 'Other site: unknown, because no leader of this site reports on it.'

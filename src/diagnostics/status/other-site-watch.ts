@@ -1,5 +1,5 @@
 /*
- * Judges the other site by rounds of questions to its servers and to the local one.
+ * Tracks the state of the other site by polling its servers and the local server in rounds.
  *
  * Invariant: in each round the primary's position is read before the standby's. WAL that the standby lacks then was really missing, so
  * neither the time between two answers nor an idle primary counts as lag. No figure depends on the other site's clock.
@@ -36,7 +36,7 @@ type Heard = Extract<SiteAnswer, { readonly lsn: number }>
 
 /** A failover or a restart in either site interrupts replication for less than this. */
 const ROUTINE_MS = 60_000
-/** The default limit of one step of `swap-clusters`. */
+/** During a swap of sites, an interruption is normal for this long. It is the default time limit of one step of `swap-clusters`. */
 const SWAP_MS = 300_000
 /**
  * After this time an urgent fault is reported as lasting: another system identifier, two primaries, or a primary site that does not answer at all.
@@ -114,7 +114,7 @@ export class OtherSiteWatch {
     if (primaryLsn !== null) this.#addSample(at, primaryLsn)
     const newest = this.#samples.at(-1)
     if (!own || !newest || standbyLsn === null) return null
-    // Without a stream, a standby that is ahead has WAL of an abandoned timeline, and the distance means nothing.
+    // If the standby site is ahead of the primary and does not stream, it has WAL of an abandoned timeline, so no lag can be computed.
     if (standbyLsn > newest.lsn && own.stream !== 'connected' && remote !== null) return null
     const had = this.#samples.findLastIndex(({ lsn }) => lsn <= standbyLsn)
     this.#samples = this.#samples.slice(Math.max(0, had))

@@ -187,7 +187,7 @@ function otherData({ isStandbySite, scope, name, role, site, detail, major }: Su
 
 /**
  * Reports a primary site without backups. It is a warning if the site is marked as expecting backups, as after a promotion. Otherwise it is a note,
- * so that the exit code does not change for a site that was always production.
+ * so that the exit code of `status` does not change for a site that has always been the primary site.
  */
 export function missingSiteBackups(facts: ClusterFacts): Found | null {
   const { settings, view } = facts

@@ -28,8 +28,8 @@ export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
 }
 
 /**
- * The cluster-wide problems that `status` lists. A member outside the Raft group blocks the bootstrap, and the agents call it absent until their
- * next cycle. So `bootstrap_waits` is left out while `raft_outsider` is reported.
+ * The cluster-wide problems that `status` lists. `bootstrap_waits` is left out while `raft_outsider` is reported. The bootstrap then waits for a host
+ * that runs outside the Raft group, and until the agents' next cycle `bootstrap_waits` wrongly calls that host absent.
  */
 export function listedCommonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   const hasOutsider = sharedProblem(facts, 'raft_outsider') !== null

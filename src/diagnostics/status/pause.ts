@@ -51,7 +51,7 @@ export function startInPause({ scope, view }: ClusterFacts, { name, report }: He
   const isRestored = report.problems.some(({ code }) => code === 'manual_recovery')
   if (report.role !== 'replica' || isRestored || name === lastLeaderOf(view)) return { ways: [way('wait', text)] }
   const command = commandLine`matriarchctl restart ${scope} ${name}`
-  // A script that runs `command` must not start a server that a DBA has stopped.
+  // The field `command` is `null`, because a script that runs it must not start a server that a DBA has stopped.
   return {
     ways: [way('start_postgres', `${text} Start it unless you are working on its data.`, { command })],
     command: null,

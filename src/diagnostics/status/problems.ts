@@ -325,8 +325,8 @@ function withoutStore({ name, report }: HeardMember, facts: ClusterFacts): Found
 }
 
 /**
- * An unreachable leader explains why replicas do not stream. Their own problems are then misleading: they advise a new copy, which would destroy
- * good data.
+ * Whether the leader is silent, unreachable or stalled. That explains why replicas do not stream. The problems that the replicas report are then
+ * misleading: they advise a new copy, which would destroy good data.
  */
 function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
   const owner = members.find(({ name }) => name === lockOwner(view))
@@ -357,9 +357,9 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
   }
 }
 
-/** A failover in the primary cluster interrupts the stream for less than this. */
+/** A standby leader may be without WAL for this long before that is reported. A failover in the primary cluster takes less time. */
 const WITHOUT_WAL_MS = 60_000
-/** The default limit of one step of `swap-clusters`. */
+/** Replaces `WITHOUT_WAL_MS` during a swap of sites. It is the default time limit of one step of `swap-clusters`. */
 const WITHOUT_WAL_IN_SWAP_MS = 300_000
 
 function standbyClusterWithoutWal({ name, report }: HeardMember, { settings, view }: ClusterFacts): Found | null {

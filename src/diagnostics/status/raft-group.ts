@@ -15,7 +15,10 @@ interface Votes {
   readonly needed: number
 }
 
-/** A connection to a host that lost power stays open for a while, so a member that gives no sign at all counts as absent too. */
+/**
+ * Counts the present and the absent Raft voters. A connection to a host that lost power stays open for a while, so a connected voter also counts as
+ * absent if its agent does not answer and is not known to have a member key.
+ */
 export function votesOf(facts: ClusterFacts): Votes | null {
   const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
   if (voters.length === 0) return null
@@ -33,7 +36,7 @@ export function lostMajority(facts: ClusterFacts): Found | null {
   if (!votes || votes.present.length >= votes.needed || hearsStore(facts)) return null
   const { present, absent, needed } = votes
   const start = `Start the agents at ${namesText(absent)}, or repair the network to them.`
-  // If a majority returns without the last leader, it may fail over and lose that leader's last commits.
+  // The last leader is named first. If a majority returns without it, the cluster may fail over and lose that leader's last commits.
   const last = lockOwner(facts.view) ?? lastLeaderOf(facts.view)
   const hosts = absent.map((one) => hostAt(facts, one)).sort((a, b) => Number(b === last) - Number(a === last))
   return {

@@ -15,7 +15,7 @@ export function readForecast(fields: Fields): Forecast | null {
   }
 }
 
-/** Agents up to release 5.2 send no `reservation`. This pattern matches their wording, and must not follow changes of today's. */
+/** Agents up to release 5.2 send no `reservation`, so it is taken from their text. Keep this pattern even if the current wording changes. */
 const RELEASED_RESERVATION = /^could take over, but (.+)/
 
 export function readTakeover(fields: Fields): Takeover | null {

@@ -60,7 +60,7 @@ function readCause(fields: Fields): Problem | null {
   return cause && consequences.length > 0 ? { ...cause, consequences } : cause
 }
 
-/** Agents up to release 5.2 send no `reason`. The phrases here are their wording, and must not follow changes of today's. */
+/** Agents up to release 5.2 send no `reason`, so it is inferred from their texts. Keep these phrases even if the current wording changes. */
 function olderReason(fields: Fields): StatusReason | null {
   if (fields.text('text')?.startsWith('the loss of one host')) return 'no_redundancy'
   const advice = 'Check whether the application has to repeat these writes'

@@ -1,4 +1,6 @@
-/** Raises the problems that follow from the forecast. A cluster that is meant to survive the loss of one host is healthy only if it would. */
+/**
+ * Reports the problems that follow from the forecast. A cluster that is meant to survive the loss of one host is healthy only if it would survive it.
+ */
 
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { namesText } from '../../cluster/text/quantities.ts'

@@ -31,13 +31,13 @@ export interface MemberReport {
   readonly holdsLock: boolean | null
   readonly leaseLeftMs: number | null
   readonly storeHeardMsAgo: number | null
-  /** The agent's DCS probe, which runs every second while a person watches, gets no answer. */
+  /** The agent's probe of the DCS gets no answer. The probe runs every second while a user is watching the cluster's status. */
   readonly isStoreSilent: boolean
   /** For how long no commit has completed, and what the commits wait for. */
   readonly stuck: { readonly forMs: number; readonly on: 'disk' | 'standby' } | null
   readonly progress: ProgressVerdict
   readonly silences?: SilenceReport | null
-  /** The leader's own report, whose `state` is `null` if the setting is off. Releases up to 5.2 send no report. */
+  /** The state of fast failover as the leader reports it. `state` is `null` if the setting is off. Releases up to 5.2 do not send this. */
   readonly fastFailover?: { readonly state: FastFailoverState | null; readonly configuredMs: number | null } | null
   /** A standby that can confirm commits is connected to it. */
   readonly hasSyncStandby: boolean

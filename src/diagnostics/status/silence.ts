@@ -21,7 +21,8 @@ export function silent(facts: ClusterFacts, member: SeenMember): Found {
   const text = `has not answered${since}${because === null ? '' : ` (${because})`}`
   if (!showsLife(facts, name)) return { ...found, text, ways: [agentWay(facts, name), ...removalWays(facts, member)] }
   const network = `the firewall and the network in front of its REST API, and restapi.connect_address`
-  // A member key can outlast its agent by more than ttl, because a new leader of the DCS restarts the leases. In Kubernetes the key has no lease.
+  // For up to twice `ttl`, a member key does not prove that its agent runs, because a new leader of the DCS restarts the leases. In Kubernetes it
+  // never does, because the key has no lease there.
   if (facts.isOnKubernetes || (silentForMs ?? 0) <= 2 * facts.settings.ttlMs)
     return {
       ...found,

@@ -4,9 +4,9 @@ import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts
 import { type ClusterFacts, type HeardMember, heardMembers, leaderOf, successors } from './facts.ts'
 import { type Found, way } from './ways.ts'
 
-/** A shorter delay is over before any failover begins. */
+/** A `recovery_min_apply_delay` of at most this is ignored, because it is over before any failover begins. */
 const SHORT_DELAY_MS = 1000
-/** A smaller backlog is usually replayed within a second. */
+/** A replay backlog below this is ignored, because it is usually replayed within a second. */
 const BACKLOG_BYTES = 16 * 1024 * 1024
 const PORTS = { rest: 'REST API', postgres: 'PostgreSQL port' } as const
 

@@ -30,7 +30,7 @@ export function hasStall({ progress }: MemberReport, ...causes: readonly StallCa
 
 /** `disk stalled for 12 s` */
 export function stallWords({ cause, forMs, confirmed }: Stall): string {
-  // Until a second check confirms the stall, the fault may equally be on the standbys.
+  // Until a second check confirms that the primary is unreachable, the fault may equally be on the standbys, so the text is neutral.
   const words = cause === 'unreachable' && !confirmed ? 'no reply from any standby' : causeWords(cause)
   return forMs < 1000 ? words : `${words} for ${spanText(forMs)}`
 }
@@ -61,7 +61,7 @@ export function stallProblems({ report: { progress } }: HeardMember, facts: Clus
     } as const
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
-    // In a synchronous mode, only a member with every acknowledged commit is a successor.
+    // In a synchronous mode this failover loses nothing, because only a member with every acknowledged commit is offered as the candidate.
     const loses = syncMode(facts.settings) === 'off' ? unknownLoss(`the commits that ${candidate} lacks`) : null
     const failover = way('failover', `Or fail over to ${candidate} now.`, { member: candidate, command, loses })
     return { ...found, ways: [...found.ways, failover], command }

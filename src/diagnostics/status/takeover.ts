@@ -54,13 +54,16 @@ export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
 function divergenceWords(facts: ClusterFacts, member: string): string | null {
   const report = facts.members.find(({ name }) => name === member)?.report
   if (report && hasDiverged(facts, report)) return 'has diverged, and lacks all commits since then'
-  // A new leader writes its timeline into the history key only after its promotion.
+  // A standby outside the leader's history only *may* have diverged, because a new leader adds its timeline to the history key after its promotion.
   const leader = leaderOf(facts)?.report
   const isInDoubt = report?.timeline && leader?.inRecovery === false && !followsHistory(facts, report, leader)
   return isInDoubt ? 'does not stream, and may have diverged' : null
 }
 
-/** Until its key expires, a silent member may be running and may reach the other members. */
+/**
+ * Returns why it is uncertain whether the member could take over, or `null`. For example, a silent member whose key has not expired may still be
+ * running, and may reach the other members.
+ */
 function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string | null {
   const { members, view } = facts
   const isSilent = members.some(({ name, report }) => name === member && report === null)
@@ -72,8 +75,8 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
 }
 
 /**
- * The preview of the election assumes that the DCS is reachable. The winner needs it for the lock, and in quorum mode its voters need it to
- * follow the winner.
+ * Says whether a takeover would fail because a member cannot reach the DCS. The preview of the election does not check that. The winner needs the DCS
+ * for the lock, and in quorum mode the voters need it to follow the winner.
  */
 function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   if (!hearsStore(facts)) return null
@@ -86,7 +89,7 @@ function whoLacksDcs(facts: ClusterFacts, member: string): string | null {
   return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
 }
 
-/** The election ignores these faults, so such a member can win it and then fail to take writes. */
+/** Returns a fault that the election ignores, so that the member could win and then fail to take writes. */
 function localFault({ members }: ClusterFacts, member: string): string | null {
   const report = members.find(({ name }) => name === member)?.report
   if (report?.isSuspended) return 'its postmaster is suspended'

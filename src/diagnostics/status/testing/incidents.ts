@@ -1,4 +1,4 @@
-/** Incidents as `status` meets them, with the texts that agents publish. */
+/** Sample incidents for the tests of `status`, with the problem texts that real agents publish. */
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { Prospect } from '../../../ports/insight.ts'
 import type { ClusterFacts } from '../facts.ts'

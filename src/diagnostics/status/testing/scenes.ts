@@ -1,4 +1,4 @@
-/** Builds the facts of a cluster of three members, in which n1 leads and n2 is asked. */
+/** Builds the facts of a cluster of three members, in which n1 leads and n2 reports the status. */
 import { version } from '../../../cluster/keys/stored.ts'
 import { viewFromKeys } from '../../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../cluster/settings/settings.ts'
