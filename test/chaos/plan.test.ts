@@ -27,7 +27,7 @@ test('the plan of a longer run begins with the plan of a shorter run with the sa
   assert.deepEqual(plan('17').slice(0, short.length), short)
 })
 
-test('an hour has more than one fault a minute, of every kind, on the primary and on replicas', () => {
+test('the plan for one hour has more than 60 faults, includes every kind of fault, and hits both the primary and replicas', () => {
   const faults = plan('1')
   assert.ok(faults.length > 60, `${faults.length} faults`)
   assert.deepEqual(new Set(faults.map(({ kind }) => kind)), new Set(FAULT_NAMES))
@@ -63,7 +63,7 @@ test('only the kinds that were asked for are planned', () => {
   assert.deepEqual(planFaults(new Rng('1'), HOUR_MS, []), [])
 })
 
-test('a fault that the machine does not permit is left out with the reason', () => {
+test('a kind of fault that this machine cannot inject is left out of the plan, with the reason', () => {
   const machine: Machine = {
     namespaces: true,
     filter: true,
@@ -82,7 +82,7 @@ test('a fault that the machine does not permit is left out with the reason', () 
   assert.equal(kinds.length, FAULT_NAMES.length - 2)
 })
 
-test('the planned rounds cover every quick-start fault, have second faults during and after the first, and destroy disks at most once each', () => {
+test('1000 planned rounds include every fault of the quick-start setup and second faults both during and after the first, and no round has two faults that destroy disks', () => {
   const rng = new Rng('1')
   const rounds = Array.from({ length: 1000 }, () => planRound(rng, 1, QUICK_START_FAULTS))
   assert.deepEqual(new Set(rounds.flat().map(({ kind }) => kind)), new Set(QUICK_START_FAULTS))
@@ -90,7 +90,7 @@ test('the planned rounds cover every quick-start fault, have second faults durin
   assert.ok(rounds.every((round) => round.filter(({ kind }) => DESTROYING.has(kind)).length <= 1))
 })
 
-test('rebuild-minority hits only a minority, and power-loss-many hits from two hosts to all', () => {
+test('the fault rebuild-minority hits only a minority of the hosts, and the fault power-loss-many hits between two hosts and all of them', () => {
   const range = (kind: FaultName, size: number) => [0, 0.999].map((strength) => hostsHit(kind, size, strength))
   assert.deepEqual(range('rebuild-minority', 3), [1, 1])
   assert.deepEqual(range('rebuild-minority', 5), [1, 2])

@@ -15,7 +15,7 @@ const EXPECTED = {
   openingBalance: 0,
 } as const
 
-/** Row `id` is sent at `id` seconds, and acknowledged 10 ms later under `ANY 1`. */
+/** Row `id` is sent at `id` seconds, and acknowledged 10 ms later, while commits wait for one standby. */
 function row(id: number, change: Partial<Write> = {}): Write {
   const times = { sentAt: id * 1000, at: id * 1000 + 10 }
   return { client: 'rows1', node: 'n1', id, position: id, timeline: 1, standbys: 1, ...times, ...change }
@@ -55,7 +55,7 @@ function judge({ rows, lost = [], reads = [], faults = [], destructions = [], is
 
 const rules = (story: Story) => judge(story).violations.map(({ rule }) => rule)
 
-test('a read on a primary has to show what was acknowledged before it was sent', () => {
+test('it is a violation if a read on a primary lacks a row that was acknowledged before the read was sent', () => {
   const rows = [row(1), row(2), row(3)]
   assert.deepEqual(rules({ rows, reads: [read('n1', 2.5, [2, 1])] }), [])
   assert.deepEqual(rules({ rows, reads: [read('n1', 2.5, [1])] }), ['stale read'])
@@ -63,20 +63,20 @@ test('a read on a primary has to show what was acknowledged before it was sent',
   assert.deepEqual(rules({ rows, reads: [read('n1', 1.5, [])] }), ['stale read'], 'an empty database')
 })
 
-test('a read of the newest rows may or may not show a write that is under way, but must show the last acknowledged one', () => {
+test('a read of the newest rows is valid with or without a write that is still in flight, but is a violation without the last acknowledged write', () => {
   const rows = Array.from({ length: 20 }, (_, i) => row(i + 1))
   const upTo = (id: number) => Array.from({ length: READ_ROWS }, (_, i) => id - i)
   assert.deepEqual(rules({ rows, reads: [read('n1', 20.005, upTo(19)), read('n1', 20.005, upTo(20))] }), [])
   assert.deepEqual(rules({ rows, reads: [read('n1', 20.005, upTo(18))] }), ['stale read'])
 })
 
-test('a row that a primary showed must stay, acknowledged or not', () => {
+test('it is a violation if a row that was read on a primary is lost later, even if its commit was never acknowledged', () => {
   const story = { rows: [row(1), unanswered(2), onN3(9)], lost: [2] }
   assert.deepEqual(rules({ ...story, reads: [read('n1', 2.5, [1])] }), [])
   assert.deepEqual(rules({ ...story, reads: [read('n1', 2.5, [2, 1])] }), ['vanished read'])
 })
 
-test('only a commit that was in flight at a backend crash may be read and then vanish', () => {
+test('a row that was read on a primary and then lost is no violation if its commit was unacknowledged and in flight when a backend crashed', () => {
   const crash = (from: number, to: number, kind = 'crash-loop') => [pause(from, to, { kind, isPause: false })]
   const story = {
     rows: [row(1), unanswered(2), onN3(9)],
@@ -90,12 +90,12 @@ test('only a commit that was in flight at a backend crash may be read and then v
   assert.deepEqual(rules({ ...story, rows: [row(1), row(2), onN3(9)] }), ['lost', 'vanished read'])
 })
 
-test('a read on a standby may be stale, and may show a row that is later lost', () => {
+test('it is no violation if a read on a standby is stale, or shows a row that is lost later', () => {
   const reads = [read('n2', 1.5, [], false), read('n2', 2.5, [2, 1], false)]
   assert.deepEqual(rules({ rows: [row(1), unanswered(2), onN3(9)], lost: [2], reads }), [])
 })
 
-test('a frozen host may serve stale reads until its lease guard has had time to run after the freeze, but not later', () => {
+test('a stale read on a host that has just thawed is no violation until its lease guard has had time to run, but is one after that', () => {
   const story = { rows: [row(1), onN3(5)], faults: [pause(2, 10)] }
   const early = judge({ ...story, reads: [read('n1', 10.5, [1])] })
   assert.deepEqual([early.violations, early.reads.staleAfterPause], [[], 1])
@@ -105,7 +105,7 @@ test('a frozen host may serve stale reads until its lease guard has had time to 
   assert.deepEqual(rules({ ...story, faults: agentOnly, reads: [read('n1', 9, [1])] }), ['stale read'])
 })
 
-test('a host that was frozen may deliver the acknowledgement of an earlier commit, but may not make a new commit', () => {
+test('it is no violation if a host that has thawed acknowledges a commit from before its freeze, but it is one if it makes a new commit beside the new primary', () => {
   const faults = [pause(2.005, 6)]
   const rows = [row(1), row(2, { at: 6000 }), onN3(4), onN3(7)]
   assert.deepEqual(rules({ rows, faults }), [])
@@ -116,7 +116,7 @@ test('a host that was frozen may deliver the acknowledgement of an earlier commi
 const LOSS = { rows: [row(1), row(2), row(3), onN3(20)], lost: [2, 3] }
 const isExcused = (story: Partial<Story>) => !rules({ ...LOSS, ...story }).includes('lost')
 
-test('a commit may be lost if the disks of its primary and of as many standbys as it waited for are destroyed', () => {
+test('the loss of a commit is no violation if the disks of its primary and of as many standbys as it waited for are destroyed', () => {
   const verdict = judge({ ...LOSS, destructions: [destroyed('n1', 4), destroyed('n2', 4)] })
   assert.deepEqual([verdict.violations, verdict.lost, verdict.destroyed], [[], 2, 2])
   assert.equal(isExcused({ destructions: [destroyed('n1', 4)] }), false)
@@ -126,7 +126,7 @@ test('a commit may be lost if the disks of its primary and of as many standbys a
   assert.equal(isExcused({ rows, destructions: [destroyed('n1', 4), destroyed('n2', 4)] }), false, 'ANY 2')
 })
 
-test('a commit without a standby may be lost with its primary, but not in strict mode', () => {
+test('the loss of a commit that waited for no standby is excused if the disk of its primary is destroyed, except in strict mode', () => {
   const story = { rows: LOSS.rows.map((one) => ({ ...one, standbys: 0 })), destructions: [destroyed('n1', 4)] }
   assert.equal(isExcused(story), true)
   assert.equal(isExcused({ ...story, isStrict: true }), false)
@@ -151,12 +151,12 @@ test('the loss of a commit is not excused if a read saw it on a disk that surviv
   assert.equal(isExcused({ destructions, reads: [read('n2', 10, [3], false)] }), false)
 })
 
-test('a row that a read has shown may be lost if all its copies are destroyed', () => {
+test('the loss of a row that a read has shown is no violation if all disks with a copy of it are destroyed', () => {
   const story = { ...LOSS, reads: [read('n1', 3.5, [3, 2, 1])] }
   assert.deepEqual(rules({ ...story, destructions: [destroyed('n1', 4), destroyed('n2', 4)] }), [])
 })
 
-test('only a lost Raft majority, or the loss of all copies of a commit, may need manual repair', () => {
+test('a need for manual repair is expected only after the loss of the Raft majority, or of all copies of a commit', () => {
   const three = { size: 3, primaries: ['n1'], standbys: 1 }
   assert.equal(needsOperator([], { ...three, standbys: 0 }), false)
   assert.equal(needsOperator(['n1'], three), false)

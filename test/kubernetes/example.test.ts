@@ -15,7 +15,7 @@ import { until } from '../harness/wait.ts'
 
 const NAMESPACE = '/api/v1/namespaces/default'
 const STATEFUL_SET = '/apis/apps/v1/namespaces/default/statefulsets/demo'
-/** Three servers are copied, one after the other, and the machine may be busy. */
+/** This is long, because three pods get their data one after the other, and the machine may be busy. */
 const LIMIT_MS = 180_000
 const skip =
   controllersBinary() === null
@@ -25,14 +25,14 @@ const skip =
 let lab: KubernetesLab
 let programs: string
 
-/** The example as a user applies it, with shorter times, little memory, and for a client without TLS. */
+/** Returns examples/kubernetes/cluster.yaml with shorter timeouts and less memory, and with logins without TLS allowed. */
 function example(): string {
   let text = readFileSync('examples/kubernetes/cluster.yaml', 'utf8')
   const changes = [
     ['ttl: 30\n', 'ttl: 20\n'],
     ['loop_wait: 10\n', 'loop_wait: 2\n'],
     ['retry_timeout: 10\n', 'retry_timeout: 5\n'],
-    // A busy machine must not cause a failover.
+    // Fast failover is turned off, so that a busy machine does not cause a failover.
     ['fast_failover: true\n', 'fast_failover: false\n'],
     ['value: demo}\n', "value: demo}\n            - {name: ALLOW_NOSSL, value: 'true'}\n"],
     ['bootstrap:\n', 'postgresql: {parameters: {shared_buffers: 16MB}}\n                bootstrap:\n'],
@@ -82,7 +82,10 @@ async function ask(text: string, values: readonly unknown[] = []): Promise<reado
 const isReady = ({ status }: PodObject): boolean =>
   status?.conditions?.some(({ type, status: holds }) => type === 'Ready' && holds === 'True') === true
 
-/** Waits until all pods are ready, one is labelled as the primary and takes writes, and the Services lead there. @returns its name */
+/**
+ * Waits until all pods are ready, one is labelled as the primary and takes writes, and the Services point to the right pods.
+ * @returns the name of the primary's pod
+ */
 async function healthy(count: number, not: readonly string[] = []): Promise<string> {
   return until(`${count} pods are ready, and one of them leads`, LIMIT_MS, async () => {
     const all = await pods()
@@ -113,7 +116,7 @@ function story(title: string, tell: () => Promise<void>): void {
 }
 
 story(
-  'examples/kubernetes: three pods become a cluster, its Services lead to the primary and to the replicas',
+  'examples/kubernetes: three pods become a cluster, and its Services point to the primary and to the replicas',
   async () => {
     await healthy(3)
     await ask('CREATE TABLE kept (id int PRIMARY KEY)')
@@ -139,7 +142,7 @@ const WITHOUT_INIT = [
   'mkdir -p /run/postgresql && $MATRIARCH_NODE /usr/lib/matriarch-image/configure.cjs && exec matriarch /run/postgres.yml',
 ]
 
-/** What docs/kubernetes.md asks for where bypass_api_service is set. */
+/** The permission to look up the API servers, which docs/kubernetes.md requires when `bypass_api_service` is set. */
 const TO_FIND_SERVERS = `
 kind: Role
 apiVersion: rbac.authorization.k8s.io/v1
@@ -192,14 +195,14 @@ story('a killed PostgreSQL is started again in its pod, and leaves no zombie pro
     async () => ![null, '', killed].includes((await server())?.trim() ?? null),
   )
   assert.equal(await healthy(3), leader)
-  // Any process that ends is a zombie for a moment, or is gone before sed has read its file.
+  // The check is retried, because every exiting process is a zombie for a moment, and sed fails if a process vanishes before its file is read.
   await until('no zombie is left', 30_000, async () => {
     const states = await container.run(['sh', '-c', "sed 's/.*) //; s/ .*//' /proc/[0-9]*/stat"], 5000)
     return states !== null && states.includes('S') && !states.includes('Z')
   })
 })
 
-story('the cluster is scaled to two pods and back to three, whichever pod leads', async () => {
+story('the cluster is healthy and keeps its rows when it is scaled down to two pods and back to three', async () => {
   await lab.api.call('PATCH', STATEFUL_SET, { spec: { replicas: 2 } })
   await healthy(2)
   await lab.api.call('PATCH', STATEFUL_SET, { spec: { replicas: 3 } })

@@ -53,7 +53,7 @@ function told(word: string): Promise<string> {
   })
 }
 
-/** Limits the memory of the namespace, and waits until the quota's usage is just the 1Gi of the cluster's only member. */
+/** Creates a memory quota for the namespace, and waits until the quota shows 1Gi in use, which is the limit of the cluster's only member. */
 async function quota(memory: string): Promise<void> {
   await kubectl(place.lab.api, ['create', 'quota', 'compute', `--hard=limits.memory=${memory}`])
   await until('the quota is in force', SETTLE_MS, async () =>
@@ -72,33 +72,38 @@ function story(title: string, tell: () => Promise<void>): void {
   })
 }
 
-story('a manifest becomes a cluster with its users and databases, where only restricted pods are allowed', async () => {
-  const text = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')
-    .replace("version: '17'", `version: '${place.major}'`)
-    .replace('numberOfInstances: 3', 'numberOfInstances: 2')
-    // A busy machine must not cause a failover.
-    .replace('fast_failover: true', 'fast_failover: false')
-  const apply = (...flags: readonly string[]): Promise<string> =>
-    kubectl(place.lab.api, ['apply', ...flags, '-f', '-'], `${text}    loop_wait: 2\n`)
-  await apply()
-  const leader = await orders.settled()
-  const generations = (): Promise<string> =>
-    kubectl(place.lab.api, [
-      'get',
-      'postgresql,statefulset',
-      "-o=jsonpath={.items[*].metadata['generation', 'finalizers']}",
-    ])
-  const first = await generations()
-  for (const flags of [[], ['--server-side'], ['--server-side', '--field-manager=gitops']]) await apply(...flags)
-  assert.equal(await generations(), first)
-  const owner = "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = 'orders'"
-  assert.equal(await orders.ask(leader, owner), 'app')
-  assert.equal(await clients('orders').ask('SHOW max_connections'), '200')
-  assert.equal(await clients('orders').ask('SHOW data_checksums'), 'on')
-  await until('the forecast says that a failover would work', SETTLE_MS, async () =>
-    (await orders.read()).status?.conditions.some(({ type, status }) => type === 'FailoverReady' && status === 'True'),
-  )
-})
+story(
+  'a manifest becomes a cluster with its users and databases, in a namespace that enforces the restricted Pod Security Standard',
+  async () => {
+    const text = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')
+      .replace("version: '17'", `version: '${place.major}'`)
+      .replace('numberOfInstances: 3', 'numberOfInstances: 2')
+      // Fast failover is turned off, so that a busy machine does not cause a failover.
+      .replace('fast_failover: true', 'fast_failover: false')
+    const apply = (...flags: readonly string[]): Promise<string> =>
+      kubectl(place.lab.api, ['apply', ...flags, '-f', '-'], `${text}    loop_wait: 2\n`)
+    await apply()
+    const leader = await orders.settled()
+    const generations = (): Promise<string> =>
+      kubectl(place.lab.api, [
+        'get',
+        'postgresql,statefulset',
+        "-o=jsonpath={.items[*].metadata['generation', 'finalizers']}",
+      ])
+    const first = await generations()
+    for (const flags of [[], ['--server-side'], ['--server-side', '--field-manager=gitops']]) await apply(...flags)
+    assert.equal(await generations(), first)
+    const owner = "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = 'orders'"
+    assert.equal(await orders.ask(leader, owner), 'app')
+    assert.equal(await clients('orders').ask('SHOW max_connections'), '200')
+    assert.equal(await clients('orders').ask('SHOW data_checksums'), 'on')
+    await until('the forecast says that a failover would work', SETTLE_MS, async () =>
+      (await orders.read()).status?.conditions.some(
+        ({ type, status }) => type === 'FailoverReady' && status === 'True',
+      ),
+    )
+  },
+)
 
 story(
   "a member can change neither its root file system nor another cluster's objects, and its agent refuses a wrong password",
@@ -116,14 +121,17 @@ story(
   },
 )
 
-story('a new cluster has no plain REST API, and its replica verifies the primary', async () => {
-  const replica = (await orders.settled()) === 'orders-0' ? 'orders-1' : 'orders-0'
-  const [address = ''] = await orders.addresses('orders')
-  await assert.rejects(agentAt(address, '', null).status(), { name: 'UnreachableError' })
-  assert.match((await orders.ask(replica, 'SELECT conninfo FROM pg_stat_wal_receiver')) ?? '', /sslmode=verify-ca/)
-  const said = await place.lab.container(replica).run(['matriarchctl', 'reload', 'orders', '--force'], 60_000)
-  assert.equal(said?.match(/Reload request received/g)?.length, 2, said ?? 'matriarchctl has failed')
-})
+story(
+  'the REST API of a new cluster does not answer without TLS, and its replica verifies the certificate of the primary',
+  async () => {
+    const replica = (await orders.settled()) === 'orders-0' ? 'orders-1' : 'orders-0'
+    const [address = ''] = await orders.addresses('orders')
+    await assert.rejects(agentAt(address, '', null).status(), { name: 'UnreachableError' })
+    assert.match((await orders.ask(replica, 'SELECT conninfo FROM pg_stat_wal_receiver')) ?? '', /sslmode=verify-ca/)
+    const said = await place.lab.container(replica).run(['matriarchctl', 'reload', 'orders', '--force'], 60_000)
+    assert.equal(said?.match(/Reload request received/g)?.length, 2, said ?? 'matriarchctl has failed')
+  },
+)
 
 story(
   "clients keep writing while Kubernetes calls the primary's pod not ready, as after the death of its kubelet",
@@ -136,7 +144,7 @@ story(
       JSON.parse(
         await kubectl(place.lab.api, ['get', 'endpointslices', '-l=kubernetes.io/service-name=orders', conditions]),
       )
-    // The node controller would write this only after its grace period.
+    // The test sets this condition itself, because the node controller would do so only after its grace period.
     const status = { conditions: [{ type: 'Ready', status: 'False' }] }
     await until('the Service knows that the pod is not ready', SETTLE_MS, async () => {
       await place.lab.api.call('PATCH', `${NAMESPACE}/pods/${leader}/status`, { status })
@@ -149,25 +157,28 @@ story(
   },
 )
 
-story('one pooler leads to the primary, the other to the replica', async () => {
-  await orders.change({ connectionPooler: {}, enableReplicaConnectionPooler: true })
-  await orders.settled()
-  assert.equal(await clients('orders-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
-  const readers = clients('orders-pooler-repl')
-  await until(
-    'readers are at the replica',
-    SETTLE_MS,
-    async () => (await readers.ask('SELECT pg_is_in_recovery()')) === 't',
-  )
-  await assert.rejects(clients('orders').ask('SELECT FROM pg_shadow'), /permission denied/)
-  await orders.change({ enableReplicaConnectionPooler: false })
-  await orders.settled()
-  // Kubernetes removes the Endpoints of a deleted Service only after a delay.
-  await until('its Service is gone', SETTLE_MS, () =>
-    assert.rejects(orders.addresses('orders-pooler-repl'), /not found/).then(() => true),
-  )
-  await clients('orders').prepare()
-})
+story(
+  'with the replica pooler enabled, one pooler sends its clients to the primary and the other sends them to the replica',
+  async () => {
+    await orders.change({ connectionPooler: {}, enableReplicaConnectionPooler: true })
+    await orders.settled()
+    assert.equal(await clients('orders-pooler').ask('SELECT pg_is_in_recovery()'), 'f')
+    const readers = clients('orders-pooler-repl')
+    await until(
+      'readers are at the replica',
+      SETTLE_MS,
+      async () => (await readers.ask('SELECT pg_is_in_recovery()')) === 't',
+    )
+    await assert.rejects(clients('orders').ask('SELECT FROM pg_shadow'), /permission denied/)
+    await orders.change({ enableReplicaConnectionPooler: false })
+    await orders.settled()
+    // Kubernetes removes the Endpoints of a deleted Service only after a delay.
+    await until('its Service is gone', SETTLE_MS, () =>
+      assert.rejects(orders.addresses('orders-pooler-repl'), /not found/).then(() => true),
+    )
+    await clients('orders').prepare()
+  },
+)
 
 story(
   'a parameter that needs a restart causes a restart of PostgreSQL, no pod is replaced, and no client notices',
@@ -181,20 +192,23 @@ story(
   },
 )
 
-story('a new image replaces the replica, then another member leads, then the old leader is replaced', async () => {
-  const leader = await orders.settled()
-  const before = await uids()
-  await unnoticed(async () => {
-    await orders.change({ dockerImage: NEXT_IMAGE })
-    assert.notEqual(await orders.settled(), leader)
-  })
-  assert(!(await uids()).some((uid) => before.includes(uid)))
-  const events = await kubectl(place.lab.api, ['events', '--for=postgresql/orders'])
-  assert.match(events, new RegExp(`Switchover .* takes over from ${leader}: its template has changed`))
-  assert.doesNotMatch(events, /Warning .* switchover: /)
-})
+story(
+  "a change of the image replaces all pods, with a switchover before the leader's pod is replaced, and clients see no error",
+  async () => {
+    const leader = await orders.settled()
+    const before = await uids()
+    await unnoticed(async () => {
+      await orders.change({ dockerImage: NEXT_IMAGE })
+      assert.notEqual(await orders.settled(), leader)
+    })
+    assert(!(await uids()).some((uid) => before.includes(uid)))
+    const events = await kubectl(place.lab.api, ['events', '--for=postgresql/orders'])
+    assert.match(events, new RegExp(`Switchover .* takes over from ${leader}: its template has changed`))
+    assert.doesNotMatch(events, /Warning .* switchover: /)
+  },
+)
 
-story('a node is drained: another member leads before the pod of the leader goes', async () => {
+story("when the leader's node is drained, another member becomes the leader, and clients see no error", async () => {
   const leader = await orders.settled()
   const node = (await orders.pods()).find(({ metadata }) => metadata.name === leader)?.spec.nodeName ?? ''
   await unnoticed(async () => {
@@ -210,20 +224,23 @@ story('a cluster shrinks to the pods with the lowest ordinals, whichever member 
   assert.equal(await orders.ask('orders-0', 'SELECT count(*) FROM pgbench_accounts', 'orders'), '100000')
 })
 
-story('in a prepared database the owner makes tables, the writer fills them, and the reader only reads', async () => {
-  const bar = { defaultUsers: true, schemas: { data: { defaultUsers: true } }, extensions: { pgcrypto: 'data' } }
-  await orders.change({ preparedDatabases: { bar } })
-  await orders.settled()
-  const as = (role: string, text: string): Promise<string> => clients('orders', `bar_${role}_user`, 'bar').ask(text)
-  await as('owner', 'CREATE TABLE notes (id serial, salt text)')
-  await as('data_writer', "INSERT INTO notes (salt) VALUES (gen_salt('md5'))")
-  assert.equal(await as('reader', 'SELECT id FROM data.notes'), '1')
-  await assert.rejects(as('reader', 'DELETE FROM notes'), /permission denied/)
-  await assert.rejects(as('writer', 'CREATE TABLE more ()'), /permission denied/)
-})
+story(
+  'in a database of preparedDatabases the owner role can create tables, the writer role can only change rows, and the reader role can only read',
+  async () => {
+    const bar = { defaultUsers: true, schemas: { data: { defaultUsers: true } }, extensions: { pgcrypto: 'data' } }
+    await orders.change({ preparedDatabases: { bar } })
+    await orders.settled()
+    const as = (role: string, text: string): Promise<string> => clients('orders', `bar_${role}_user`, 'bar').ask(text)
+    await as('owner', 'CREATE TABLE notes (id serial, salt text)')
+    await as('data_writer', "INSERT INTO notes (salt) VALUES (gen_salt('md5'))")
+    assert.equal(await as('reader', 'SELECT id FROM data.notes'), '1')
+    await assert.rejects(as('reader', 'DELETE FROM notes'), /permission denied/)
+    await assert.rejects(as('writer', 'CREATE TABLE more ()'), /permission denied/)
+  },
+)
 
 story(
-  'a password is rotated: the new login role acts as the user, and a login role past its retention is disabled',
+  'a password rotation creates a new login role that acts as the original user, and disables a login role that is older than the retention period',
   async () => {
     const path = `${NAMESPACE}/secrets/app.orders.credentials.postgresql.acid.zalan.do`
     await place.lab.api.call('PATCH', path, { stringData: { nextRotation: '2020-01-01T00:00:00Z' } })
@@ -242,13 +259,16 @@ story(
   },
 )
 
-story('a deleted Service and a deleted Secret of a system user come back as they were', async () => {
-  const password = await orders.credential('standby', 'password')
-  const objects = ['service/orders-repl', 'secret/standby.orders.credentials.postgresql.acid.zalan.do']
-  await kubectl(place.lab.api, ['delete', '--wait=false', ...objects])
-  await until('both are back', SETTLE_MS, () => kubectl(place.lab.api, ['get', ...objects]))
-  assert.equal(await orders.credential('standby', 'password'), password)
-})
+story(
+  'the operator recreates a deleted Service, and a deleted Secret of a system user with the same password',
+  async () => {
+    const password = await orders.credential('standby', 'password')
+    const objects = ['service/orders-repl', 'secret/standby.orders.credentials.postgresql.acid.zalan.do']
+    await kubectl(place.lab.api, ['delete', '--wait=false', ...objects])
+    await until('both are back', SETTLE_MS, () => kubectl(place.lab.api, ['get', ...objects]))
+    assert.equal(await orders.credential('standby', 'password'), password)
+  },
+)
 
 story('an impossible change of the manifest is refused on apply, with the name of its field', async () => {
   const refused = [
@@ -306,23 +326,29 @@ story('a mistake in the manifest is reported in the status, and changes nothing'
   )
 })
 
-story('the only member is replaced in a full quota, and is Running only when it takes writes', async () => {
-  const before = await uids()
-  await orders.change({ podAnnotations: { changed: 'once' } })
-  await told('Running')
-  assert.notDeepEqual(await uids(), before)
-  assert.match(await kubectl(place.lab.api, ['get', 'postgresql/orders']), /WRITABLE\n.* True\n/)
-})
+story(
+  "the pod of a cluster's only member is replaced although the memory quota has no room for a second pod, and the cluster is writable when its status says Running",
+  async () => {
+    const before = await uids()
+    await orders.change({ podAnnotations: { changed: 'once' } })
+    await told('Running')
+    assert.notDeepEqual(await uids(), before)
+    assert.match(await kubectl(place.lab.api, ['get', 'postgresql/orders']), /WRITABLE\n.* True\n/)
+  },
+)
 
-story('a manifest is deleted, even one with a mistake: nothing of its cluster is left', async () => {
-  await orders.change({ databases: { orders: 'bob' } })
-  await place.lab.api.call('DELETE', `${CLUSTERS}/orders`)
-  await until('the cluster is gone', SETTLE_MS, async () => {
-    const kinds = ['pods', 'persistentvolumeclaims', 'services', 'configmaps', 'secrets', 'serviceaccounts']
-    const paths = [CLUSTERS, ...kinds.map((kind) => `${NAMESPACE}/${kind}`)]
-    const left = await Promise.all(paths.map((path) => place.lab.api.call('GET', path)))
-    return !(left as List<PodObject>[]).some(({ items }) =>
-      items.some(({ metadata }) => metadata.name.includes('orders')),
-    )
-  })
-})
+story(
+  'deleting a manifest, even an invalid one, removes all pods, volumes, Services and other objects of its cluster',
+  async () => {
+    await orders.change({ databases: { orders: 'bob' } })
+    await place.lab.api.call('DELETE', `${CLUSTERS}/orders`)
+    await until('the cluster is gone', SETTLE_MS, async () => {
+      const kinds = ['pods', 'persistentvolumeclaims', 'services', 'configmaps', 'secrets', 'serviceaccounts']
+      const paths = [CLUSTERS, ...kinds.map((kind) => `${NAMESPACE}/${kind}`)]
+      const left = await Promise.all(paths.map((path) => place.lab.api.call('GET', path)))
+      return !(left as List<PodObject>[]).some(({ items }) =>
+        items.some(({ metadata }) => metadata.name.includes('orders')),
+      )
+    })
+  },
+)

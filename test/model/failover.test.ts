@@ -17,7 +17,7 @@ const SMALL: readonly Bounds[] = [
 ]
 
 for (const bounds of SMALL)
-  test(`one writer and no lost commit: ${titleOf(bounds)}`, (t) => {
+  test(`the model checker finds neither two writers nor a lost commit: ${titleOf(bounds)}`, (t) => {
     const { violated, states } = search(bounds)
     t.diagnostic(`${states} states`)
     assert.equal(violated, null)
@@ -29,7 +29,7 @@ const LEASE_OF_FOUR: Bounds = { part: 'lease', members: 4 }
 const ELECTION: Bounds = { part: 'election', members: 3 }
 const CHANGES: Bounds = { ...ELECTION, changesSyncKey: true }
 
-/** Each planted mistake, with the bounds in which the model checker looks for it. The tests above pass in the same bounds without the mistake. */
+/** Each bug that can be switched on in the model, with the bounds in which the checker looks for it. Without the bug those bounds pass above. */
 const MISTAKES: Readonly<Record<string, Bounds>> = {
   ANSWERS_AFTER_CONSENT: LEASE,
   CONSENTS_AFTER_RELEASE: LEASE,
@@ -62,10 +62,11 @@ const MISTAKES: Readonly<Record<string, Bounds>> = {
   FIRST_PROMISE_IS_SHORT: TWO_TIMEOUTS,
 }
 
-test('every planted mistake is searched for', () => assert.deepEqual(Object.keys(MISTAKES), plantedMistakes()))
+test('every bug that can be switched on in the model has a test in this file', () =>
+  assert.deepEqual(Object.keys(MISTAKES), plantedMistakes()))
 
 for (const [mistake, bounds] of Object.entries(MISTAKES))
-  test(`the model checker finds the mistake ${mistake}`, () =>
+  test(`the model checker finds a violation when the bug ${mistake} is switched on in the model`, () =>
     assert.equal(search({ ...bounds, mistake }).violated, bounds.part === 'lease' ? 'oneWriter' : 'noLostCommit'))
 
 test("the model checker finds two writers if the clock drift or the guard's delay exceeds the safety margin", () => {
@@ -73,12 +74,12 @@ test("the model checker finds two writers if the clock drift or the guard's dela
     assert.equal(search({ part: 'lease', members: 2, ticks: { ...EXACT, ...beyond } }).violated, 'oneWriter')
 })
 
-test('the model reaches a failover after an acknowledged commit, and the end of a suspension', () => {
+test('the model can reach a failover after an acknowledged commit, and a suspended primary that resumes, so its checks are not vacuous', () => {
   for (const goal of ['GOAL_FAILOVER', 'GOAL_RESUME'])
     assert.equal(search({ part: 'both', members: 2, goal }).violated, 'goalUnreached')
 })
 
-test('the model has the timing and the quorums of the code', () => {
+test('the model uses the same lease timing and quorum sizes as the product', () => {
   const timeoutMs = EXACT.promiseTicks * 100
   assert.equal(peerTiming(timeoutMs).leaseMs, EXACT.leaseTicks * 100)
   assert.equal(timeoutMs / GUARD_SHARE, EXACT.guardTicks * 100)
@@ -88,7 +89,7 @@ test('the model has the timing and the quorums of the code', () => {
   }
 })
 
-test('a search that is cut short by depth or memory fails', () => {
+test('a search that is cut short by its depth or memory limit throws an error instead of passing', () => {
   assert.throws(() => search({ ...LEASE, limits: { depth: 40 } }), /incomplete/)
   // The hash table alone exceeds the limit, so nothing is allocated.
   assert.throws(() => search({ ...LEASE, limits: { hashBits: 30 } }), /MEMLIM/)

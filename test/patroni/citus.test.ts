@@ -8,7 +8,10 @@ const skip = hasCitus() ? false : 'Citus is not installed'
 
 let formation: Formation
 
-if (skip) test('a Citus formation of Patroni and Matriarch members', { skip }, () => {})
+if (skip)
+  test('the tests of a Citus cluster with Patroni and Matriarch members, which are skipped because Citus is not installed', {
+    skip,
+  }, () => {})
 
 before(async () => {
   if (skip) return
@@ -31,7 +34,7 @@ before(async () => {
 
 after(() => formation?.cluster.destroy())
 
-/** The first member of a group leads it at the start, and then the members take turns. */
+/** Declares a test that makes `coordinator` the coordinator's leader, and switches the worker over twice: from Matriarch to Patroni and back. */
 const told = skip
   ? (): void => {}
   : (title: string, coordinator: string): void =>
@@ -57,5 +60,11 @@ const told = skip
         },
       )
 
-told('10.5 a coordinator of Patroni lets queries wait for workers of Patroni and of Matriarch', 'c1')
-told('10.5 a coordinator of Matriarch lets queries wait for workers of Patroni and of Matriarch', 'c2')
+told(
+  '10.5 with a coordinator that Patroni runs, clients see no error when a worker switches over from Matriarch to Patroni and back',
+  'c1',
+)
+told(
+  '10.5 with a coordinator that Matriarch runs, clients see no error when a worker switches over from Matriarch to Patroni and back',
+  'c2',
+)

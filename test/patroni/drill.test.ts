@@ -13,7 +13,7 @@ before(async () => {
 after(() => both?.cluster.destroy())
 
 story(
-  "a drill makes a switchover among Patroni's members, and reports it without a forecast",
+  'matriarchctl drill --switchover works on a cluster that Patroni runs, and its report has no lost row and no forecast',
   () => both.cluster,
   async (cluster) => {
     const old = await cluster.healthy(HEAL_MS)

@@ -28,7 +28,7 @@ async function storeStops(): Promise<void> {
 
 for (const kind of BOTH_KINDS) {
   told(
-    `a primary of ${kind} goes on without the store, with the consent of members that run the other agent`,
+    `in failsafe mode, a primary that ${kind} runs stays the primary through a DCS outage, with the consent of members that run the other agent`,
     async () => {
       const { leader } = await both.ledBy(kind)
       const server = leader.postmasterPid()
@@ -43,7 +43,7 @@ for (const kind of BOTH_KINDS) {
 }
 
 told(
-  'without the DCS, a primary of Patroni steps down when the agent of a Matriarch member is killed, and loses nothing',
+  "during a DCS outage in failsafe mode, a primary that Patroni runs is demoted when a Matriarch member's agent is killed, and no commit is lost",
   async () => {
     const { cluster } = both
     const { leader, other } = await both.ledBy('patroni')

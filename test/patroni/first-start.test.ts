@@ -10,7 +10,7 @@ async function begin(cluster: Cluster): Promise<void> {
 }
 
 for (const kinds of ['mpm', 'pmp']) {
-  test(`three empty members (${kinds}) start at once: one of them bootstraps the cluster`, async (t) => {
+  test(`when three empty members start at once (${kinds}, where m is Matriarch and p is Patroni), one of them bootstraps the cluster`, async (t) => {
     const { cluster } = await SideBySide.start(kinds, { begin })
     t.after(() => cluster.destroy())
     assert.equal(

@@ -20,12 +20,12 @@ const LEASE_MS = SHORT_LEASE.ttl * 1000
 
 /** Each row has the agents of the leader and its replicas (m for Matriarch, p for Patroni), and a description. */
 const LEADERS = [
-  ['mpp', 'a primary of Matriarch among members of Patroni'],
-  ['pmm', 'a primary of Patroni among members of Matriarch'],
+  ['mpp', 'a Matriarch primary with Patroni replicas'],
+  ['pmm', 'a Patroni primary with Matriarch replicas'],
 ] as const
 
 told(
-  'the agent of a primary of Matriarch is killed: its server is fenced before a member of Patroni takes over',
+  'when the agent of a Matriarch primary is killed, its server is fenced before a Patroni member takes over',
   async () => {
     const { leader } = await both.become('mpp')
     await both.losesLead(leader, async () => leader.signalAgent('SIGKILL'), ASYNC_WINDOW_MS + LEASE_MS)
@@ -34,7 +34,7 @@ told(
 
 for (const [kinds, who] of LEADERS) {
   told(
-    `the postmaster of ${who} is killed: it is started in place, or with primary_start_timeout 0 replaced`,
+    `when the postmaster of ${who} is killed, it is restarted on the same member, but with primary_start_timeout 0 a replica takes over`,
     async () => {
       const { leader } = await both.become(kinds)
       const killed = leader.postmasterPid()
@@ -48,21 +48,24 @@ for (const [kinds, who] of LEADERS) {
     },
   )
 
-  told(`the host of ${who} is lost: another one takes over, and only what was not yet replicated is lost`, async () => {
-    const { leader } = await both.become(kinds)
-    const from = leader.logSize()
-    await both.losesLead(leader, () => leader.killHost(), ASYNC_WINDOW_MS)
-    assert.doesNotMatch(leader.logSince(from), /\d{7} bytes of WAL/, 'the padding of a segment is no lost WAL')
-  })
+  told(
+    `when the host of ${who} is lost, a replica takes over, and only writes that were not yet replicated are lost`,
+    async () => {
+      const { leader } = await both.become(kinds)
+      const from = leader.logSize()
+      await both.losesLead(leader, () => leader.killHost(), ASYNC_WINDOW_MS)
+      assert.doesNotMatch(leader.logSince(from), /\d{7} bytes of WAL/, 'the padding of a segment is no lost WAL')
+    },
+  )
 
-  told(`the agent of ${who} is told to end: another one takes over, and nothing is lost`, async () => {
+  told(`when the agent of ${who} is stopped cleanly, a replica takes over, and no commit is lost`, async () => {
     const { leader } = await both.become(kinds)
     await both.losesLead(leader, () => leader.stop(HEAL_MS))
   })
 }
 
 told(
-  'the agent of a primary of Patroni is killed: its server is left alone, also when it takes no more connections',
+  'when the agent of a Patroni primary is killed, Matriarch replicas do not take over while its server runs, even if that server refuses their logins',
   async () => {
     const { leader, replicas } = await both.become('pmm')
     const logged = async (line: string, happens: () => unknown): Promise<void> => {

@@ -17,13 +17,13 @@ const LIMIT_MS = 400_000
 const told = (title: string, tell: () => Promise<void>): void => story(title, () => both.cluster, tell, LIMIT_MS)
 
 before(async () => {
-  // No test here waits for a lease to expire, and none must expire because the machine is busy.
+  // The ttl is long, so that no lease expires merely because the machine is busy. No test here waits for a lease to expire.
   both = await SideBySide.start('ppp', { timing: { ttl: 90, loopWait: 2, retryTimeout: 10 } })
 })
 
 after(() => both?.cluster.destroy())
 
-/** Follows the steps that `matriarchctl migrate` prints. No server may restart, no other member may lead, and no row may be lost. */
+/** Follows the steps that `matriarchctl migrate` prints. Asserts that no server restarts, the leader stays the same, and no row is lost. */
 async function migrate(kind: Kind): Promise<void> {
   const { cluster } = both
   let leader = await cluster.healthy(HEAL_MS)
@@ -83,9 +83,15 @@ async function isPaused(member: Member): Promise<boolean> {
   return key.pause === true
 }
 
-told('a cluster of Patroni becomes one of Matriarch while clients write', () => migrate('matriarch'))
+told(
+  'a Patroni cluster is migrated to Matriarch while clients write, without a restart, a change of leader or a lost row',
+  () => migrate('matriarch'),
+)
 
-told('the cluster becomes one of Patroni again while clients write', () => migrate('patroni'))
+told(
+  'the cluster is migrated back to Patroni while clients write, without a restart, a change of leader or a lost row',
+  () => migrate('patroni'),
+)
 
 told(
   'patronictl and matriarchctl show the same members, and a switchover goes from Patroni to Matriarch and back',

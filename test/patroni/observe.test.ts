@@ -135,7 +135,7 @@ after(async () => {
 })
 
 told(
-  'an observer on one replica shows all members, and says that it has no heartbeats from which to suggest a timeout',
+  'a single observer on one replica shows all members in status, and suggests no fast failover timeout because the other members have no observers',
   async () => {
     await startObserver(cluster.member('n2'))
     const report = await until('it has read the DCS', PATIENCE_MS, async () => {
@@ -182,37 +182,44 @@ told(
 )
 
 told(
-  "a freeze of the leader's observer is reported as the longest heartbeat silence, and determines the smallest safe timeout",
+  "a freeze of the leader's observer is reported as the longest gap between heartbeats, from which the smallest safe fast_failover_timeout is derived",
   async () => {
     for (const name of ['n1', 'n3']) await startObserver(cluster.member(name))
     await throughPause(observed)
   },
 )
 
-told('doctor and the metrics work with pg_monitor, and doctor says what that role cannot check', async () => {
-  const { stdout } = await ctl(cluster, ['--observer', urlOf('n1'), 'doctor', '--json'])
-  const { findings } = JSON.parse(stdout) as { findings: readonly { code: string; text: string }[] }
-  assert.match(findings.find(({ code }) => code === 'unlogged_tables')?.text ?? stdout, /postgres\.public\.scratch$/)
-  assert.deepEqual(
-    findings.filter(({ code }) => code === 'not_checked').map(({ text }) => text),
-    Array(3).fill('not checked: whether libraries are installed (only a superuser can see that)'),
-  )
-  assert.match((await ask('GET', `${urlOf('n2')}/activity?member=n1`))?.text ?? '', /"connectionsMax":100/)
-  const metrics = (await ask('GET', `${urlOf('n2')}/metrics`))?.text ?? ''
-  assert.match(metrics, /^matriarch_fast_failover_smallest_safe_timeout_seconds\{.*name="n2"\} [\d.]+$/m)
-  assert.match(metrics, /^matriarch_disk_free_bytes/m)
-  assert.doesNotMatch(metrics, /^patroni_/m)
-})
-
-told('a switchover is reported as requested, and not as a fault that fast failover would have detected sooner', () =>
-  throughSwitchover(observed),
+told(
+  'doctor and the metrics work through an observer whose role has only pg_monitor, and doctor says what that role cannot check',
+  async () => {
+    const { stdout } = await ctl(cluster, ['--observer', urlOf('n1'), 'doctor', '--json'])
+    const { findings } = JSON.parse(stdout) as { findings: readonly { code: string; text: string }[] }
+    assert.match(findings.find(({ code }) => code === 'unlogged_tables')?.text ?? stdout, /postgres\.public\.scratch$/)
+    assert.deepEqual(
+      findings.filter(({ code }) => code === 'not_checked').map(({ text }) => text),
+      Array(3).fill('not checked: whether libraries are installed (only a superuser can see that)'),
+    )
+    assert.match((await ask('GET', `${urlOf('n2')}/activity?member=n1`))?.text ?? '', /"connectionsMax":100/)
+    const metrics = (await ask('GET', `${urlOf('n2')}/metrics`))?.text ?? ''
+    assert.match(metrics, /^matriarch_fast_failover_smallest_safe_timeout_seconds\{.*name="n2"\} [\d.]+$/m)
+    assert.match(metrics, /^matriarch_disk_free_bytes/m)
+    assert.doesNotMatch(metrics, /^patroni_/m)
+  },
 )
-told('a crash is reported with the time that Patroni took to notice it', async () => {
+
+told(
+  'the observers report a switchover as requested, and not as a fault that fast failover would have detected sooner',
+  () => throughSwitchover(observed),
+)
+told('the observers report a crash of the primary with the time that Patroni took to notice it', async () => {
   process.stdout.write(`${await throughCrash(observed)}\n`)
 })
-told('a lost host is reported with how much sooner fast failover would have detected it', async () => {
-  process.stdout.write(`${await throughLostHost(observed)}\n`)
-})
+told(
+  "the observers report the loss of the primary's host with how much sooner fast failover would have detected it",
+  async () => {
+    process.stdout.write(`${await throughLostHost(observed)}\n`)
+  },
+)
 
 told('during all earlier tests the observers sent etcd only reads, wrote no file and sent no signal', async () => {
   const reads = ['/version', '/v3/auth/authenticate', '/v3/kv/txn', 'request_range']

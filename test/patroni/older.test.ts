@@ -12,7 +12,7 @@ for (const [version, advice] of [
   ['3.3.8', /n1: Patroni 3\.3\.8 is too old to be beside Matriarch/],
 ] as const) {
   const skip = patroniFolder(version) === null && `Patroni ${version} is not there: ./check --only patroni says why`
-  test(`beside Patroni ${version}: migrate gives the advice for that version, switchovers work both ways, and there is one primary`, {
+  test(`in a cluster with a Patroni ${version} member, migrate gives the advice for that version, switchovers work both ways, and killing Patroni causes no failover`, {
     skip,
   }, async (t) => {
     const both = await SideBySide.start('pmm', { version })
@@ -26,7 +26,7 @@ for (const [version, advice] of [
       await both.keepsLead(leader, async () => {
         const from = other.logSize()
         leader.signalAgent('SIGKILL')
-        // The member key that the killed agent leaves behind is malformed, too.
+        // The test also makes the member key of the killed agent malformed, which must not cause a failover either.
         if (testStore() === 'etcd3')
           await cluster.stores[0]?.put(cluster.key('members/n1'), '{"conn_url":[],"version":{},"role":7}')
         await until('its server is left alone', HEAL_MS, () =>

@@ -18,7 +18,7 @@ before(async () => {
 
 after(() => both?.cluster.destroy())
 
-/** WAL positions move between the two commands, so both are repeated until their outputs agree. */
+/** Asserts that patronictl and matriarchctl print the same. Both are repeated until they do, because WAL positions move between the two runs. */
 async function bothPrint(command: string, ...args: readonly string[]): Promise<string> {
   return until(`both tools print the same for ${command} ${args.join(' ')}`, HEAL_MS, async () => {
     const [ours, theirs] = await Promise.all(BOTH_KINDS.map((tool) => both.order(tool, command, ...args)))
@@ -65,7 +65,7 @@ for (const [tool, otherTool, connections] of [
         await publishes(member, 'pending_restart', true)
       }
       assert.match(await bothPrint('list'), new RegExp(`max_connections: \\d+->${connections}`))
-      // A standby needs at least the value of its primary.
+      // A standby needs at least its primary's `max_connections`, so the primary restarts last when that is raised, and first when it is lowered.
       for (const member of Number(connections) > 100 ? [other, third, leader] : [leader, other, third]) {
         assert.match(await both.order(tool, 'restart', member.name, '--pending', '--force'), /Success: restart/)
         await shows(member, 'max_connections', connections)
@@ -108,7 +108,7 @@ for (const [tool, otherTool, connections] of [
 }
 
 told(
-  'members of Patroni and of Matriarch give the same answers, and patronictl and matriarchctl print the same',
+  'Patroni and Matriarch members give the same answers to /cluster, /history and /config, and patronictl and matriarchctl print the same listings',
   async () => {
     for (const path of ['/cluster', '/history', '/config']) {
       await until(`${path} is the same`, HEAL_MS, async () => {

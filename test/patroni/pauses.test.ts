@@ -17,7 +17,7 @@ before(async () => {
 after(() => both?.cluster.destroy())
 
 told(
-  'a primary of Patroni whose agent was stopped in pause is replaced neither by a manual failover nor after a resume',
+  'a Patroni primary whose agent was stopped in a paused cluster is not replaced, neither by a manual failover nor after a resume',
   async () => {
     const { leader, other, third } = await both.ledBy('patroni')
     const standsBack = (member: Member): Promise<boolean> => {
@@ -41,39 +41,45 @@ for (const [kind, next] of [
   ['patroni', 'matriarch'],
   ['matriarch', 'patroni'],
 ] as const) {
-  told(`the primary is handed from ${kind} to ${next} in a pause that is longer than ttl`, async () => {
-    const { leader } = await both.become(`${kind[0]}mp`)
-    await both.keepsLead(leader, async () => {
-      await both.pause()
-      await leader.stop(HEAL_MS)
-      const refused = await ctl(both.cluster, ['resume', '--wait'])
-      assert.equal(refused.code, 1, refused.stdout)
-      assert.match(refused.stderr, /start its agent first: members that Patroni runs/)
-      await both.lockEnds()
-      await both.exchange(leader, next)
-      await until('it has the lock again', HEAL_MS, () => both.cluster.store.get(both.cluster.key('leader')))
-      await both.resume()
-    })
-  })
+  told(
+    `the agent of the primary can be changed from ${kind} to ${next} during a pause that is longer than ttl, and that member stays the leader`,
+    async () => {
+      const { leader } = await both.become(`${kind[0]}mp`)
+      await both.keepsLead(leader, async () => {
+        await both.pause()
+        await leader.stop(HEAL_MS)
+        const refused = await ctl(both.cluster, ['resume', '--wait'])
+        assert.equal(refused.code, 1, refused.stdout)
+        assert.match(refused.stderr, /start its agent first: members that Patroni runs/)
+        await both.lockEnds()
+        await both.exchange(leader, next)
+        await until('it has the lock again', HEAL_MS, () => both.cluster.store.get(both.cluster.key('leader')))
+        await both.resume()
+      })
+    },
+  )
 }
 
 for (const kind of BOTH_KINDS) {
-  told(`in pause ${kind} carries out a requested switchover`, async () => {
+  told(`in a paused cluster, a leader that ${kind} runs carries out a requested switchover`, async () => {
     const { leader, other } = await both.ledBy(kind)
     await both.pause()
     assert.equal(await both.losesLead(leader, () => both.switchTo(other)), other)
     await both.resume()
   })
 
-  told(`in pause ${kind} leaves a killed primary stopped; after the resume there is a primary again`, async () => {
-    const { leader } = await both.ledBy(kind)
-    await both.pause()
-    leader.killPostmaster()
-    await both.lockEnds()
-    await sleep(2 * SHORT_LEASE.loopWait * 1000)
-    assert.deepEqual([leader.postmasterPid(), await both.cluster.leader()], [null, null])
-    await both.order('matriarch', 'resume', '--force')
-    await both.cluster.healthy(HEAL_MS)
-    assertNoBug(both.cluster)
-  })
+  told(
+    `in a paused cluster, ${kind} does not restart a killed primary, and after a resume the cluster has a primary again`,
+    async () => {
+      const { leader } = await both.ledBy(kind)
+      await both.pause()
+      leader.killPostmaster()
+      await both.lockEnds()
+      await sleep(2 * SHORT_LEASE.loopWait * 1000)
+      assert.deepEqual([leader.postmasterPid(), await both.cluster.leader()], [null, null])
+      await both.order('matriarch', 'resume', '--force')
+      await both.cluster.healthy(HEAL_MS)
+      assertNoBug(both.cluster)
+    },
+  )
 }

@@ -68,16 +68,22 @@ async function assertSettings(primary: Member): Promise<void> {
   assert.equal((await primary.sql("SELECT FROM pg_replication_slots WHERE slot_name = 'keep'")).length, 1)
 }
 
-told("matriarchctl cannot reach Patroni's Raft, and names patronictl", async () => {
-  const { code, stderr } = await ctl(both.cluster, ['pause', '--wait'])
-  assert.match(stderr, /If Patroni runs there, use patronictl/)
-  assert.equal(code, 1)
-})
+told(
+  "matriarchctl fails on a cluster that uses Patroni's own Raft as its DCS, and says to use patronictl",
+  async () => {
+    const { code, stderr } = await ctl(both.cluster, ['pause', '--wait'])
+    assert.match(stderr, /If Patroni runs there, use patronictl/)
+    assert.equal(code, 1)
+  },
+)
 
-told("the runbook moves a cluster from Patroni's Raft to ours, and its clients do not notice", async () => {
-  await move(migration, moving)
-  for (const member of both.cluster.members) assert.equal(await both.runningKind(member), 'matriarch')
-})
+told(
+  'the documented steps move a cluster from Patroni and its Raft to Matriarch and its built-in Raft without disturbing clients',
+  async () => {
+    await move(migration, moving)
+    for (const member of both.cluster.members) assert.equal(await both.runningKind(member), 'matriarch')
+  },
+)
 
 told(
   'the migration back to Patroni keeps the current configuration and primary, not those that Patroni last had',

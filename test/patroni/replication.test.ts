@@ -18,45 +18,54 @@ before(async () => {
 
 after(() => both?.cluster.destroy())
 
-told('replicatefrom: a member of Patroni streams from one of Matriarch, and the other way round', async () => {
-  const { other, third } = await both.ledBy('matriarch')
-  for (const [member, source] of [
-    [other, third],
-    [third, other],
-  ] as const) {
-    await both.tag(member, { replicatefrom: source.name })
-    const sql = 'SELECT 1 FROM pg_replication_slots WHERE active AND slot_name = $1'
-    await until(
-      `${member.name} streams from ${source.name}`,
-      HEAL_MS,
-      async () => (await source.sql(sql, [member.name])).length === 1,
-    )
-    await both.tag(member, {})
-    await both.cluster.healthy(HEAL_MS)
-  }
-})
+told(
+  'with the tag replicatefrom a Patroni member can stream from a Matriarch replica, and a Matriarch member from a Patroni replica',
+  async () => {
+    const { other, third } = await both.ledBy('matriarch')
+    for (const [member, source] of [
+      [other, third],
+      [third, other],
+    ] as const) {
+      await both.tag(member, { replicatefrom: source.name })
+      const sql = 'SELECT 1 FROM pg_replication_slots WHERE active AND slot_name = $1'
+      await until(
+        `${member.name} streams from ${source.name}`,
+        HEAL_MS,
+        async () => (await source.sql(sql, [member.name])).length === 1,
+      )
+      await both.tag(member, {})
+      await both.cluster.healthy(HEAL_MS)
+    }
+  },
+)
 
 for (const kind of BOTH_KINDS) {
-  told(`${kind} hands over to no member of the other agent that has nofailover or the priority 0`, async () => {
-    const { leader, other } = await both.ledBy(kind)
-    for (const tags of [{ nofailover: true }, { failover_priority: 0 }]) {
-      await both.tag(other, tags)
-      const answer = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: other.name }, HEAL_MS)
-      assert.deepEqual(
-        [answer?.status, answer?.text],
-        [412, 'switchover is not possible: no good candidates have been found'],
-      )
-    }
-    await both.tag(other, {})
-  })
+  told(
+    `a leader that ${kind} runs refuses a switchover to a member that runs the other agent and has the tag nofailover or failover_priority 0`,
+    async () => {
+      const { leader, other } = await both.ledBy(kind)
+      for (const tags of [{ nofailover: true }, { failover_priority: 0 }]) {
+        await both.tag(other, tags)
+        const answer = await leader.rest('POST', '/switchover', { leader: leader.name, candidate: other.name }, HEAL_MS)
+        assert.deepEqual(
+          [answer?.status, answer?.text],
+          [412, 'switchover is not possible: no good candidates have been found'],
+        )
+      }
+      await both.tag(other, {})
+    },
+  )
 
-  told(`the higher failover_priority of ${kind} wins against a member of the other agent`, async () => {
-    const { leader, other, third } = await both.ledBy('matriarch')
-    const [high, low] = kind === 'patroni' ? [other, third] : [third, other]
-    await Promise.all([both.tag(high, { failover_priority: 5 }), both.tag(low, { failover_priority: 1 })])
-    assert.equal(await both.losesLead(leader, () => leader.stop(HEAL_MS)), high)
-    await Promise.all([both.tag(high, {}), both.tag(low, {})])
-  })
+  told(
+    `in a failover, a member that ${kind} runs wins against a member that runs the other agent and has a lower failover_priority`,
+    async () => {
+      const { leader, other, third } = await both.ledBy('matriarch')
+      const [high, low] = kind === 'patroni' ? [other, third] : [third, other]
+      await Promise.all([both.tag(high, { failover_priority: 5 }), both.tag(low, { failover_priority: 1 })])
+      assert.equal(await both.losesLead(leader, () => leader.stop(HEAL_MS)), high)
+      await Promise.all([both.tag(high, {}), both.tag(low, {})])
+    },
+  )
 }
 
 told(
@@ -97,7 +106,9 @@ told(
 
 const skip = testStore() === 'etcd3' ? false : 'the lab writes keys into etcd v3 only'
 
-test('Patroni follows and leads after Matriarch has skipped timeline IDs', { skip }, async () => {
+test('a Patroni member can follow and later become the leader after a Matriarch promotion has skipped timeline IDs', {
+  skip,
+}, async () => {
   const { cluster } = both
   const { leader, other, third } = await both.ledBy('matriarch')
   const reserved = (await timeline(leader)) + 3

@@ -31,20 +31,29 @@ after(async () => {
   await both?.cluster.destroy()
 })
 
-told('clients of a pooler see no error when a cluster of Patroni alone switches over', async () => {
-  const { cluster, patroni } = both
-  const clients = await CountingClients.start(pooler.address, ['keep', 'keep', 'new', 'tx'])
-  for (let round = 0; round < SWITCHOVERS; round += 1) {
-    const from = await cluster.healthy(HEAL_MS)
-    const { code, stdout, stderr } = await patroni.ctl(['switchover', cluster.scope, '--leader', from.name, '--force'])
-    assert.equal(code, 0, `${stdout}${stderr}`)
-    await cluster.writable(HEAL_MS, { otherThan: from })
-    await clients.goOn(HEAL_MS)
-  }
-  await clients.stop()
-  const log = pooler.routerLog()
-  assert.deepEqual(clients.errors, [], log.slice(-3000))
-  const said = cluster.members.map(({ logFile }) => readFileSync(logFile, 'utf8')).join('')
-  assert.equal(said.match(/:\d+: clients wait$/gm)?.length, SWITCHOVERS, 'each stop has waited for the clients')
-  assert.deepEqual(await clients.lost(), [])
-})
+told(
+  'clients of a pooler that the router controls see no error in a switchover of a cluster in which all members run Patroni',
+  async () => {
+    const { cluster, patroni } = both
+    const clients = await CountingClients.start(pooler.address, ['keep', 'keep', 'new', 'tx'])
+    for (let round = 0; round < SWITCHOVERS; round += 1) {
+      const from = await cluster.healthy(HEAL_MS)
+      const { code, stdout, stderr } = await patroni.ctl([
+        'switchover',
+        cluster.scope,
+        '--leader',
+        from.name,
+        '--force',
+      ])
+      assert.equal(code, 0, `${stdout}${stderr}`)
+      await cluster.writable(HEAL_MS, { otherThan: from })
+      await clients.goOn(HEAL_MS)
+    }
+    await clients.stop()
+    const log = pooler.routerLog()
+    assert.deepEqual(clients.errors, [], log.slice(-3000))
+    const said = cluster.members.map(({ logFile }) => readFileSync(logFile, 'utf8')).join('')
+    assert.equal(said.match(/:\d+: clients wait$/gm)?.length, SWITCHOVERS, 'each stop has waited for the clients')
+    assert.deepEqual(await clients.lost(), [])
+  },
+)

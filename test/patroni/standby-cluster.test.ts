@@ -38,7 +38,7 @@ for (const [kinds, tool] of [
   ['mp', 'patroni'],
   ['pm', 'matriarch'],
 ] as const) {
-  test(`a mixed standby cluster of a primary of ${tool}: switchovers, a lost host, promotion and demotion`, async (t) => {
+  test(`a standby cluster of Patroni and Matriarch members, whose remote primary ${tool} runs, keeps replicating through switchovers and a lost host, and can be promoted and demoted`, async (t) => {
     const remote = await SideBySide.start(kinds.slice(1), { scope: 'remote', members: ['r1'] })
     t.after(() => remote.cluster.destroy())
     const source = remote.cluster.member('r1')

@@ -28,9 +28,9 @@ interface Move {
 const WAYS: Readonly<Record<string, (move: Move) => Promise<string>>> = {
   matriarchctl: async (move) => (await ctl(both.cluster, words(move))).stdout,
   patronictl: async (move) => (await both.patroni.ctl(words(move))).stdout,
-  'REST of the leader': (move) => post(move.from, move),
-  'REST of the candidate': (move) => post(move.to, move),
-  'REST of the third member': (move) => post(move.third, move),
+  "the leader's REST API": (move) => post(move.from, move),
+  "the candidate's REST API": (move) => post(move.to, move),
+  "a third member's REST API": (move) => post(move.third, move),
 }
 
 function words({ from, to }: Move): readonly string[] {
@@ -68,10 +68,13 @@ async function move(order: (move: Move) => Promise<string>): Promise<Move> {
 }
 
 for (const [way, order] of Object.entries(WAYS)) {
-  told(`a switchover by ${way} goes to Patroni and back`, async () => {
-    await move(order)
-    await move(order)
-  })
+  told(
+    `a switchover that is requested through ${way} works from Matriarch to Patroni and from Patroni to Matriarch`,
+    async () => {
+      await move(order)
+      await move(order)
+    },
+  )
 }
 
 told('matriarchctl why reports a switchover away from a primary of Patroni as a requested switchover', async () => {
@@ -83,7 +86,7 @@ told('matriarchctl why reports a switchover away from a primary of Patroni as a 
 })
 
 told(
-  'a failover to a named candidate is the same with patronictl and matriarchctl, and so is the refusal of an unknown one',
+  'patronictl and matriarchctl both carry out a failover to a named candidate, and both refuse an unknown candidate with the same message',
   async () => {
     for (const run of [ours, theirs]) {
       const unknown = await run(['failover', both.cluster.scope, '--candidate', 'nobody', '--force'])

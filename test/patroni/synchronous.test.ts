@@ -62,13 +62,16 @@ for (const { title, mode, count, strict } of MODES) {
 }
 
 for (const kind of BOTH_KINDS) {
-  told(`${kind} obeys the tag nosync on a member of the other agent`, async () => {
-    await both.configure({ synchronous_mode: true, synchronous_node_count: 2, synchronous_mode_strict: false })
-    const { other, third } = await both.ledBy(kind)
-    await synchronous('sync')
-    await both.tag(other, { nosync: true })
-    await synchronous('sync', third)
-    await both.tag(other, {})
-    assertNoBug(both.cluster)
-  })
+  told(
+    `a leader that ${kind} runs does not use a member with the tag nosync as a synchronous standby, although that member runs the other agent`,
+    async () => {
+      await both.configure({ synchronous_mode: true, synchronous_node_count: 2, synchronous_mode_strict: false })
+      const { other, third } = await both.ledBy(kind)
+      await synchronous('sync')
+      await both.tag(other, { nosync: true })
+      await synchronous('sync', third)
+      await both.tag(other, {})
+      assertNoBug(both.cluster)
+    },
+  )
 }

@@ -16,7 +16,7 @@ const SOURCES = {
 }
 
 for (const [title, sourceOf] of Object.entries(SOURCES)) {
-  test(`installed by npm from ${title}, it runs a failover`, async (t) => {
+  test(`Matriarch, installed by npm from ${title}, runs a cluster through a failover`, async (t) => {
     const cluster = await Cluster.create({
       checkout: process.cwd(),
       scope: 'installed',

@@ -23,7 +23,7 @@ const release = join(folder, 'release')
 before(() => (skip ? undefined : buildRelease(RELEASE, release)))
 after(() => rmSync(folder, { recursive: true, force: true }))
 
-/** One voter, which runs as a witness of the release or as a node of today's code. */
+/** One Raft voter, which runs either as a witness of the old release `RELEASE` or as a Raft node of the current code. */
 class Voter {
   readonly address: string
   readonly #port: number
@@ -148,7 +148,9 @@ test('a Raft group of an old release gets a group ID in a rolling upgrade, and k
   }
 })
 
-test('a member that was down while its group gained an ID joins it again', { skip }, async (t) => {
+test('a voter that was down while the upgrade gave its Raft group an ID joins that group again', {
+  skip,
+}, async (t) => {
   const [first, second, late] = await releasedGroup(t)
   await late.stop()
   const upgraded = await first.runCurrent()
@@ -162,7 +164,7 @@ test('a member that was down while its group gained an ID joins it again', { ski
   assert.equal(node.replica.group, id)
 })
 
-test("a voter whose Raft log has no group ID stays out of a newly founded group, under the old release and under today's code", {
+test('a voter whose Raft log has no group ID stays out of a group that the other voters founded after losing their disks, with the old release and with the current code', {
   skip,
 }, async (t) => {
   const [first, second, survivor] = await releasedGroup(t)

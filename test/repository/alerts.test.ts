@@ -78,10 +78,10 @@ const CASES: readonly (readonly [
   at: number,
   fire: string[],
 ])[] = [
-  ['healthy', {}, 4, []],
-  ['healthy for long', {}, 110, []],
+  ['the cluster is healthy', {}, 4, []],
+  ['the cluster stays healthy for almost two hours', {}, 110, []],
   ['the host of the primary is lost, n2 takes over', { n1: lost, n2: TAKES_OVER }, 12, ['LeaderChanged']],
-  ['the primary is lost, nobody takes over', { n1: lost }, 7, ['NoPrimary']],
+  ['the primary is lost, and no member takes over', { n1: lost }, 7, ['NoPrimary']],
   [
     'the disk of the primary hangs',
     { n1: { matriarch_writes_stalled: then(0, 1), 'matriarch_stall_seconds{cause="disk_stalled"}': '_x19 0+15x460' } },
@@ -94,9 +94,14 @@ const CASES: readonly (readonly [
     9,
     ['MemberStalled'],
   ],
-  ['two primaries', { n2: { patroni_primary: then(0, 1) } }, 7, ['TwoPrimaries']],
-  ['the store is silent', { n3: { patroni_dcs_last_seen: '0+15x19 300x460' } }, 8, ['StoreUnreachable']],
-  ['n3 is behind', { n3: { patroni_xlog_replayed_location: then(7 * GB, 6 * GB) } }, 11, ['ReplicaBehind']],
+  ['two members are primaries', { n2: { patroni_primary: then(0, 1) } }, 7, ['TwoPrimaries']],
+  ['n3 has not heard from the DCS', { n3: { patroni_dcs_last_seen: '0+15x19 300x460' } }, 8, ['StoreUnreachable']],
+  [
+    'the replay of n3 is 1 GB behind',
+    { n3: { patroni_xlog_replayed_location: then(7 * GB, 6 * GB) } },
+    11,
+    ['ReplicaBehind'],
+  ],
   ['n3 stays on the old timeline', { n3: { patroni_postgres_timeline: then(4, 3) } }, 16, ['OldTimeline']],
   [
     'a standby cluster gets no WAL',
@@ -105,14 +110,19 @@ const CASES: readonly (readonly [
     ['StandbyClusterGetsNoWal'],
   ],
   [
-    'the archive of a standby cluster is quiet',
+    'a standby cluster that replays only from an archive gets no WAL for an hour',
     { n1: { 'matriarch_standby_wal_age_seconds{source="archive"}': '0+15x480' } },
     60,
     [],
   ],
   ['the standby site is silent', { n1: siteProblem('silent') }, 8, ['OtherSiteProblem']],
   ['the standby site gets no WAL', { n1: siteProblem('no_wal') }, 8, ['OtherSiteProblem']],
-  ['the standby site has had a slow failover', { n1: siteProblem('no_wal', '0x19 1x3 0x456') }, 8, []],
+  [
+    'the standby site gets no WAL for one minute, as in a slow failover',
+    { n1: siteProblem('no_wal', '0x19 1x3 0x456') },
+    8,
+    [],
+  ],
   [
     'the primary site is silent',
     { n1: { ...siteProblem('silent'), patroni_primary: always(0), patroni_standby_leader: always(1) } },
@@ -120,10 +130,10 @@ const CASES: readonly (readonly [
     ['PrimarySiteLost'],
   ],
   ['both sites have a primary', { n1: siteProblem('two_primaries') }, 8, ['TwoPrimarySites']],
-  ['pause is forgotten', { n1: { patroni_is_paused: then(0, 1) } }, 67, ['PausedForLong']],
-  ['nobody could take over', { n1: { matriarch_successors: then(2, 0) } }, 16, ['NobodyCouldTakeOver']],
+  ['the cluster stays paused for an hour', { n1: { patroni_is_paused: then(0, 1) } }, 67, ['PausedForLong']],
+  ['no member could take over', { n1: { matriarch_successors: then(2, 0) } }, 16, ['NobodyCouldTakeOver']],
   [
-    "nobody could take over, and only the metrics in Patroni's format show it",
+    "no member could take over, and only the metrics in Patroni's format show it",
     Object.fromEntries(
       ['n1', 'n2', 'n3'].map((name) => [
         name,
@@ -134,19 +144,24 @@ const CASES: readonly (readonly [
     ['NobodyCouldTakeOver', 'ReplicaNotStreaming'],
   ],
   [
-    'a cluster that is accepted to have no failover loses its replica',
+    'a cluster that is too small for a failover and has expect_redundancy false loses its replica',
     { n1: { matriarch_successors: always(0), matriarch_no_failover_accepted: then(1, 0) } },
     16,
     ['NobodyCouldTakeOver'],
   ],
   [
-    'a cluster is accepted to have no failover',
+    'a cluster is too small for a failover, and has expect_redundancy false',
     { n1: { matriarch_successors: always(0), matriarch_no_failover_accepted: always(1) } },
     16,
     [],
   ],
   ['the lease is nearly lost', { n1: { matriarch_lease_left_seconds: '25x19 3x2 25x458' } }, 8, ['LeaseAlmostLost']],
-  ['cycles take long', { n2: { matriarch_cycle_seconds_total: '0+8x480' } }, 20, ['AgentSlow']],
+  [
+    'the cycles of an agent take more than 3 s on average',
+    { n2: { matriarch_cycle_seconds_total: '0+8x480' } },
+    20,
+    ['AgentSlow'],
+  ],
   ['the disk is full', { n1: { 'matriarch_problem{code="disk_full"}': '_x19 1x460' } }, 7, ['DiskFull']],
   [
     'a parameter is refused',
@@ -160,7 +175,7 @@ const CASES: readonly (readonly [
     45,
     ['DiskFillsUp'],
   ],
-  ['a failover lost commits', { n2: divergedAt(300) }, 7, ['CommitsLost']],
+  ['a failover has just lost commits', { n2: divergedAt(300) }, 7, ['CommitsLost']],
   ['a logical slot has a gap', { n1: { 'matriarch_problem{code="slot_gap"}': '_x19 1x460' } }, 11, ['SlotGap']],
   [
     'a certificate expires',
@@ -168,18 +183,38 @@ const CASES: readonly (readonly [
     11,
     ['CertificateProblem'],
   ],
-  ['it lost them yesterday', { n2: divergedAt(-86_400) }, 7, []],
-  ['a slot is not read', { n1: { 'matriarch_slot_held_bytes{slot="n2"}': then(0, 61 * GB) } }, 11, ['SlotFillsDisk']],
-  ['nobody is synchronous', { n1: { matriarch_synchronous_standbys: then(1, 0) } }, 11, ['NoSynchronousStandby']],
+  ['a failover lost commits a day ago', { n2: divergedAt(-86_400) }, 7, []],
+  [
+    'a slot that no consumer reads retains 61 GB of WAL',
+    { n1: { 'matriarch_slot_held_bytes{slot="n2"}': then(0, 61 * GB) } },
+    11,
+    ['SlotFillsDisk'],
+  ],
+  [
+    'there is no synchronous standby',
+    { n1: { matriarch_synchronous_standbys: then(1, 0) } },
+    11,
+    ['NoSynchronousStandby'],
+  ],
   ['WAL is not archived', { n1: { matriarch_archive_failing: then(0, 1) } }, 11, ['WalNotArchived']],
   ['the archive has a gap', { n1: { 'matriarch_problem{code="archive_gap"}': '_x19 1x460' } }, 11, ['ArchiveGap']],
-  ['no backup counts', { n1: { matriarch_recovery_window_open: then(1, 0) } }, 70, ['NoRecoveryWindow']],
-  ['no backup for long', { n1: { matriarch_backup_age_seconds: then(3600, 99_999) } }, 16, ['BackupTooOld']],
+  [
+    'the recovery window does not reach the present',
+    { n1: { matriarch_recovery_window_open: then(1, 0) } },
+    70,
+    ['NoRecoveryWindow'],
+  ],
+  [
+    'the last backup is more than a day old',
+    { n1: { matriarch_backup_age_seconds: then(3600, 99_999) } },
+    16,
+    ['BackupTooOld'],
+  ],
 ]
 
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 
-test('the example alerts fire when they should, and no others with them', {
+test('in each listed situation exactly the expected alerts of the example rules fire', {
   skip: hasPromtool ? false : 'promtool is not installed',
 }, (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-alerts-'))

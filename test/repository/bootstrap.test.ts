@@ -24,7 +24,7 @@ function machine(t: TestContext, aptGet: string) {
   } as const
 }
 
-test('while packages are installed no service starts and no database cluster is made; afterwards both are as before', (t) => {
+test('while the script installs packages, no service can start and no PostgreSQL cluster is created, and both restrictions are lifted even if apt-get fails', (t) => {
   const { args, options, policy, noCluster } = machine(t, 'cat "${0%/*}/policy-rc.d" "${0%/*}"/*/*.conf; exit 100')
   const { status, stderr } = spawnSync('bash', args, options)
   assert.equal(status, 1)
@@ -33,7 +33,7 @@ test('while packages are installed no service starts and no database cluster is 
 })
 
 for (const signal of ['SIGINT', 'SIGHUP', 'SIGTERM'] as const) {
-  test(`an installation that ${signal} interrupts leaves nothing behind`, async (t) => {
+  test(`when ${signal} interrupts the installation of packages, the files that block services and the creation of a PostgreSQL cluster are removed`, async (t) => {
     const { args, options, policy, noCluster } = machine(t, 'echo up >&3; exec sleep 20')
     const child = spawn('bash', args, { ...options, stdio: ['ignore', 'ignore', 'ignore', 'pipe'] })
     const group = -(child.pid as number)

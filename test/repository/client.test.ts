@@ -21,7 +21,7 @@ function withClient(tell: (client: MatriarchClient) => Promise<void>, agent = fa
   )
 }
 
-test("the client returns a member's answers with their types", () =>
+test("the client returns a member's status, cluster, history, journal, configuration, metrics and health checks as typed values", () =>
   withClient(async (client) => {
     const status = await client.status()
     assert.deepEqual([status.role, status.patroni.name, status.timeline], ['primary', 'n1', 1])
@@ -34,20 +34,20 @@ test("the client returns a member's answers with their types", () =>
     assert.deepEqual([await client.isHealthy('/primary'), await client.isHealthy('/replica')], [true, false])
   }))
 
-test('a request reaches the member, and the client returns the text of its answer', () =>
+test('reload and restart reach the member, and the client returns the text of its answer', () =>
   withClient(async (client) => {
     assert.deepEqual(await client.reload(), { status: 202, text: 'reload scheduled' })
     assert.equal((await client.restart()).text, 'restarted successfully')
   }))
 
-test('a refusal carries the status code and the body of the answer', () =>
+test('a refused request throws a RefusedError with the status code and the body of the answer', () =>
   withClient(async (client) => {
     await assert.rejects(client.switchover({ leader: 'nobody', candidate: 'n2' }), (error: RefusedError) => {
       return error instanceof RefusedError && error.status === 412 && /leader name does not match/.test(error.body)
     })
   }))
 
-test('wrong credentials are a refusal', () =>
+test('a request without the required credentials is rejected with status 401', () =>
   withServer({ authentication: CREDENTIALS }, async ({ port }) => {
     const client = new MatriarchClient(`http://127.0.0.1:${port}`)
     await assert.rejects(client.reload(), (error: RefusedError) => error.status === 401)
@@ -61,16 +61,16 @@ test('an unreachable member and a timeout are each reported as an error', async 
   assert.throws(() => new MatriarchClient('ftp://x'), TypeError)
 })
 
-test('what openapi.yaml describes is what the types say: requests are checked by the compiler', () =>
+test('the TypeScript types follow openapi.yaml, so that the compiler rejects an unknown property in a request and a wrong type for an answer', () =>
   withClient(async (client) => {
     const request: ReinitializeRequest = { force: true, from_leader: true }
-    // @ts-expect-error: no such property
+    // @ts-expect-error: the property is named `from_leader`
     const wrong: ReinitializeRequest = { 'from-leader': true }
     assert.ok(request.from_leader && wrong)
     const status: MemberStatus = await client.status()
     const row: TopologyMember | undefined = (await client.cluster()).members[0]
     const lag: number | 'unknown' | undefined = row?.lag
-    // @ts-expect-error: a time stamp is no number
+    // @ts-expect-error: the time stamp is a string, not a number
     const started: number | undefined = status.postmaster_start_time
     assert.equal(typeof started, 'string')
     assert.equal(lag, undefined)

@@ -30,7 +30,7 @@ test('every dependency is named with its exact version', () => {
   }
 })
 
-test('the programs depend on five chosen packages, and on nothing else', () => {
+test('the runtime dependencies are exactly commander, croner, diff, pg and yaml, and koffi is the only optional one', () => {
   assert.deepEqual(Object.keys(manifest.dependencies).sort(), ['commander', 'croner', 'diff', 'pg', 'yaml'])
   assert.deepEqual(
     Object.keys(manifest.optionalDependencies ?? {}).filter((name) => name !== 'koffi'),
@@ -46,6 +46,6 @@ test('no dependency but koffi has an install script, and every runtime dependenc
   }
 })
 
-test('the types of Node are those of the oldest version we run on', () => {
+test('@types/node is at version 20, the oldest supported Node.js', () => {
   assert.match(manifest.devDependencies['@types/node'] ?? '', /^20\./)
 })

@@ -22,7 +22,7 @@ const below = (folder: string): readonly string[] =>
 const TEXTS = ['README.md', 'CONTRIBUTING.md', ...below('docs')].filter((file) => file.endsWith('.md'))
 const read = (file: string): string => readFileSync(file, 'utf8')
 
-/** The addresses that RFC 5737 reserves for documentation, and local ones. An example that is started unchanged then reaches no other host. */
+/** The addresses that RFC 5737 reserves for documentation, and local ones. An example that uses only these reaches no real host when it is run. */
 const OURS = /^(127\.|0\.0\.0\.0$|192\.0\.2\.|198\.51\.100\.|203\.0\.113\.)/
 
 test('addresses in documents, examples and comments are reserved for documentation, or are local', () => {
@@ -72,7 +72,7 @@ for (const [name, paths] of Object.entries({ 'the npm package': PACKED_BY_NPM, '
     )
   })
 
-test("the README leads to the manual's index, which links to every page that has not moved", () => {
+test("the README links to the manual's index, and the index links to every page except those that only forward to a new location", () => {
   const index = 'docs/README.md'
   const linked = ['README.md', index].flatMap((file) => relativeLinks(file).map(({ target }) => ({ file, target })))
   const isListed = (page: string): boolean =>
@@ -84,7 +84,7 @@ test("the README leads to the manual's index, which links to every page that has
   )
 })
 
-test('the tests that are cited for the guarantees exist, and say what is quoted', () => {
+test('every file that docs/development/guarantees.md cites exists and contains the quoted text', () => {
   const cited = [...read('docs/development/guarantees.md').matchAll(/^\| `(\S+\.ts)` \| "(.+)" \|$/gm)]
   assert.ok(cited.length > 15, `only ${cited.length} tests were found`)
   assert.deepEqual(
@@ -107,7 +107,7 @@ const GLOBAL = {
   observer: text('--observer', ''),
   strict: flag('--strict', ''),
 }
-/** A sentence may name a command without its required arguments. */
+/** Errors that are tolerated for a command quoted within a sentence, which is allowed to leave out required arguments. */
 const UNFINISHED = /^Missing argument|requires an argument|^no command $/
 
 /** @returns the error that our programs would report for this command line, or `null` if they accept it */
@@ -161,7 +161,7 @@ test('commands in the documents are accepted by our programs', async () => {
   assert.deepEqual(wrong, [])
 })
 
-test('the shell and YAML understand every block of the documents that is meant for them', () => {
+test('every sh block in the documents passes bash -n, and every yaml block can be parsed', () => {
   for (const file of TEXTS) {
     for (const script of blocks(file, 'sh')) {
       const { status, stderr } = spawnSync('bash', ['-n'], { input: script, encoding: 'utf8' })
@@ -180,13 +180,13 @@ for (const name of ['matriarch.service', 'matriarch-router.service', 'matriarch-
     const folder = mkdtempSync(join(tmpdir(), 'matriarch-unit-'))
     t.after(() => rmSync(folder, { recursive: true }))
     const unit = join(folder, name)
-    // The program is not installed here.
+    // The agent is not installed at that path here, and systemd-analyze would report a missing executable.
     writeFileSync(unit, read(`examples/${name}`).replace('/usr/local/bin/matriarch', '/bin/true'))
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })
     assert.deepEqual([status, stderr.split('\n').filter((line) => line.includes(name))], [0, []])
   })
 
-test('the architecture lists every background task', () => {
+test('docs/development/architecture.md names every background task of the agent', () => {
   const page = read('docs/development/architecture.md')
   assert.deepEqual(
     Object.keys(TASKS).filter((name) => !page.includes(`\`${name}\``)),

@@ -7,7 +7,7 @@ import { dynamicConfiguration, podEnvironment } from '../../src/operator/core/ob
 import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 import { yamlValue } from '../../src/operator/parts/yaml-value.ts'
 
-test('operator and image agree on how a standby cluster follows an archive', () => {
+test("for a standby cluster that follows a WAL archive, the container image derives the same standby_cluster section from the pod's environment as the operator does from the manifest", () => {
   const standby = { s3_wal_path: 's3://bucket/orders/17' }
   const read = parseManifest({
     metadata: { name: 'copy' },

@@ -19,7 +19,7 @@ interface Release {
   readonly published?: string
 }
 
-/** Runs the script with a curl that serves this release from a directory. @returns `true`, or the error */
+/** Runs the script that installs WAL-G, with a fake curl that serves this release from a directory. @returns `true`, or the error */
 function install(
   t: TestContext,
   { version, name, machine = 'x86_64', published = SUM }: Release,
@@ -44,7 +44,9 @@ function install(
   return status === 0 || stderr
 }
 
-test("WAL-G's release files are found by their names before and after 3.0.8", { skip }, (t) => {
+test("the install script finds WAL-G's release files under the names used both before and after version 3.0.8", {
+  skip,
+}, (t) => {
   for (const release of [
     { version: '3.0.7', name: 'wal-g-pg-ubuntu-22.04-amd64' },
     { version: '3.0.7', name: 'wal-g-pg-ubuntu-22.04-aarch64', machine: 'aarch64' },
@@ -54,7 +56,9 @@ test("WAL-G's release files are found by their names before and after 3.0.8", { 
     assert.equal(install(t, release), true, release.name)
 })
 
-test('a WAL-G with another checksum than the pinned or the published one is not installed', { skip }, (t) => {
+test('the install script refuses a WAL-G download whose checksum differs from the pinned or the published one', {
+  skip,
+}, (t) => {
   const [release, other] = [{ version: '3.0.8', name: 'wal-g-pg-22.04-amd64' }, '0'.repeat(64)]
   assert.equal(install(t, { ...release, published: other }, SUM), true)
   assert.match(String(install(t, release, other)), new RegExp(`has the SHA-256 ${SUM}: expected ${other}`))

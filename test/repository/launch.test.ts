@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 
-// This `node` prints its arguments, so that nothing is built or started.
+// The tests put a fake `node` in this folder. It prints its arguments, so that nothing is built or started.
 const folder = mkdtempSync(join(tmpdir(), 'mt-launch-'))
 writeFileSync(join(folder, 'node'), '#!/bin/sh\nprintf "%s|" "$@"; echo\n', { mode: 0o755 })
 after(() => rmSync(folder, { recursive: true }))
@@ -15,7 +15,7 @@ function launch(...words: readonly string[]) {
   return spawnSync('bash', ['scripts/launch.sh', ...words], { encoding: 'utf8', env })
 }
 
-test('the documents use exactly the names that `npm run bench` and `npm run lab` list', () => {
+test('the documents mention exactly the programs that `npm run bench` and `npm run lab` list', () => {
   const pages = ['docs', 'bench/results'].flatMap((root) =>
     readdirSync(root, { recursive: true, encoding: 'utf8' }).map((name) => join(root, name)),
   )
@@ -26,7 +26,7 @@ test('the documents use exactly the names that `npm run bench` and `npm run lab`
   }
 })
 
-test('a name starts its program after a build, and options alone start the failover benchmark', () => {
+test('`npm run lab` with the name of a program builds and then starts it, and `npm run bench` with only options starts the failover benchmark', () => {
   assert.equal(
     launch('lab', 'chaos', '--seed', 'a b').stdout,
     'scripts/build.mjs|\n.build/tools/chaos.cjs|--seed|a b|\n',
@@ -34,7 +34,7 @@ test('a name starts its program after a build, and options alone start the failo
   assert.equal(launch('bench', '--loopback').stdout, 'scripts/build.mjs|\n.build/tools/bench.cjs|--loopback|\n')
 })
 
-test('an unknown name is refused with the list, before any build', () => {
+test('`npm run bench` refuses an unknown program with a list of the valid names, and builds nothing', () => {
   const { status, stdout, stderr } = launch('bench', 'chaos')
   assert.deepEqual([status, stdout], [2, ''])
   assert.match(stderr, /^bench: the name is "chaos", expected one of those below\n[^]*host-losses/)

@@ -13,12 +13,12 @@ const many = (piece: string): string => piece.repeat(LENGTH / piece.length)
 
 /** Each case would take hours if the time grew with the square of the length. */
 const CASES: Readonly<Record<string, () => unknown>> = {
-  'a body that is one long text': () =>
+  'a request body with a very long unterminated JSON string': () =>
     parseBody({ kind: 'bytes', bytes: Buffer.from(`{"a": "${many('\\"')}`) }, 'required'),
   'a PostgreSQL array without its closing brace': () => parseArray(`{"${many('\\"')}`),
-  'an error with many blanks': () => messageOf(new Error(`a${many(' ')}b`)),
-  'a setting with many blanks': () => printYaml({ a: `a:${many(' ')}b` }),
-  'an address with many slashes': () => clientUrls([`http://x${many('/')}b`]),
+  'an error message with a very long run of spaces': () => messageOf(new Error(`a${many(' ')}b`)),
+  'a YAML value with a very long run of spaces': () => printYaml({ a: `a:${many(' ')}b` }),
+  'a URL with a very long run of slashes': () => clientUrls([`http://x${many('/')}b`]),
 }
 
 for (const [title, work] of Object.entries(CASES))

@@ -21,8 +21,8 @@ function forwardedText(file: string, anchor: string): string | null {
 }
 
 /**
- * The share of the released section's longer words that the present text has. It stays high if the section was edited, and is low if a link
- * leads to another section.
+ * The share of the released section's words of five or more letters that also occur in the present text. It stays high if the section was
+ * only edited, and is low if a link leads to an unrelated section.
  */
 function shareKept(released: string, present: string): number {
   const wordsOf = (text: string): ReadonlySet<string> => new Set(text.toLowerCase().match(/\w{5,}/g))
@@ -30,7 +30,7 @@ function shareKept(released: string, present: string): number {
   return [...before].filter((word) => now.has(word)).length / before.size
 }
 
-test('every page and anchor of the last release is still there, or forwards to its text', () => {
+test('every page and anchor in the documents of the last release still exists, or links to the place to which its text has moved', () => {
   const files = lines(git('ls-tree', '-r', '--name-only', PREVIOUS_RELEASE, 'README.md', 'CONTRIBUTING.md', 'docs'))
   assert.ok(files.length > 50, `only ${files.length} files were found`)
   const lost = files.filter((file) => !existsSync(file))
@@ -48,7 +48,7 @@ test('every page and anchor of the last release is still there, or forwards to i
   assert.deepEqual(lost, [])
 })
 
-/** The two ways in which a message names a place: with an anchor, and with a heading in quotes before the page. */
+/** The two ways in which a message cites a section of the manual: the page's path with an anchor, or a heading in quotes before the path. */
 const CITATION = `("[^"]+" (in|of) )?\\bdocs/[a-z/-]+\\.md(#[a-z0-9_-]+)?`
 const CITING = ['src', 'ansible', 'charts', 'examples', 'packaging', 'scripts', 'bench', '.github', ':!*.test.ts']
 

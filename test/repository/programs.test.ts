@@ -21,7 +21,7 @@ function build(text: string): void {
   for (const name of ['matriarch', 'matriarchctl', 'operator']) writeFileSync(join(dist, `${name}.cjs`), text)
 }
 
-test('a start script says in one line that the program has not been built', () => {
+test('without a build, the start scripts of matriarch and matriarchctl fail with one line that says how to build', () => {
   for (const name of ['matriarch', 'matriarchctl']) {
     const { status, stderr } = spawnSync(program(name), ['x'], { encoding: 'utf8' })
     assert.equal(status, 1)
@@ -29,7 +29,7 @@ test('a start script says in one line that the program has not been built', () =
   }
 })
 
-test('a start script works through links and hands over its arguments as they are', () => {
+test('the start scripts work when they are called through symbolic links, and pass their arguments on unchanged', () => {
   build('process.stdout.write(JSON.stringify(process.argv.slice(2)))')
   for (const name of ['matriarch', 'matriarchctl']) {
     symlinkSync(program(name), join(folder, `direct-${name}`))
@@ -39,7 +39,7 @@ test('a start script works through links and hands over its arguments as they ar
   }
 })
 
-test('the agent is the very process that was started: signals and process ids reach it', async (t) => {
+test('the agent has the same process ID as its start script, so a signal to that process reaches the agent', async (t) => {
   build('process.stdout.write(String(process.pid)); setInterval(() => {}, 1000)')
   const child = spawn(program('matriarch'), [])
   t.after(() => child.kill('SIGKILL'))
@@ -52,7 +52,7 @@ test('the agent is the very process that was started: signals and process ids re
   assert.equal(signal, 'SIGTERM')
 })
 
-test('the agent runs with options that save memory, and without them on a Node.js that refuses one', () => {
+test('the agent is started with Node.js options that save memory, and with only the heap limit if Node.js refuses one of the others', () => {
   build('process.stdout.write(process.execArgv.join(" "))')
   const { stdout } = spawnSync(program('matriarch'), [], { encoding: 'utf8' })
   assert.equal(stdout, '--max-old-space-size=512 --max-semi-space-size=2 --optimize-for-size')
@@ -63,13 +63,13 @@ test('the agent runs with options that save memory, and without them on a Node.j
   assert.equal(spawnSync(program('matriarch'), [], { encoding: 'utf8', env }).stdout, '--max-old-space-size=512')
 })
 
-test("the operator's young generation is limited too", () => {
+test('the operator is started with limits on both the old and the young generation of the Node.js heap', () => {
   build('process.stdout.write(process.execArgv.join(" "))')
   const { stdout } = spawnSync(program('matriarch'), ['operator'], { encoding: 'utf8' })
   assert.equal(stdout, '--max-old-space-size=512 --max-semi-space-size=8')
 })
 
-test('a start script says in one line that Node.js is missing or too old', () => {
+test('the start scripts fail with one line if Node.js is missing or too old', () => {
   build('')
   const old = join(folder, 'old-node')
   writeFileSync(old, '#!/bin/sh\necho v18.20.4\n')

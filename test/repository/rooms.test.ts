@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { importCycles, ROOMS, violations } from './rooms.ts'
 
-test('imports between the source folders that rooms.ts lists go downwards only', () => {
+test('every source folder imports only from the folders and packages that rooms.ts allows for it', () => {
   const files = ['src', 'test/simulation', 'test/harness', 'bench', 'test/chaos'].flatMap(sourcesIn)
   assert.ok(files.length > 30, 'the sources were found')
   const found = files.flatMap((file) => violations(file, readFileSync(file, 'utf8')))
@@ -13,7 +13,7 @@ test('imports between the source folders that rooms.ts lists go downwards only',
   )
 })
 
-test('an import upwards, between adapters, or of a module that the folder may not use is found', () => {
+test('the import check reports an import from a folder or a package that rooms.ts does not allow, in every syntactic form', () => {
   const cases: readonly [file: string, source: string, expected: RegExp][] = [
     ['src/cluster/time.ts', "import type { Clock } from '../ports/clock.ts'", /may not import from src\/ports/],
     ['src/ha/cycle.ts', "import { x } from '../postgres/control.ts'", /may not import from src\/postgres/],
@@ -36,7 +36,7 @@ test('an import upwards, between adapters, or of a module that the folder may no
   }
 })
 
-test('imports downwards, within a folder, and of the packages listed for that folder are allowed', () => {
+test('the import check accepts imports within a folder, and from the folders and packages that rooms.ts allows for it', () => {
   assert.deepEqual(violations('src/agent/main.ts', "import { x } from '../ha/cycle.ts'\nimport 'node:fs'\n"), [])
   assert.deepEqual(violations('src/dcs/etcd3/watch.ts', "import { x } from '../lease.ts'\n"), [])
   assert.deepEqual(violations('src/ha/cycle.test.ts', "import { test } from 'node:test'\n"), [])
@@ -58,7 +58,7 @@ test('no files of src, bench or scripts import each other in a cycle, not even f
   assert.deepEqual(importCycles(sources), [])
 })
 
-test('a cycle through a type import, a re-export and a dynamic import is found, and a shared import is not taken for a cycle', () => {
+test('the cycle check finds a cycle through a type import, a re-export and a dynamic import, and does not mistake two imports of one file for a cycle', () => {
   const sources = new Map([
     ['src/a.ts', "import type { B } from './x/b.ts'\nimport { c } from './c.ts'"],
     ['src/x/b.ts', "export * from '../c.ts'"],
@@ -69,7 +69,7 @@ test('a cycle through a type import, a re-export and a dynamic import is found, 
   assert.deepEqual(importCycles(sources), ['src/a.ts > src/x/b.ts > src/c.ts > src/a.ts'])
 })
 
-test('the linter bans clocks and globals in every folder of pure modules, and no such module reads the time by `new Date()`', () => {
+test('the linter bans clocks and other globals in every folder that is not allowed to import Node.js modules, and no file there calls `new Date()`', () => {
   const { overrides } = JSON.parse(readFileSync('.oxlintrc.json', 'utf8')) as {
     overrides: { files: string[]; rules: Record<string, unknown> }[]
   }

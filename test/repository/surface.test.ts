@@ -34,7 +34,7 @@ test('docs/development/surface.md names every command and every path of the REST
 test('every test that docs/development/surface.md names exists and mentions the command or path that it is listed for', () => {
   const silent = ROWS.filter(({ name, file }) => {
     if (!existsSync(file)) return true
-    // That test requests every path of the API description without naming any.
+    // The OpenAPI test requests every path of the API description in a loop, so it does not mention the paths.
     if (file === 'src/api/openapi.test.ts') return false
     const word = name.split(' ').at(-1)?.replace('{path}', '') ?? name
     return !readFileSync(file, 'utf8').includes(word)

@@ -48,16 +48,16 @@ test('a new test file gets its tier from its name and folder', () => {
   }
 })
 
-test('the default tier runs a real cluster and needs only PostgreSQL and free ports', () => {
+test('the default tier of ./check includes a test of a real cluster, and needs only PostgreSQL and free ports', () => {
   assert.ok(labels(chosen()).includes('raft test/acceptance/life.test.ts'))
   assert.deepEqual([...new Set(chosen().flatMap(({ needs }) => needs))].sort(), ['PostgreSQL', 'ports'])
 })
 
-test('the two tiers of CI share no job, and --provision covers both', () => {
+test('the default tier and the tier --servers share no job, and --provision selects the jobs of both', () => {
   assert.deepEqual(labels([...chosen(), ...chosen('--servers')]), labels(chosen('--provision')))
 })
 
-test('the shards of --all hold every job exactly once', () => {
+test('when the jobs of --all are split into shards, every job is in exactly one shard', () => {
   for (const count of [1, 4, 7]) {
     const shards = Array.from({ length: count }, (_, i) => shardOf(chosen('--all'), { index: i + 1, count }))
     assert.deepEqual(labels(shards.flat()), labels(jobs))
@@ -65,7 +65,7 @@ test('the shards of --all hold every job exactly once', () => {
   }
 })
 
-test('a test file that is named on the command line runs in each suite that has it, or in the suite of --only', () => {
+test('a test file that is named on the command line runs in every suite that includes it, or only in the suite that --only names', () => {
   const life = 'test/acceptance/life.test.ts'
   assert.equal(chosen(life).length, 6)
   assert.deepEqual(

@@ -6,7 +6,7 @@ import { VERSION } from '../../src/cluster/version.ts'
 const read = (file: string): string => readFileSync(file, 'utf8')
 const all = (file: string, pattern: RegExp) => [...read(file).matchAll(pattern)].map(([, found]) => found)
 
-test('the program, the packages and the documents name one version', () => {
+test('the program, the package files, the Helm chart and the documents all state the same version', () => {
   assert.match(VERSION, /^\d+\.\d+\.\d+$/)
   const named = {
     'package.json': all('package.json', /"version": "(.*)"/g),

@@ -1,4 +1,4 @@
-// The runbooks in which a mistake of the agent silently loses rows. The folder long/ has the whole matrix.
+// Tests the runbooks in which a mistake of the agent would silently lose rows. The tests in long/ cover all runbooks, agents and modes.
 import { standbySnapshot } from './copies.ts'
 import { restoreAfterDisaster, restoreInPause } from './restores.ts'
 import { testRunbooks } from './suite.ts'

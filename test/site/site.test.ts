@@ -37,11 +37,11 @@ test('a link to a missing page, file or heading fails the build, which names eac
     `${BASE}docs/#gone: no such heading`,
     '#gone: no such heading',
   ])
-  // This checkout has no remote, so the link to its sources is plain text.
+  // This checkout has no git remote, so a link to a source file is rendered as plain text.
   assert.match(builtPage(out), /<\/a> f<\/p>/)
 })
 
-test("anchors are GitHub's, braces stay text, and links to sources go to the remote without its credentials", (t) => {
+test('the built site gives headings the same anchors as GitHub, shows braces as plain text, and links source files to the git remote without its credentials', (t) => {
   const headings = ['1. Check', 'When `pg_wal` is full', "Zalando's operator (v1.2)", 'Limits', 'Limits']
   const text = `${headings.map((heading) => `## ${heading}\n\n`).join('')}[a](../src/main.ts#L1) \`{{ b }}\` {c}`
   const [checkout, out] = [checkoutWith(t, text), scratchFolder(t)]
@@ -61,7 +61,7 @@ test("anchors are GitHub's, braces stay text, and links to sources go to the rem
   assert.ok(page.includes('<code>{{ b }}</code> {c}'))
 })
 
-test('the manual builds, its search finds a task, and its pages fit a phone', async (t) => {
+test('the manual builds as a site, its search finds the pages for a problem code and for a task, and its pages fit the width of a phone', async (t) => {
   const out = scratchFolder(t)
   const github = { GITHUB_SERVER_URL: 'https://git.example', GITHUB_REPOSITORY: 'db/matriarch', GITHUB_SHA: 'abc' }
   const { status, stderr } = buildSite('.', out, github)
@@ -76,7 +76,7 @@ test('the manual builds, its search finds a task, and its pages fit a phone', as
   t.after(() => browser.close())
   const page = await browser.newPage({ viewport: { width: 360, height: 740 } })
   page.setDefaultTimeout(120_000)
-  // The browser gets the built files from here, and nothing from the network.
+  // Requests to this address are answered from the built files, and all others are refused, so the browser never uses the network.
   const root = `http://127.0.0.1${BASE}`
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))

@@ -4,17 +4,17 @@ import { parsePlan, planOf, TASKS, twoSitePlanOf } from './life-plan.ts'
 
 const plans = (seeds: number) => Array.from({ length: seeds }, (_, i) => planOf(String(i + 1)))
 
-test('a seed always gives the same eight tasks, and other seeds give others', () => {
+test('a seed always gives the same plan of eight maintenance tasks, and different seeds give different plans', () => {
   assert.deepEqual(plans(200), plans(200))
   assert.equal(new Set(plans(200).map(String)).size, 200)
   for (const plan of plans(200)) assert.equal(plan.filter((step) => TASKS.some((task) => task === step)).length, 8)
 })
 
-test('the first five seeds have every task, and a failover', () => {
+test('the plans of the first five seeds together contain every task, the creation of a second site, and a failover', () => {
   assert.deepEqual(new Set(plans(5).flat()), new Set([...TASKS, 'second-site', 'failover']))
 })
 
-test('a plan creates the second site once, before its first use, and upgrades no further than the lab can', () => {
+test('a plan creates the second site at most once and before any step that needs it, and has no further major upgrade after one that is not rolled back', () => {
   for (const plan of plans(200)) {
     const created = plan.includes('second-site') ? plan.indexOf('second-site') : plan.length
     assert.doesNotMatch(plan.slice(0, created).join(), /swap|lost-site/)
@@ -24,7 +24,7 @@ test('a plan creates the second site once, before its first use, and upgrades no
   }
 })
 
-test('the two-site plan of every seed begins with the second site, and has an upgrade and the loss of a site', () => {
+test('the two-site plan of every seed begins by creating the second site, and contains an upgrade and the loss of a site', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const plan = twoSitePlanOf(String(seed))
     assert.deepEqual([plan[0], plan.includes('upgrade'), plan.includes('lost-site')], ['second-site', true, true])

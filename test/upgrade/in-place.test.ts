@@ -8,7 +8,7 @@ import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from './scene.
 const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true } })
 
 told(
-  'an in-place upgrade causes no client error, and keeps what logical replication would not carry',
+  'an in-place upgrade causes no client error, and keeps large objects, tables without a key and ALTER SYSTEM settings',
   async (scene) => {
     const { cluster, newer, clients } = scene
     const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
@@ -38,7 +38,7 @@ told(
 )
 
 told(
-  'after upgrade back the kept replica leads with all rows of the old version, and later rows are set aside',
+  'after upgrade back, the replica that kept the old version leads with all rows from before the upgrade, and the upgraded data directory is set aside',
   async ({ cluster, newer, clients }) => {
     const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
     const sql = 'SELECT count(*)::int AS rows FROM counted WHERE major < $1 AND id <= $2'

@@ -16,7 +16,7 @@ import { VARIETY } from './variety.ts'
 const NEWER = process.env['MATRIARCH_NEWER_PG'] ?? ''
 const MAJOR = process.env['MATRIARCH_NEWER_MAJOR'] ?? ''
 const LIMIT_MS = 120_000
-/** The agents call off an abandoned cutover after 10 s, in their next cycle. */
+/** Ample time for the agents to call off an abandoned cutover, which they do in their first cycle after 10 s. */
 const ABANDONED_MS = 60_000
 
 let cluster: Cluster
@@ -88,7 +88,7 @@ told(
 )
 
 told(
-  'clients move to a cluster that had a promotion only with --after-switchover, because it may lack rows',
+  'after a promotion in one of the two clusters a cutover needs --after-switchover, because rows may be missing',
   async () => {
     const old = cluster.member('db1')
     await until('the sides are alike', LIMIT_MS, async () =>
@@ -128,13 +128,13 @@ told(
 )
 
 told(
-  'a matriarchctl that is killed while clients wait leaves one cluster open to clients, and never both',
+  'if matriarchctl dies in a cutover while clients wait, the agents open the old cluster to clients again, and the new one stays read-only',
   async () => {
     const [old, next] = [cluster.member('db1'), await newer.leader()]
     const config = JSON.parse((await cluster.store.get(cluster.key('config'))) ?? '{}') as {
       upgrade: { step: number; moving: boolean }
     }
-    // This is the record that the DCS has when matriarchctl has died while clients wait.
+    // This is the upgrade record that the DCS has when matriarchctl has died in a cutover while clients wait.
     const moving = { ...config.upgrade, step: config.upgrade.step + 1, moving: true }
     assert.equal((await old.rest('PATCH', '/config', { upgrade: moving }))?.status, 200)
     assert.equal((await old.rest('POST', '/upgrade', undefined, LIMIT_MS))?.status, 200)
@@ -148,7 +148,7 @@ told(
 )
 
 told(
-  'a commit of a superuser on the cluster that is closed to clients is reported, verify names its row, and the upgrade waits for the repair',
+  "a superuser's commit on the cluster that is closed to clients blocks upgrade back and upgrade finish, until the row is repaired and upgrade verify passes",
   async () => {
     const [old, next] = [cluster.member('db1'), await newer.leader()]
     await moves('switch')
@@ -172,16 +172,19 @@ told(
   },
 )
 
-told('finish leaves the new version as a cluster like any other, and the old one closed', async () => {
-  const { code, stdout, stderr } = await newer.upgrade('finish')
-  assert.equal(code, 0, `${stdout}${stderr}`)
-  assert.match(stdout, /^Last verify, .*: 7 tables/)
-  const next = await newer.leader()
-  await next.sql('CREATE TABLE later (id int PRIMARY KEY)')
-  assert.deepEqual(await next.sql("SELECT rolname FROM pg_roles WHERE rolname ~ 'matriarch'"), [])
-  await clients.goOn(LIMIT_MS)
-  await clients.stop()
-  assert.deepEqual(clients.errors, [])
-  assert.deepEqual(await clients.lost(), [])
-  await assert.rejects(cluster.member('db1').sql('INSERT INTO late VALUES (3)'), /read-only transaction/)
-})
+told(
+  'after upgrade finish the new cluster allows schema changes and has no upgrade role left, and the old cluster stays read-only',
+  async () => {
+    const { code, stdout, stderr } = await newer.upgrade('finish')
+    assert.equal(code, 0, `${stdout}${stderr}`)
+    assert.match(stdout, /^Last verify, .*: 7 tables/)
+    const next = await newer.leader()
+    await next.sql('CREATE TABLE later (id int PRIMARY KEY)')
+    assert.deepEqual(await next.sql("SELECT rolname FROM pg_roles WHERE rolname ~ 'matriarch'"), [])
+    await clients.goOn(LIMIT_MS)
+    await clients.stop()
+    assert.deepEqual(clients.errors, [])
+    assert.deepEqual(await clients.lost(), [])
+    await assert.rejects(cluster.member('db1').sql('INSERT INTO late VALUES (3)'), /read-only transaction/)
+  },
+)

@@ -15,7 +15,7 @@ const LARGE: readonly Bounds[] = [
 ]
 
 for (const bounds of LARGE)
-  test(`one writer and no lost commit: ${titleOf(bounds)}`, (t) => {
+  test(`the model checker finds neither two writers nor a lost commit: ${titleOf(bounds)}`, (t) => {
     const { violated, states } = search({ ...bounds, limits: { hashBits: 24 } })
     t.diagnostic(`${states} states`)
     assert.equal(violated, null)

@@ -1,4 +1,4 @@
-// Changes of leader and of standbys in the synchronous modes, while a checkpointer handles no reload.
+// Changes of the leader and of its standbys in the synchronous modes, while the checkpointer is suspended and so cannot apply a reload.
 // With MATRIARCH_AGENT=5.2.0, 5.3.0 or patroni, the same cases run under that agent and only print their results.
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -17,8 +17,8 @@ const AGENTS: Readonly<Record<string, string>> = {
   patroni: PATRONI,
 }
 /**
- * How long a case watches before it concludes that something waits: many times what a promotion needs. A case that is expected to pass gets
- * the much longer `STEP_MS`.
+ * How long a case watches before it concludes that a promotion or a commit is blocked: many times what a promotion needs. A case in which
+ * nothing is expected to block gets the much longer `STEP_MS` instead.
  */
 const WAITS_MS = 20_000
 
@@ -55,7 +55,7 @@ async function resultOf({ members, mode, play, expected, isReported }: Case): Pr
     })
     if (agent === TODAY) assert.deepEqual(result, expected)
     scene.release()
-    // With the checkpointer released, commits must succeed. Otherwise the checkpointer was not the reason for the wait.
+    // Once the checkpointer runs again, commits must succeed. Otherwise the checkpointer was not the reason for the wait.
     if (result.waiting !== 'none') await scene.commitAnywhere()
     return result
   } catch (error) {

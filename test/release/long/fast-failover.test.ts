@@ -14,7 +14,7 @@ import { backElsewhere, whileWriting } from '../../support/writing.ts'
 
 /** The first release with fast failover. Its peer lease needs the consent of all voters. */
 const FIRST_RELEASE = '3666aeb3'
-/** With this ttl, a failover that waits for the DCS lease cannot pass. */
+/** The ttl is so long that a test would time out if its failover waited for the DCS lease to expire. */
 const TIMING = { ttl: 120, loopWait: 2, retryTimeout: 20 }
 const LIMIT_MS = 60_000
 
@@ -79,7 +79,7 @@ async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promis
 }
 
 for (const commit of [FIRST_RELEASE, RELEASE_5_1, RELEASE_5_2, PREVIOUS_RELEASE])
-  test(`fast failover works in a rolling upgrade from ${commit}, whichever release the lost primary runs`, {
+  test(`fast failover works during a rolling upgrade from the release at commit ${commit}, whether the lost primary runs that release or the current build`, {
     skip: lacksCommit(commit),
   }, async (t) => {
     const cluster = await Cluster.create({

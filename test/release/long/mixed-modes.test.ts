@@ -1,4 +1,4 @@
-// Today's build beside Patroni and beside the last release. In each case one agent leads at the switchover, and the other at the failover.
+// Clusters that mix the current build with Patroni or with the last release. One agent leads before the switchover, the other before the failover.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -51,7 +51,7 @@ async function start(both: SideBySide, mode: string, agents: readonly string[]):
 
 async function loseHost(both: SideBySide, mode: string, leader: Member): Promise<Member> {
   if (mode !== 'off') return both.losesLead(leader, () => leader.killHost())
-  // Asynchronous replication protects what the standbys had received, so only later rows may be missing.
+  // With asynchronous replication only the rows that the standbys had received must survive, so later rows are allowed to be missing.
   return both.losesLead(leader, () => replicated(both.cluster, leader, HEAL_MS).then(() => leader.killHost()), 1)
 }
 
@@ -61,7 +61,7 @@ for (const other of ['Patroni', PREVIOUS_RELEASE])
       [TODAY, other],
       [other, TODAY],
     ] as const)
-      test(`${mode}: ${first} switches over to ${second}, whose host fails, and no protected commit is lost`, {
+      test(`synchronous mode ${mode}: after a switchover from ${first} to ${second} the new leader's host is lost, and no commit that this mode must keep is lost`, {
         skip: other === PREVIOUS_RELEASE && lacksCommit(other),
       }, async (t) => {
         const timing = { ...SHORT_LEASE, loopWait: 1 }
@@ -69,8 +69,8 @@ for (const other of ['Patroni', PREVIOUS_RELEASE])
         const { cluster } = both
         t.after(() => cluster.destroy())
         try {
-          // In quorum mode the two replicas run different agents, so that both take part in the election. In the other modes the lock goes back to
-          // the first agent.
+          // In quorum mode the two replicas at the failover run different agents, so that both agents take part in the election. In the other modes
+          // both replicas run the first agent, so that it takes over.
           await start(both, mode, [first, second, mode === 'quorum' ? second : first])
           const next = await both.losesLead(cluster.member('n1'), () => both.switchTo(cluster.member('n2')))
           await settled(both, mode)

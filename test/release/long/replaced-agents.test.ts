@@ -10,7 +10,7 @@ import { PATRONI, provide, TODAY } from '../settings/agents.ts'
 import { createCluster, type Outcome, Scene } from '../settings/scene.ts'
 import { restoreFrom, streamsFrom } from '../settings/standbys.ts'
 
-/** A primary with a plain, a cascading and a delayed standby, and the leader of a standby cluster with a lower `max_connections`. */
+/** Starts a primary with a plain, a cascading and a delayed standby, and the leader of a standby cluster with a lower `max_connections`. */
 async function start(scene: Scene): Promise<{ readonly leaders: readonly Member[]; readonly all: readonly Member[] }> {
   const [primary, standby] = [await scene.member('primary'), await scene.member('standby')]
   const [cascading, delayed] = [await scene.member('cascading'), await scene.member('delayed')]
@@ -36,9 +36,9 @@ async function start(scene: Scene): Promise<{ readonly leaders: readonly Member[
 }
 
 const HARMLESS: Outcome = {
-  // Today's agent wraps `restore_command` in shell code of its own.
+  // The current agent wraps `restore_command` in shell code of its own.
   'standby restore_command': `wrapped: ${restoreFrom('a')}`,
-  // PostgreSQL learns of the lower `max_connections` at its first reload. The REST API has reported the pending restart from the start.
+  // `pg_settings` shows the lower `max_connections` as pending only after the first reload. The REST API reported it as pending from the start.
   'standby_leader pending in pg_settings': 'max_connections',
 }
 
@@ -49,7 +49,7 @@ function assertUndisturbed(outcome: Outcome): void {
   assert.deepEqual(disturbances, [])
 }
 
-/** A migration ends Patroni in a pause. A package upgrade kills the agent, and needs no pause. */
+/** Patroni is stopped in a paused cluster, as in a migration. An older Matriarch agent is killed without a pause, as in a package upgrade. */
 async function replaceAgents(scene: Scene, former: string, useToday: (member: Member) => void): Promise<void> {
   const { leaders, all } = await start(scene)
   const step = async (title: string, action: () => Promise<void>): Promise<void> =>
@@ -76,7 +76,7 @@ async function replaceAgents(scene: Scene, former: string, useToday: (member: Me
 }
 
 for (const former of [PATRONI, RELEASE_5_2, RELEASE_5_3])
-  test(`today's agents replace running ones of ${former}, and no server restarts or changes its settings`, {
+  test(`when agents of the current build replace running agents of ${former}, no server restarts or changes its settings`, {
     skip: former !== PATRONI && lacksCommit(former),
   }, async (t) => {
     const cluster = await createCluster()

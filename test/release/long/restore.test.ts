@@ -44,7 +44,7 @@ async function restoreMixedCluster(cluster: Cluster): Promise<void> {
   assert.equal(code, 0, stdout + stderr)
   assert.match(stdout, /n2 has an agent older.*n3 has a delayed or paused replay.*Success: kept is as it was/s)
   for (const replica of [older, delayed]) {
-    // The first base backup is that of the bootstrap. A rewind may begin before the second one, but none may follow it.
+    // The replica makes two base backups: one when it joins, one after the restore. It may try a rewind before the second, but not after it.
     assert.match(replica.logSince(), /(created using basebackup.*){2}/s)
     assert.doesNotMatch(replica.logSince().split('created using basebackup').at(-1) ?? '', /running pg_rewind/)
     await until(`${replica.name} streams the new timeline`, LIMIT_MS, async () => {
@@ -56,7 +56,7 @@ async function restoreMixedCluster(cluster: Cluster): Promise<void> {
   for (const member of [leader, older]) await hasRows(member, '1 3')
 }
 
-test('restore reinitializes a replica of release 5.2 and a delayed replica', {
+test('matriarchctl restore reinitializes a replica whose agent is of release 5.2, and a replica with delayed replay, instead of rewinding them', {
   skip: lacksCommit(RELEASE_5_2) || withoutPgBackRest(process.env['PGBIN']),
 }, async (t) => {
   const cluster = await Cluster.create({

@@ -1,4 +1,4 @@
-// Restores by hand that the member's own agent does not see. These are Matriarch's promises, so Patroni does not run them.
+// Restores by hand that the member's own agent does not see. Only Matriarch guarantees these outcomes, so they are not tested with Patroni.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { prepareSlowRestore } from '../restores.ts'
@@ -8,7 +8,8 @@ import { testRunbooks } from '../suite.ts'
 
 const betweenTwoCycles: Runbook = {
   name: 'restore-between-cycles',
-  title: 'a restore that replaces the primary between two cycles of its agent replays the whole archive',
+  title:
+    "when the primary's data are replaced by a restore between two cycles of its agent, the agent lets the recovery replay the whole archive",
   async steps(site, roles) {
     // After this switchover the primary's agent holds a lock that it has won in an election.
     const { primary, standby } = await site.switchover(roles)
@@ -37,10 +38,10 @@ const betweenTwoCycles: Runbook = {
 
 const withoutAgent = (signal: 'recovery' | 'standby'): Runbook => ({
   name: `restore-without-agent-${signal}`,
-  title: `a resume during a PITR with ${signal}.signal and without an agent makes no second primary`,
+  title: `if the cluster is resumed while the primary's agent is stopped and its server does a PITR with ${signal}.signal, the standby is not promoted`,
   async steps(site, { primary, standby }) {
     const restore = await prepareSlowRestore(site, primary)
-    // PostgreSQL prefers this file to recovery.signal.
+    // With both signal files present, PostgreSQL obeys standby.signal and ignores recovery.signal.
     if (signal === 'standby') append(join(site.path('backup'), 'standby.signal'), '')
     await site.setPause(true)
     await site.letAgentAct(primary)

@@ -15,7 +15,7 @@ import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 
 const skip = withoutPgBackRest(NEWER.binDir)
 
-/** Points the pgBackRest file at the data of the leader. All members share this host, and so this file. */
+/** Writes the leader's data directory into the pgBackRest configuration. All members run on this host, and so share that one file. */
 function pointAt({ folder }: Cluster, scope: string, { name, dataDir }: Member): void {
   const repository = join(folder, 'repository')
   mkdirSync(repository, { recursive: true })
@@ -60,16 +60,19 @@ async function hasFullBackup(cluster: Cluster, scope: string): Promise<void> {
   await until('it is listed', LIMIT_MS, async () => (await ctl(cluster, ['backups', scope])).stdout.includes('| full '))
 }
 
-if (skip) test('backups across an upgrade', { skip }, () => {})
+if (skip)
+  test('the tests of backups across an upgrade, which are skipped because pgBackRest is not available', {
+    skip,
+  }, () => {})
 else {
-  describe('with a second cluster', withSecondCluster)
-  describe('in place', inPlace)
+  describe('backups in a logical upgrade', withSecondCluster)
+  describe('backups in an in-place upgrade', inPlace)
 }
 
 function withSecondCluster(): void {
   const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true, maximum_lag_on_failover: 1e9 } })
 
-  told('the new leader makes a backup that a failover has interrupted', async ({ cluster }) => {
+  told('when a failover interrupts a backup, the new leader takes a full backup', async ({ cluster }) => {
     const [leader, replica] = [cluster.member('db1'), cluster.member('db2')]
     const stall = join(cluster.folder, 'stall')
     writeFileSync(stall, '')
@@ -85,25 +88,28 @@ function withSecondCluster(): void {
     assert.equal(await cluster.healthy(LIMIT_MS), replica)
   })
 
-  told('switch warns that the new cluster has no backups; once they are set up, finish does not', async (scene) => {
-    const { cluster, newer } = scene
-    const scope = `orders-${NEWER.major}`
-    await newer.follow()
-    await ends(newer.upgrade('switch', '--limit', '8'), 0, /orders has backups and orders-\d+ has none/)
-    const leader = await newer.leader()
-    await setUpBackups(cluster, scope, leader, [leader])
-    await hasFullBackup(cluster, scope)
-    const { code, stderr } = await newer.upgrade('finish')
-    assert.deepEqual([code, stderr], [0, ''])
-    await nothingIsLost(scene)
-  })
+  told(
+    'upgrade switch warns that the new cluster has no backups, and upgrade finish gives no warning once backups are set up there',
+    async (scene) => {
+      const { cluster, newer } = scene
+      const scope = `orders-${NEWER.major}`
+      await newer.follow()
+      await ends(newer.upgrade('switch', '--limit', '8'), 0, /orders has backups and orders-\d+ has none/)
+      const leader = await newer.leader()
+      await setUpBackups(cluster, scope, leader, [leader])
+      await hasFullBackup(cluster, scope)
+      const { code, stderr } = await newer.upgrade('finish')
+      assert.deepEqual([code, stderr], [0, ''])
+      await nothingIsLost(scene)
+    },
+  )
 }
 
 function inPlace(): void {
   const told = stories({ members: ['db1', 'db2'], dcs: { synchronous_mode: true, synchronous_mode_strict: true } })
 
   told(
-    'strict mode is suspended and switched on again, and backups from before the upgrade can be cloned, also after the rollback',
+    'backups from before the upgrade can be cloned after the upgrade and after its rollback, and strict mode is suspended only temporarily',
     async (scene) => {
       const { cluster, newer, clients } = scene
       const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]

@@ -47,7 +47,7 @@ async function isRefusedByLeader({ cluster, newer }: UpgradeScene, reason: RegEx
 }
 
 told(
-  'a definition that the new version refuses is found before the primary stops, also in an extension',
+  'an in-place upgrade is aborted before the primary stops if a table of an extension has an option that the new version refuses',
   async (scene) => {
     const leader = scene.cluster.member('db1')
     await option(leader, `'{later_option=1}'`)
@@ -59,27 +59,30 @@ told(
   },
 )
 
-told('a slot with unread changes and no consumer is found before the primary stops', async (scene) => {
-  const leader = scene.cluster.member('db1')
-  await within(leader, 'shop_2', "SELECT pg_create_logical_replication_slot('behind', 'pgoutput')")
-  try {
-    await within(leader, 'shop_2', "INSERT INTO notes (note) VALUES ('unread')")
-    const slots = 'SELECT slot_name, confirmed_flush_lsn FROM pg_replication_slots WHERE plugin IS NOT NULL'
-    const before = await leader.sql(slots)
-    await ends(
-      scene.newer.upgrade('check', ...CHECK),
-      3,
-      /shop_2: The logical slot behind has unread changes[^]*1 issue blocks/,
-    )
-    await isRefusedByLeader(scene, /was aborted.*slot behind has unread changes/)
-    assert.deepEqual(await leader.sql(slots), before)
-  } finally {
-    await leader.sql("SELECT pg_drop_replication_slot('behind')")
-  }
-})
+told(
+  'an in-place upgrade is aborted before the primary stops if a logical slot has unread changes and no consumer',
+  async (scene) => {
+    const leader = scene.cluster.member('db1')
+    await within(leader, 'shop_2', "SELECT pg_create_logical_replication_slot('behind', 'pgoutput')")
+    try {
+      await within(leader, 'shop_2', "INSERT INTO notes (note) VALUES ('unread')")
+      const slots = 'SELECT slot_name, confirmed_flush_lsn FROM pg_replication_slots WHERE plugin IS NOT NULL'
+      const before = await leader.sql(slots)
+      await ends(
+        scene.newer.upgrade('check', ...CHECK),
+        3,
+        /shop_2: The logical slot behind has unread changes[^]*1 issue blocks/,
+      )
+      await isRefusedByLeader(scene, /was aborted.*slot behind has unread changes/)
+      assert.deepEqual(await leader.sql(slots), before)
+    } finally {
+      await leader.sql("SELECT pg_drop_replication_slot('behind')")
+    }
+  },
+)
 
 told(
-  'if pg_upgrade fails after the checks, the old version goes on, and the first error and the logs remain',
+  "if pg_upgrade fails after the checks have passed, the old version runs again, the command prints pg_upgrade's error, and the logs are kept",
   async (scene) => {
     const leader = await readyForUpgrade(scene.cluster)
     const from = leader.logSize()
@@ -103,7 +106,7 @@ told(
 )
 
 told(
-  'the upgrade is blocked while there are more subscriptions than max_active_replication_origins of 18 allows',
+  'upgrade check blocks an upgrade to PostgreSQL 18 while there are more subscriptions than max_active_replication_origins would allow',
   async (scene) => {
     const { cluster, newer } = scene
     const leader = cluster.member('db1')
@@ -120,60 +123,63 @@ told(
   },
 )
 
-told('twelve databases reach 18 with their rows, extensions, jobs and logical slots', async (scene) => {
-  const { cluster, newer } = scene
-  const leader = await readyForUpgrade(cluster)
-  // Autovacuum commits when it analyzes a table, and the idle slot would not be caught up any more.
-  await within(leader, 'shop_3', 'ANALYZE')
-  await within(leader, 'shop_3', "SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
-  await within(leader, JOBS, "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')")
-  const { user, password } = leader.server
-  const login = ['-h', '127.0.0.1', '-p', String(leader.pgPort), '-U', user]
-  const consumer = spawn(
-    join(NEWER.binDir, 'pg_recvlogical'),
-    [...login, '-d', JOBS, '-S', 'cdc', '--start', '-f', '-'],
-    {
-      env: { PGPASSWORD: password },
-      stdio: ['ignore', 'pipe', 'ignore'],
-    },
-  )
-  let changes = ''
-  consumer.stdout.on('data', (data: Buffer) => {
-    changes += data.toString()
-  })
-  try {
-    await until('the consumer reads', LIMIT_MS, () => changes.includes('major[integer]:17'))
-    const notes = await notesOf(leader)
-    await ends(
-      newer.inPlace(),
-      0,
-      /^(?![^]*not tested)[^]*slot cdc is kept\.[^]*slot idle is kept, but[^]*runs PostgreSQL 18/,
+told(
+  'an in-place upgrade of twelve databases to PostgreSQL 18 keeps their rows, extensions, pg_cron jobs and logical slots',
+  async (scene) => {
+    const { cluster, newer } = scene
+    const leader = await readyForUpgrade(cluster)
+    // The test runs ANALYZE itself. Otherwise autovacuum might do so later, and its commit would be an unread change for the slot `idle`.
+    await within(leader, 'shop_3', 'ANALYZE')
+    await within(leader, 'shop_3', "SELECT pg_create_logical_replication_slot('idle', 'pgoutput')")
+    await within(leader, JOBS, "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')")
+    const { user, password } = leader.server
+    const login = ['-h', '127.0.0.1', '-p', String(leader.pgPort), '-U', user]
+    const consumer = spawn(
+      join(NEWER.binDir, 'pg_recvlogical'),
+      [...login, '-d', JOBS, '-S', 'cdc', '--start', '-f', '-'],
+      {
+        env: { PGPASSWORD: password },
+        stdio: ['ignore', 'pipe', 'ignore'],
+      },
     )
-    assert.equal(await majorOf(leader), '18')
-    assert.deepEqual(await notesOf(leader), notes)
-    await until('the consumer goes on', LIMIT_MS, () => changes.includes('major[integer]:18'))
-    const ticks = await within(leader, JOBS, 'SELECT id FROM ticks')
-    await until('it has every row since its first', LIMIT_MS, () => {
-      const read = [...changes.matchAll(/ticks: INSERT: id\[integer\]:(\d+)/g)].map(([, id]) => Number(id))
-      return ticks.every(({ id }) => Number(id) < (read[0] ?? 0) || read.includes(Number(id)))
+    let changes = ''
+    consumer.stdout.on('data', (data: Buffer) => {
+      changes += data.toString()
     })
-  } finally {
-    consumer.kill()
-  }
-  assert.equal((await leader.sql("SELECT FROM pg_replication_slots WHERE slot_name = 'idle'")).length, 1)
-  assert.equal((await leader.sql('SELECT FROM pg_replication_origin_status')).length, DATABASES.length)
-  await extensionsWork(leader)
-  const checked = await run(
-    cluster,
-    join(NEWER.binDir, 'pg_amcheck'),
-    [...login, '--all', '--install-missing', '--heapallindexed'],
-    { limitMs: 3 * LIMIT_MS, env: { PGPASSWORD: password } },
-  )
-  assert.equal(checked.code, 0, `${checked.stdout}${checked.stderr}`)
-  await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
-  await readyForUpgrade(cluster)
-  assert.deepEqual(await notesOf(cluster.member('db2')), await notesOf(leader))
-  assert.doesNotMatch((await ctl(cluster, ['status'])).stdout, /gap/)
-  await nothingIsLost(scene)
-  assert.deepEqual(scene.clients.errors, [])
-})
+    try {
+      await until('the consumer reads', LIMIT_MS, () => changes.includes('major[integer]:17'))
+      const notes = await notesOf(leader)
+      await ends(
+        newer.inPlace(),
+        0,
+        /^(?![^]*not tested)[^]*slot cdc is kept\.[^]*slot idle is kept, but[^]*runs PostgreSQL 18/,
+      )
+      assert.equal(await majorOf(leader), '18')
+      assert.deepEqual(await notesOf(leader), notes)
+      await until('the consumer goes on', LIMIT_MS, () => changes.includes('major[integer]:18'))
+      const ticks = await within(leader, JOBS, 'SELECT id FROM ticks')
+      await until('it has every row since its first', LIMIT_MS, () => {
+        const read = [...changes.matchAll(/ticks: INSERT: id\[integer\]:(\d+)/g)].map(([, id]) => Number(id))
+        return ticks.every(({ id }) => Number(id) < (read[0] ?? 0) || read.includes(Number(id)))
+      })
+    } finally {
+      consumer.kill()
+    }
+    assert.equal((await leader.sql("SELECT FROM pg_replication_slots WHERE slot_name = 'idle'")).length, 1)
+    assert.equal((await leader.sql('SELECT FROM pg_replication_origin_status')).length, DATABASES.length)
+    await extensionsWork(leader)
+    const checked = await run(
+      cluster,
+      join(NEWER.binDir, 'pg_amcheck'),
+      [...login, '--all', '--install-missing', '--heapallindexed'],
+      { limitMs: 3 * LIMIT_MS, env: { PGPASSWORD: password } },
+    )
+    assert.equal(checked.code, 0, `${checked.stdout}${checked.stderr}`)
+    await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
+    await readyForUpgrade(cluster)
+    assert.deepEqual(await notesOf(cluster.member('db2')), await notesOf(leader))
+    assert.doesNotMatch((await ctl(cluster, ['status'])).stdout, /gap/)
+    await nothingIsLost(scene)
+    assert.deepEqual(scene.clients.errors, [])
+  },
+)

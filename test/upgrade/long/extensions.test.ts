@@ -12,7 +12,7 @@ const TO = ['--to', NEWER.major, '--bin-dir', NEWER.binDir]
 const verifies = ({ newer }: UpgradeScene): Promise<void> =>
   ends(newer.upgrade('verify', '--limit', '8'), 0, /^Success: \d+ tables with \d+ rows equal, \d+ indexes intact$/m)
 
-/** Moves the clients, repairs the pg_cron jobs with the SQL that the command prints, and writes to each database. */
+/** Runs a cutover, repairs the pg_cron jobs with the SQL that the command prints, and writes to each database. */
 async function moves(scene: UpgradeScene, action: 'switch' | 'back', to: Member): Promise<void> {
   const { code, stdout, stderr } = await scene.newer.upgrade(action, '--limit', '8')
   assert.equal(code, 0, `${stdout}${stderr}`)
@@ -22,25 +22,28 @@ async function moves(scene: UpgradeScene, action: 'switch' | 'back', to: Member)
   await verifies(scene)
 }
 
-told('a rehearsal that fails names the error of pg_upgrade, and keeps its logs', async ({ cluster, newer }) => {
-  const old = cluster.member('db1')
-  const option = (value: string): string =>
-    `UPDATE pg_attribute SET attoptions = ${value} WHERE attrelid = 'cron.job'::regclass AND attname = 'command'`
-  await within(old, JOBS, option(`'{later_option=1}'`))
-  const into = join(old.folder, 'rehearsal')
-  const says =
-    /Blocking issues:\n.*"later_option"[^]*failed at pg_upgrade: .*"later_option" \(logs: .*rehearsal\.upgrade-logs\)/
-  try {
-    await ends(newer.upgrade('rehearse', ...TO, '--into', into), 1, says)
-  } finally {
-    await within(old, JOBS, option('NULL'))
-  }
-  assert.ok(readdirSync(`${into}.upgrade-logs`).includes('pg_upgrade_server.log'))
-  assert.equal(existsSync(into), false)
-})
+told(
+  'when pg_upgrade fails in upgrade rehearse, the command prints its error and keeps its logs',
+  async ({ cluster, newer }) => {
+    const old = cluster.member('db1')
+    const option = (value: string): string =>
+      `UPDATE pg_attribute SET attoptions = ${value} WHERE attrelid = 'cron.job'::regclass AND attname = 'command'`
+    await within(old, JOBS, option(`'{later_option=1}'`))
+    const into = join(old.folder, 'rehearsal')
+    const says =
+      /Blocking issues:\n.*"later_option"[^]*failed at pg_upgrade: .*"later_option" \(logs: .*rehearsal\.upgrade-logs\)/
+    try {
+      await ends(newer.upgrade('rehearse', ...TO, '--into', into), 1, says)
+    } finally {
+      await within(old, JOBS, option('NULL'))
+    }
+    assert.ok(readdirSync(`${into}.upgrade-logs`).includes('pg_upgrade_server.log'))
+    assert.equal(existsSync(into), false)
+  },
+)
 
 told(
-  'pg_cron, pgaudit and pg_stat_statements block nothing, and all twelve databases are replicated to the new version',
+  'pg_cron, pgaudit and pg_stat_statements do not block a logical upgrade, and all twelve databases are replicated to the new version',
   async (scene) => {
     await ends(scene.newer.upgrade('check', ...TO), 0, /^(?![^]*not tested)[^]*No issue blocks the upgrade/)
     await scene.newer.follow()
@@ -51,16 +54,19 @@ told(
   },
 )
 
-told('the pg_cron job runs only where the clients are, and verify passes after each cutover', async (scene) => {
-  const [old, next] = [scene.cluster.member('db1'), await scene.newer.leader()]
-  assert.deepEqual(await within(next, JOBS, 'SELECT FROM ticks WHERE major = 18'), [])
-  await moves(scene, 'switch', next)
-  await moves(scene, 'back', old)
-  await moves(scene, 'switch', next)
-  assert.deepEqual(await notesOf(next), await notesOf(old))
-})
+told(
+  'a pg_cron job runs only in the cluster that serves the clients, and upgrade verify passes after each cutover',
+  async (scene) => {
+    const [old, next] = [scene.cluster.member('db1'), await scene.newer.leader()]
+    assert.deepEqual(await within(next, JOBS, 'SELECT FROM ticks WHERE major = 18'), [])
+    await moves(scene, 'switch', next)
+    await moves(scene, 'back', old)
+    await moves(scene, 'switch', next)
+    assert.deepEqual(await notesOf(next), await notesOf(old))
+  },
+)
 
-told('after finish the extensions work, and no client has lost a row or seen an error', async (scene) => {
+told('after upgrade finish the extensions work, and no client has lost a row or seen an error', async (scene) => {
   const next = await scene.newer.leader()
   await ends(scene.newer.upgrade('finish'), 0, /Success/)
   await jobRuns(next, 18)

@@ -68,7 +68,7 @@ async function moves(scene: UpgradeScene, action: 'switch' | 'back', ...options:
 }
 
 told(
-  'check names everything that replication would break or lose, and what to do about it',
+  'upgrade check lists what logical replication would break or lose, and prints the SQL that gives a table without a key a replica identity',
   async ({ cluster, newer }) => {
     const old = await leaderOf(cluster.members)
     await insist(
@@ -101,7 +101,7 @@ told(
 )
 
 told(
-  "the upgrade's slots for both directions exist in advance and stay, whereas a slot made by hand waits for open transactions and is dropped",
+  "both clusters get the upgrade's logical slot in advance, because creating one waits for open transactions, and the agents keep it while they drop a slot made by hand",
   async (scene) => {
     const create = "SELECT pg_create_logical_replication_slot('by_hand', 'pgoutput')"
     for (const leader of await leaders(scene)) {
@@ -120,7 +120,7 @@ told(
 )
 
 told(
-  'the cluster that does not have the clients refuses logins, because any client could switch read-only off',
+  'the cluster that does not serve the clients refuses their logins, because a client could turn a mere read-only default off',
   async (scene) => {
     const [old, next] = await leaders(scene)
     await insist(next, 'DELETE FROM cache')
@@ -142,29 +142,35 @@ told('a role, a large object or a column that only one of the two clusters has b
   await finds(next, 'SELECT FROM notes WHERE added = 1')
 })
 
-told('status says that clients cannot move while the logical replication is disconnected', async (scene) => {
-  const [old] = await leaders(scene)
-  await insist(old, 'ALTER ROLE matriarch_upgrade NOLOGIN')
-  await insist(old, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_type = 'logical'")
-  await finds(old, "SELECT FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active")
-  await ends(scene.newer.upgrade('status'), 0, /does not follow\nClients cannot move now/)
-  await insist(old, 'ALTER ROLE matriarch_upgrade LOGIN')
-})
-
-told('sequences and a table that was created meanwhile are carried over in both directions', async (scene) => {
-  const [old, next] = await leaders(scene)
-  assert.deepEqual(await next.sql('SELECT is_called FROM notes_id_seq'), [{ is_called: false }])
-  for (const side of [next, old]) await insist(side, 'CREATE TABLE late (id int PRIMARY KEY)')
-  await insist(next, 'ALTER SUBSCRIPTION matriarch_upgrade REFRESH PUBLICATION WITH (copy_data = true)')
-  await finds(next, "SELECT FROM pg_subscription_rel WHERE srrelid = 'late'::regclass AND srsubstate = 'r'")
-  await moves(scene, 'switch')
-  await next.sql("INSERT INTO late VALUES (nextval('notes_id_seq'))")
-  await moves(scene, 'back')
-  assert.deepEqual(await old.sql("SELECT id, nextval('notes_id_seq')::int AS next FROM late"), [{ id: 2, next: 3 }])
-})
+told(
+  'upgrade status says that a cutover is not possible while the logical replication is disconnected',
+  async (scene) => {
+    const [old] = await leaders(scene)
+    await insist(old, 'ALTER ROLE matriarch_upgrade NOLOGIN')
+    await insist(old, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_type = 'logical'")
+    await finds(old, "SELECT FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active")
+    await ends(scene.newer.upgrade('status'), 0, /does not follow\nClients cannot move now/)
+    await insist(old, 'ALTER ROLE matriarch_upgrade LOGIN')
+  },
+)
 
 told(
-  'a new password and a new partition are carried over as the manual says; a client that bypasses the pooler is cut off',
+  'sequence values, and the rows of a table that was created in both clusters during the upgrade, survive a cutover and the cutover back',
+  async (scene) => {
+    const [old, next] = await leaders(scene)
+    assert.deepEqual(await next.sql('SELECT is_called FROM notes_id_seq'), [{ is_called: false }])
+    for (const side of [next, old]) await insist(side, 'CREATE TABLE late (id int PRIMARY KEY)')
+    await insist(next, 'ALTER SUBSCRIPTION matriarch_upgrade REFRESH PUBLICATION WITH (copy_data = true)')
+    await finds(next, "SELECT FROM pg_subscription_rel WHERE srrelid = 'late'::regclass AND srsubstate = 'r'")
+    await moves(scene, 'switch')
+    await next.sql("INSERT INTO late VALUES (nextval('notes_id_seq'))")
+    await moves(scene, 'back')
+    assert.deepEqual(await old.sql("SELECT id, nextval('notes_id_seq')::int AS next FROM late"), [{ id: 2, next: 3 }])
+  },
+)
+
+told(
+  'a cutover works once a changed password and a new partition are applied to both clusters as the manual says, and it disconnects a client that bypasses the pooler',
   async (scene) => {
     const [old, next] = await leaders(scene)
     await old.sql("ALTER ROLE app PASSWORD 'changed'")
@@ -193,7 +199,7 @@ told(
 )
 
 told(
-  'a function that needs search_path and comes into use later is reported, and verify finds the wrong value and index',
+  'a function that depends on search_path and is added during the upgrade blocks the cutover, and upgrade verify finds the wrong generated value and index that it caused',
   async (scene) => {
     const { newer } = scene
     const [old, next] = await leaders(scene)
@@ -221,37 +227,43 @@ told(
   },
 )
 
-told('a server-wide transaction_timeout ends neither verify nor the replication', async (scene) => {
-  const [old, next] = await leaders(scene)
-  const blocker = await Session.open(next.server, LIMIT_MS)
-  await next.sql("ALTER SYSTEM SET transaction_timeout = '2s'")
-  await blocker.query('SET transaction_timeout = 0; SELECT pg_reload_conf()')
-  await ends(scene.newer.upgrade('prepare', '--to', NEWER.major), 0, /Success/)
-  const waits = (who: string): Promise<void> =>
-    finds(
-      next,
-      `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE ${who} AND waitstart < now() - interval '3 s'`,
+told(
+  'a server-wide transaction_timeout on the new cluster aborts neither upgrade verify nor the logical replication',
+  async (scene) => {
+    const [old, next] = await leaders(scene)
+    const blocker = await Session.open(next.server, LIMIT_MS)
+    await next.sql("ALTER SYSTEM SET transaction_timeout = '2s'")
+    await blocker.query('SET transaction_timeout = 0; SELECT pg_reload_conf()')
+    await ends(scene.newer.upgrade('prepare', '--to', NEWER.major), 0, /Success/)
+    const waits = (who: string): Promise<void> =>
+      finds(
+        next,
+        `SELECT FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE ${who} AND waitstart < now() - interval '3 s'`,
+      )
+    await blocker.query('BEGIN READ WRITE; LOCK late')
+    await old.sql('INSERT INTO late VALUES (8)')
+    const verified = scene.newer.upgrade('verify', '--limit', '8')
+    await Promise.all([waits("application_name = 'matriarchctl'"), waits("usename = 'matriarch_upgrade'")]).finally(
+      () => blocker.destroy(),
     )
-  await blocker.query('BEGIN READ WRITE; LOCK late')
-  await old.sql('INSERT INTO late VALUES (8)')
-  const verified = scene.newer.upgrade('verify', '--limit', '8')
-  await Promise.all([waits("application_name = 'matriarchctl'"), waits("usename = 'matriarch_upgrade'")]).finally(() =>
-    blocker.destroy(),
-  )
-  await ends(verified, 0, /Success/)
-  await next.sql('ALTER SYSTEM RESET transaction_timeout')
-  await next.sql('SELECT pg_reload_conf()')
-})
+    await ends(verified, 0, /Success/)
+    await next.sql('ALTER SYSTEM RESET transaction_timeout')
+    await next.sql('SELECT pg_reload_conf()')
+  },
+)
 
-told('a switchover of either cluster loses nothing, and clients see no error', async (scene) => {
-  await switchover(scene.cluster.members)
-  await switchover(scene.newer.members)
-  await ends(scene.newer.upgrade('switch'), 1, /orders has a new leader.*orders-\d+ has a new leader/)
-  await moves(scene, 'switch', '--after-switchover')
-  assert.deepEqual(scene.clients.errors, [])
-})
+told(
+  'after a switchover in each of the two clusters, a cutover with --after-switchover loses no row, and clients see no error',
+  async (scene) => {
+    await switchover(scene.cluster.members)
+    await switchover(scene.newer.members)
+    await ends(scene.newer.upgrade('switch'), 1, /orders has a new leader.*orders-\d+ has a new leader/)
+    await moves(scene, 'switch', '--after-switchover')
+    assert.deepEqual(scene.clients.errors, [])
+  },
+)
 
-told('a crash of the server of either cluster loses nothing', async (scene) => {
+told('after the primaries of both clusters have crashed and restarted, a cutover loses no row', async (scene) => {
   for (const leader of await leaders(scene)) {
     const pid = leader.postmasterPid()
     leader.killPostmaster()
@@ -263,7 +275,7 @@ told('a crash of the server of either cluster loses nothing', async (scene) => {
 
 for (const side of ['new', 'old'] as const)
   told(
-    `a failover in the ${side} cluster leaves a row in one cluster only: clients do not move, also after a later step of the upgrade`,
+    `after a failover in the ${side} cluster has lost a row that the other cluster has, the cutover is refused, even after the upgrade record has advanced to a later step`,
     async (scene) => {
       const { cluster, newer } = scene
       const [old, next] = await leaders(scene)
@@ -291,15 +303,18 @@ for (const side of ['new', 'old'] as const)
     },
   )
 
-told('abort leaves the old cluster as it was', async ({ cluster, newer }) => {
-  await ends(newer.upgrade('abort'), 0, /is as before/)
-  const leader = await leaderOf(cluster.members)
-  await leader.sql('DROP TABLE late')
-  await finds(leader, "SELECT WHERE current_setting('wal_writer_delay') = '200ms'")
-})
+told(
+  'after upgrade abort the old cluster allows schema changes again, and has its original wal_writer_delay',
+  async ({ cluster, newer }) => {
+    await ends(newer.upgrade('abort'), 0, /is as before/)
+    const leader = await leaderOf(cluster.members)
+    await leader.sql('DROP TABLE late')
+    await finds(leader, "SELECT WHERE current_setting('wal_writer_delay') = '200ms'")
+  },
+)
 
 told(
-  'the next upgrade does not use the new cluster of an aborted upgrade, which lacks later writes',
+  'upgrade prepare refuses to reuse the new cluster of an aborted upgrade, because that cluster lacks later writes',
   async ({ newer }) => {
     await ends(
       newer.upgrade('prepare', '--to', NEWER.major, '--bin-dir', NEWER.binDir),

@@ -27,20 +27,25 @@ told('if pg_upgrade refuses the data, the primary does not stop and clients see 
   await leader.sql('DROP TABLE handlers')
 })
 
-told('if the kept replica lacks the last WAL, the upgrade is aborted and the old version goes on', async (scene) => {
-  const { cluster, newer } = scene
-  const [leader, kept] = [await readyForUpgrade(cluster), cluster.member('db3')]
-  const command = newer.inPlace('--keep', kept.name)
-  await until('the leader prepares', LIMIT_MS, () => existsSync(`${leader.dataDir}.upgrade`))
-  const [receiver] = await kept.sql('SELECT pid FROM pg_stat_wal_receiver')
-  const pids = [Number(receiver?.['pid'])]
-  signalAll(pids, 'SIGSTOP')
-  await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [kept.name])
-  await ends(command, 1, /was aborted.*db3, the way back, does not have all WAL/).finally(() =>
-    signalAll(pids, 'SIGCONT'),
-  )
-  await nothingIsLost(scene)
-})
+told(
+  'if the replica that is kept for a rollback lacks the last WAL, the upgrade is aborted and the old version keeps running',
+  async (scene) => {
+    const { cluster, newer } = scene
+    const [leader, kept] = [await readyForUpgrade(cluster), cluster.member('db3')]
+    const command = newer.inPlace('--keep', kept.name)
+    await until('the leader prepares', LIMIT_MS, () => existsSync(`${leader.dataDir}.upgrade`))
+    const [receiver] = await kept.sql('SELECT pid FROM pg_stat_wal_receiver')
+    const pids = [Number(receiver?.['pid'])]
+    signalAll(pids, 'SIGSTOP')
+    await leader.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1', [
+      kept.name,
+    ])
+    await ends(command, 1, /was aborted.*db3, the way back, does not have all WAL/).finally(() =>
+      signalAll(pids, 'SIGCONT'),
+    )
+    await nothingIsLost(scene)
+  },
+)
 
 told(
   'if the agent is killed while pg_upgrade runs, the next agent ends pg_upgrade and starts the old version',
@@ -59,7 +64,7 @@ told(
 )
 
 told(
-  'if the host is lost during the conversion, a replica takes over and the old leader joins it later',
+  "if the leader's host is lost while pg_upgrade converts its data, a replica takes over, and the old leader rejoins later",
   async (scene) => {
     const leader = await readyForUpgrade(scene.cluster)
     const command = scene.newer.inPlace()
@@ -73,7 +78,7 @@ told(
 )
 
 told(
-  "if all hosts are lost after the upgrade has committed to the new version, that version starts although each member's configuration has the old bin_dir",
+  "if all hosts are lost after the upgrade has passed its point of no return, the new version starts, although each member's configuration has the old bin_dir",
   async (scene) => {
     const { cluster, newer } = scene
     const leader = await readyForUpgrade(cluster)
@@ -89,14 +94,17 @@ told(
   },
 )
 
-told('after finish all members have the new version, and any can lead', async (scene) => {
-  const { cluster, newer } = scene
-  await ends(newer.upgrade('finish'), 1, /Type the name of the cluster/)
-  await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
-  const leader = await cluster.healthy(LIMIT_MS)
-  for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
-  await ends(newer.upgrade('back', '--force'), 1, /no way back/)
-  await leader.stop(LIMIT_MS)
-  await cluster.writable(LIMIT_MS, { otherThan: leader })
-  await nothingIsLost(scene)
-})
+told(
+  'after upgrade finish all members run the new version, upgrade back is refused, and a replica can take over',
+  async (scene) => {
+    const { cluster, newer } = scene
+    await ends(newer.upgrade('finish'), 1, /Type the name of the cluster/)
+    await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
+    const leader = await cluster.healthy(LIMIT_MS)
+    for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
+    await ends(newer.upgrade('back', '--force'), 1, /no way back/)
+    await leader.stop(LIMIT_MS)
+    await cluster.writable(LIMIT_MS, { otherThan: leader })
+    await nothingIsLost(scene)
+  },
+)

@@ -8,7 +8,7 @@ import { ends, LIMIT_MS, NEWER, nothingIsLost, stories } from '../scene.ts'
 const told = stories({ members: ['db1', 'db2'], dcs: { maximum_lag_on_failover: 1e9 } })
 
 told(
-  'forced row security and functions that need search_path are replicated once they are corrected as check says',
+  'upgrade check reports a table with forced row security and a function that depends on search_path, and the table is replicated once both are corrected',
   async ({ cluster, newer }) => {
     const old = cluster.member('db1')
     await old.sql(`CREATE ROLE app; CREATE TABLE tenants (id int PRIMARY KEY);
@@ -28,26 +28,36 @@ told(
   },
 )
 
-told('a transaction that stays open calls the cutover off, and is committed afterwards', async (scene) => {
-  const open = await Session.open(scene.pooler.address, LIMIT_MS)
-  await open.query('BEGIN; INSERT INTO tenants VALUES (2)')
-  await ends(scene.newer.upgrade('switch', '--limit', '4'), 1, /Clients stay on orders: .*transactions are still open/)
-  await open.query('COMMIT', [], LIMIT_MS)
-  open.destroy()
-  await nothingIsLost(scene)
-  assert.deepEqual(scene.clients.errors, [])
-})
-
-told('a router that cannot move its clients to the other cluster is named, and upgrade back works', async (scene) => {
-  chmodSync(scene.pooler.folder, 0o500)
-  await ends(scene.newer.upgrade('switch', '--limit', '8'), 1, /is open, but .* have not arrived: router-\d+/)
-  chmodSync(scene.pooler.folder, 0o700)
-  await ends(scene.newer.upgrade('back', '--limit', '8'), 0, /Success/)
-  await nothingIsLost(scene)
-})
+told(
+  "a cutover is called off if a client's transaction stays open for too long, and that transaction can still commit",
+  async (scene) => {
+    const open = await Session.open(scene.pooler.address, LIMIT_MS)
+    await open.query('BEGIN; INSERT INTO tenants VALUES (2)')
+    await ends(
+      scene.newer.upgrade('switch', '--limit', '4'),
+      1,
+      /Clients stay on orders: .*transactions are still open/,
+    )
+    await open.query('COMMIT', [], LIMIT_MS)
+    open.destroy()
+    await nothingIsLost(scene)
+    assert.deepEqual(scene.clients.errors, [])
+  },
+)
 
 told(
-  'a replica that has received one cutover without replaying it, and has missed the next, is not promoted',
+  'upgrade switch fails and names a router that cannot move its clients to the new cluster, and upgrade back then loses no row',
+  async (scene) => {
+    chmodSync(scene.pooler.folder, 0o500)
+    await ends(scene.newer.upgrade('switch', '--limit', '8'), 1, /is open, but .* have not arrived: router-\d+/)
+    chmodSync(scene.pooler.folder, 0o700)
+    await ends(scene.newer.upgrade('back', '--limit', '8'), 0, /Success/)
+    await nothingIsLost(scene)
+  },
+)
+
+told(
+  'a replica that has not replayed the WAL of one cutover, and has not received that of the next, is not promoted when its leader is lost',
   async (scene) => {
     const { newer } = scene
     const leader = await newer.leader()
@@ -79,14 +89,17 @@ told(
   },
 )
 
-told('after a failover that has lost no row, verify lets the clients move again', async ({ newer }) => {
-  await ends(newer.upgrade('switch'), 1, /has a new leader/)
-  await ends(newer.upgrade('verify', '--limit', '8'), 0, /Success/)
-  await ends(newer.upgrade('status'), 0, /Clients can move/)
-})
+told(
+  'after a failover the cutover is refused until upgrade verify has found that no row was lost',
+  async ({ newer }) => {
+    await ends(newer.upgrade('switch'), 1, /has a new leader/)
+    await ends(newer.upgrade('verify', '--limit', '8'), 0, /Success/)
+    await ends(newer.upgrade('status'), 0, /Clients can move/)
+  },
+)
 
 told(
-  'a replica that was down during the cutover is not promoted, and the other cluster reports the WAL that it retains',
+  'a replica of the old cluster that was down during the cutover is not promoted when its leader is lost, and the new cluster reports the WAL that piles up meanwhile',
   async (scene) => {
     const { cluster, newer } = scene
     const [leader, away] = [cluster.member('db1'), cluster.member('db2')]
@@ -109,13 +122,16 @@ told(
   },
 )
 
-told('a lost slot is not created again, because that would hide the gap and let clients move', async ({ newer }) => {
-  const next = await newer.leader()
-  const slot = "FROM pg_replication_slots WHERE slot_name = 'matriarch_upgrade_1'"
-  await until('it is dropped', LIMIT_MS, async () => {
-    await next.sql(`SELECT pg_terminate_backend(active_pid) ${slot}`)
-    return next.sql(`SELECT pg_drop_replication_slot(slot_name) ${slot}`).catch(() => null)
-  })
-  await until('the agent refuses', LIMIT_MS, () => next.logSince().includes('would hide'))
-  await ends(newer.upgrade('back', '--after-switchover'), 1, /slot was lost/)
-})
+told(
+  "if the upgrade's logical slot is lost, the agent does not create it again, because that would hide the missing changes, and the cutover is refused",
+  async ({ newer }) => {
+    const next = await newer.leader()
+    const slot = "FROM pg_replication_slots WHERE slot_name = 'matriarch_upgrade_1'"
+    await until('it is dropped', LIMIT_MS, async () => {
+      await next.sql(`SELECT pg_terminate_backend(active_pid) ${slot}`)
+      return next.sql(`SELECT pg_drop_replication_slot(slot_name) ${slot}`).catch(() => null)
+    })
+    await until('the agent refuses', LIMIT_MS, () => next.logSince().includes('would hide'))
+    await ends(newer.upgrade('back', '--after-switchover'), 1, /slot was lost/)
+  },
+)

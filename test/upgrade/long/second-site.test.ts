@@ -36,29 +36,32 @@ async function westStreams({ east, west }: TwoSites, major: string): Promise<voi
 const oldDataGo = ({ members }: Cluster): Promise<boolean> =>
   until('the old data are deleted', LIMIT_MS, () => members.every((member) => setAside(member).length === 0))
 
-told('a standby cluster follows an upgrade and its rollback, and then deletes the old data', async (sites) => {
-  const { east, west } = sites
-  const newer = new NewVersion(east, NEWER.binDir, NEWER.major)
-  const old = await majorOf(east.member('east1'))
-  await ends(rejoin(west), 1, /standby cluster already, and has found no upgraded partner/)
-  await ends(newer.inPlace(), 0, /east2 keeps the data/)
-  const check = async (copy: object): Promise<string> =>
-    JSON.stringify((await west.member('west1').rest('POST', '/rejoin-check', copy, LIMIT_MS))?.json)
-  assert.match(await check({ major: 99, bytes: 1e18 }), /PostgreSQL 99 is not installed.*a second copy needs/)
-  await ends(rejoin(west), 0, new RegExp(`was upgraded to PostgreSQL ${NEWER.major}`))
-  await westStreams(sites, NEWER.major)
-  await ends(ctl(west, ['upgrade', 'back', '--force']), 1, /roll back its source/)
-  await ends(sites.swap(west), 1, /east has an unfinished in-place upgrade/)
-  assert.deepEqual(west.members.map(setAside), [[old], [old]])
+told(
+  'a standby cluster is copied anew after the in-place upgrade of its primary cluster and again after the rollback, and then deletes the data that it has set aside',
+  async (sites) => {
+    const { east, west } = sites
+    const newer = new NewVersion(east, NEWER.binDir, NEWER.major)
+    const old = await majorOf(east.member('east1'))
+    await ends(rejoin(west), 1, /standby cluster already, and has found no upgraded partner/)
+    await ends(newer.inPlace(), 0, /east2 keeps the data/)
+    const check = async (copy: object): Promise<string> =>
+      JSON.stringify((await west.member('west1').rest('POST', '/rejoin-check', copy, LIMIT_MS))?.json)
+    assert.match(await check({ major: 99, bytes: 1e18 }), /PostgreSQL 99 is not installed.*a second copy needs/)
+    await ends(rejoin(west), 0, new RegExp(`was upgraded to PostgreSQL ${NEWER.major}`))
+    await westStreams(sites, NEWER.major)
+    await ends(ctl(west, ['upgrade', 'back', '--force']), 1, /roll back its source/)
+    await ends(sites.swap(west), 1, /east has an unfinished in-place upgrade/)
+    assert.deepEqual(west.members.map(setAside), [[old], [old]])
 
-  await ends(newer.upgrade('back', '--force'), 0, /is back on/)
-  await ends(rejoin(west), 0, new RegExp(`was rolled back to PostgreSQL ${old}`))
-  await westStreams(sites, old)
-  await oldDataGo(west)
-})
+    await ends(newer.upgrade('back', '--force'), 0, /is back on/)
+    await ends(rejoin(west), 0, new RegExp(`was rolled back to PostgreSQL ${old}`))
+    await westStreams(sites, old)
+    await oldDataGo(west)
+  },
+)
 
 told(
-  'an interrupted rejoin can be repeated, upgrade finish leads to the deletion of the old data, and a router follows the swap',
+  'after an in-place upgrade, the interrupted rejoin of the standby cluster can be repeated, upgrade finish lets it delete its old data, and a later swap causes no client error',
   async (sites) => {
     const { east, west } = sites
     const newer = new NewVersion(east, NEWER.binDir, NEWER.major)
@@ -76,7 +79,7 @@ told(
       await early.start()
       await ends(rejoin(west), 0, /west is a standby cluster/)
       await interrupted
-      // This member returns with data of a system identifier that the cluster no longer has.
+      // This member returns with data from before the upgrade, whose system identifier is no longer that of its cluster.
       await late.start()
       await westStreams(sites, NEWER.major)
       assert.deepEqual(west.members.map(setAside), [[old], [old]])

@@ -51,7 +51,7 @@ async function following(t: TestContext, settings: string): Promise<readonly [Te
   return [from, to]
 }
 
-/** @returns the folder of the new data */
+/** Copies the cluster and converts the copy with pg_upgrade, as a logical upgrade does. @returns the data directory of the copy */
 async function copy(cluster: TestCluster, name: string, options: Partial<NewDataRequest> = {}): Promise<string> {
   const request: NewDataRequest = {
     from: { host: '127.0.0.1', port: String(cluster.port), user: 'postgres', password: null },
@@ -93,21 +93,21 @@ test('a subscriber confirms a row only after its WAL writer has run, so a short 
   assert.ok(slow > 5000 && quick < slow / 2, `${slow} ms, then ${quick} ms`)
 })
 
-test('before 16 a subscription that is enabled again waits for wal_retrieve_retry_interval, so only its slot shows when it replicates', async (t) => {
+test('before PostgreSQL 16, a subscription that is enabled again does not reconnect until wal_retrieve_retry_interval has passed, and its slot stays inactive meanwhile', async (t) => {
   const [from, to] = await following(t, '')
   await set(to, 'wal_retrieve_retry_interval = 1h')
   await to.sql('ALTER SUBSCRIPTION notes DISABLE')
   await holds(from, 'SELECT NOT active FROM pg_replication_slots')
   await to.sql('ALTER SUBSCRIPTION notes ENABLE')
   await sleep(WATCH_MS)
-  // From 16 on PostgreSQL forgets the last start of a worker that was disabled.
+  // From PostgreSQL 16 on, the worker of a subscription that was disabled and enabled again starts without that wait.
   const waits = Number(await to.sql('SHOW server_version_num')) < 160_000
   assert.equal(await from.sql('SELECT active FROM pg_replication_slots'), waits ? 'f' : 't')
   await set(to, 'wal_retrieve_retry_interval = 1s')
   await holds(from, 'SELECT active FROM pg_replication_slots')
 })
 
-test("pg_upgrade refuses a cluster with initdb's defaults, so the copy gets the checksums and WAL size of the old one", async (t) => {
+test("pg_upgrade refuses a new cluster whose checksum setting or WAL segment size differs from the old one, so the upgrade's copy is created with the old values", async (t) => {
   const old = await server(t)
   const { binDir, dataDir, root } = old
   run(binDir, 'pg_checksums', '--enable', '--no-sync', dataDir)
@@ -121,7 +121,7 @@ test("pg_upgrade refuses a cluster with initdb's defaults, so the copy gets the 
   assert.match(run(NEWER.binDir, 'pg_controldata', await copy(old, 'new')), /segment: +4194304[^]*checksum version: +1/)
 })
 
-test('an index that was built with another collation order misses rows after pg_upgrade, unless the copy rebuilds it', async (t) => {
+test('an index that was built with another collation order misses rows after pg_upgrade, unless the upgrade rebuilds it', async (t) => {
   const old = await server(t)
   await old.start()
   // The collation keeps its name and changes its order, as with a new library.
@@ -143,7 +143,7 @@ test('an index that was built with another collation order misses rows after pg_
   assert.deepEqual(found, ['0', '1'])
 })
 
-test("a promoted copy writes a foreign timeline into the archive; the upgrade's copy does not, and can archive later", async (t) => {
+test("a standby that is promoted by hand writes a foreign timeline into the archive, whereas the upgrade's copy does not, and is left without an override of archive_mode", async (t) => {
   const old = await server(t)
   const archive = join(old.root, 'archive')
   mkdirSync(archive)

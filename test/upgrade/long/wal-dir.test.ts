@@ -8,19 +8,22 @@ import { ends, LIMIT_MS, majorOf, NEWER, nothingIsLost, stories } from '../scene
 
 const told = stories({ members: ['db1', 'db2', 'db3'], dcs: { synchronous_mode: true } })
 
-told('a reload and a restart move the WAL of a running cluster, and no row is lost', async (scene) => {
-  for (const member of scene.cluster.members.toReversed()) {
-    addWalDisk(member)
-    await member.rest('POST', '/reload')
-    await until(`the WAL of ${member.name} is moved`, LIMIT_MS, async () => {
-      const answer = await member.rest('POST', '/restart', {}, LIMIT_MS)
-      return answer?.status === 200 && onWalDisk(member).length > 0
-    })
-    assert.deepEqual(onWalDisk(member), [walOf(member)])
-    await readyForUpgrade(scene.cluster)
-  }
-  await nothingIsLost(scene)
-})
+told(
+  'after postgresql.wal_dir is set on the members of a running cluster, a reload and a restart move their WAL there, and no row is lost',
+  async (scene) => {
+    for (const member of scene.cluster.members.toReversed()) {
+      addWalDisk(member)
+      await member.rest('POST', '/reload')
+      await until(`the WAL of ${member.name} is moved`, LIMIT_MS, async () => {
+        const answer = await member.rest('POST', '/restart', {}, LIMIT_MS)
+        return answer?.status === 200 && onWalDisk(member).length > 0
+      })
+      assert.deepEqual(onWalDisk(member), [walOf(member)])
+      await readyForUpgrade(scene.cluster)
+    }
+    await nothingIsLost(scene)
+  },
+)
 
 told(
   'an upgrade in place keeps the WAL of each member on its WAL disk, including that of the replica kept for a rollback',
@@ -38,15 +41,18 @@ told(
   },
 )
 
-told('upgrade back restores the old rows, and sets the newer data aside with their WAL', async (scene) => {
-  const { cluster, newer, clients } = scene
-  const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
-  const sql = 'SELECT count(*)::int AS rows FROM counted WHERE major < $1 AND id <= $2'
-  const early = [NEWER.major, clients.committed.at(-1)]
-  const before = await leader.sql(sql, early)
-  await ends(newer.upgrade('back', '--force'), 0, /is back on/)
-  assert.equal(await cluster.healthy(LIMIT_MS), kept)
-  assert.deepEqual(await kept.sql(sql, early), before)
-  const aside = readdirSync(leader.folder).find((name) => name.startsWith('data.before-back')) ?? ''
-  assert.deepEqual(onWalDisk(leader), [walOf(leader), walOf(leader, join(leader.folder, aside))].sort())
-})
+told(
+  'upgrade back restores the rows from before the upgrade, and sets the upgraded data directory aside together with its WAL directory',
+  async (scene) => {
+    const { cluster, newer, clients } = scene
+    const [leader, kept] = [cluster.member('db1'), cluster.member('db2')]
+    const sql = 'SELECT count(*)::int AS rows FROM counted WHERE major < $1 AND id <= $2'
+    const early = [NEWER.major, clients.committed.at(-1)]
+    const before = await leader.sql(sql, early)
+    await ends(newer.upgrade('back', '--force'), 0, /is back on/)
+    assert.equal(await cluster.healthy(LIMIT_MS), kept)
+    assert.deepEqual(await kept.sql(sql, early), before)
+    const aside = readdirSync(leader.folder).find((name) => name.startsWith('data.before-back')) ?? ''
+    assert.deepEqual(onWalDisk(leader), [walOf(leader), walOf(leader, join(leader.folder, aside))].sort())
+  },
+)
