@@ -155,7 +155,7 @@ function writeTypes() {
   }
 }
 
-/** Reads client.d.ts or rest-types.d.ts. The two are joined into one file, so the imports and re-exports between them are removed. */
+/** Reads the generated declarations of the client or of its REST types. The two are joined into one file, so the imports and re-exports between them are removed. */
 function declarations(path) {
   return readFileSync(path, 'utf8')
     .replace(/^\/\/# sourceMappingURL.*$/m, '')
