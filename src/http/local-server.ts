@@ -78,7 +78,7 @@ async function respond(
   { pageAt, answer }: LocalService,
 ): Promise<void> {
   const { method = '', url = '', headers } = request
-  // The check of the Host header stops DNS rebinding. A page of another site does not know the secret either.
+  // The check of the Host header stops DNS rebinding. As a second defence, a page of another website does not know the secret part of the URL.
   if (!url.startsWith(secret) || !/^(127\.0\.0\.1|localhost)(:\d+)?$/.test(headers.host ?? '')) {
     response.writeHead(404, HEADERS).end()
     return

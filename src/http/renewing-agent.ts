@@ -16,7 +16,7 @@ export class RenewingAgent extends https.Agent {
   #material: Material
 
   private constructor(options: https.AgentOptions, read: () => TlsOutcome, material: Material) {
-    // A resumed TLS session would carry the old certificate along.
+    // TLS sessions are not cached, because a resumed session would still use the certificate from before the renewal.
     super({ ...options, maxCachedSessions: 0 })
     this.#read = read
     this.#material = material

@@ -2,7 +2,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { ImageFacts } from './facts.ts'
 import type { Variables } from './variables.ts'
 
-/** `max_connections` follows the memory, within these bounds. */
+/** The default `max_connections` grows with the container's memory, between this minimum and this maximum. */
 const CONNECTIONS = [100, 1000] as const
 const MB_PER_CONNECTION = 30
 

@@ -162,7 +162,10 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
   return { ...base, ...Object.fromEntries(entries) }
 }
 
-/** Settings that call Spilo's programs which this image lacks are refused. An archive command that always fails would fill the volume with WAL. */
+/**
+ * Matches the programs of Spilo that this image lacks. A setting that calls one is refused, because an `archive_command` that always fails would fill
+ * the volume with WAL.
+ */
 const MISSING = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
 const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 

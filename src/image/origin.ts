@@ -28,7 +28,10 @@ interface Own {
 
 const EMPTY: Origin = { bootstrap: {}, postgresql: {}, dynamic: {}, files: [] }
 const FETCH = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
-/** The method has Spilo's name, because migrated standby clusters have it in their dynamic configuration. */
+/**
+ * The method that creates the members of a standby cluster from an archive. It keeps Spilo's name, which migrated standby clusters have in their
+ * dynamic configuration.
+ */
 const STANDBY_METHOD = 'bootstrap_standby_with_wale'
 
 /** Reads the variables `CLONE_*` and `STANDBY_*`. */

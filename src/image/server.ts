@@ -11,7 +11,10 @@ const binDir = (major: string): string => `/usr/lib/postgresql/${major}/bin`
 /** These are preloaded if the image has them, because databases that use them need them from the first start. */
 const PRELOADED = ['pg_stat_statements', 'pg_cron', 'pg_stat_kcache', 'pgextwlist', 'set_user', 'timescaledb']
 
-/** Current minor releases refuse every output plugin that `output_plugin_libraries` lacks, and by default it has only PostgreSQL's own. */
+/**
+ * PostgreSQL's own logical decoding plugins, which are the default of `output_plugin_libraries`. Current minor releases refuse any plugin that this
+ * parameter does not list.
+ */
 const OWN_PLUGINS = ['pgoutput', 'test_decoding']
 const ADDED_PLUGINS = ['wal2json', 'pglogical', 'pglogical_output', 'decoderbufs']
 

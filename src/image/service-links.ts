@@ -6,8 +6,9 @@ const HOST = '_SERVICE_HOST'
 const OF_A_LINK = /^_(SERVICE_(HOST|PORT(_\w+)?)|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/
 
 /**
- * A kubelet gives a container variables for each Service of its namespace. Those of a Service named `standby` or `pgbackrest-exporter` would
- * be read as the image's settings. The API server's variables stay, and so does a `STANDBY_PORT` that the user has set over the Service's.
+ * Removes the variables that a kubelet gives a container for each Service of its namespace. Those of a Service named `standby` or
+ * `pgbackrest-exporter` would be mistaken for the image's settings. The API server's variables stay, and so does a variable such as `STANDBY_PORT`
+ * that the user has overridden.
  */
 export function withoutServiceLinks(env: Environment): Environment {
   const services = Object.keys(env)

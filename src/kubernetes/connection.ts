@@ -74,7 +74,7 @@ export class Connection {
     if (before) void clock.sleep(STILL_USED_MS, closing).then(() => before.close())
   }
 
-  /** Looks up the addresses behind the Service `kubernetes`. If that fails, the Service itself works as well. */
+  /** Looks up the API servers' addresses behind the Service `kubernetes`. A failure is harmless, because requests can also go through the Service. */
   async #findServers(budget: Budget): Promise<void> {
     if (!this.#server || !this.#http) return
     const { url, authorization } = this.#server

@@ -93,7 +93,7 @@ function templateFields(template: string): Field[] {
   return Array.from(template.matchAll(/%\((\w+)\)/g), ([, name = '']) => ({ attribute: name, key: name }))
 }
 
-/** Returns Python's name for the type, which these warnings have always used. */
+/** Returns Python's name for the type of a value, such as `dict`. The warnings about an invalid log format have always used these names. */
 function typeName(value: Json): string {
   if (value === null) return 'NoneType'
   if (Array.isArray(value)) return 'list'

@@ -1,6 +1,6 @@
-/** Only the output of a program, or the answer of a server that is not a member, is longer than this. */
+/** A longer log message is shortened. Only the output of a program, or the answer of a server that is not a member, gets this long. */
 const LENGTH_MAX = 8_000
-/** The end is kept, because an error is often stated there. */
+/** This many characters at the end of a shortened message are kept, because an error is often stated there. */
 const END_LENGTH = 2_000
 
 /** Cuts out the middle of what is too long for a log. */

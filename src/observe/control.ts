@@ -28,7 +28,10 @@ export function readingControl(watch: Watch): ReadingControl {
   }
 }
 
-/** Returns the observer's own status. Its name is not that of a member, so the dashboard queries the member on this host like any other member. */
+/**
+ * Returns the observer's own status. It deliberately carries a name that no member has. So the dashboard does not take it for the status of the
+ * member on this host, and queries that member like any other.
+ */
 function statusOf({ ports, view, viewAt, settings, dynamic }: Watch): MemberStatus {
   const { name, scope, clock, host } = ports
   return {
@@ -95,8 +98,8 @@ function insightOf(watch: Watch): Insight {
 }
 
 /**
- * Merges the answers of a member's Patroni and of its observer. Patroni does not know the requested path, and answers it with its status. A
- * member counts as unreachable when its Patroni is, whatever its observer does.
+ * Merges the answers of a member's Patroni and of its observer. Both get the same request. Patroni does not know that path, and so answers with its
+ * ordinary status document. A member counts as unreachable when its Patroni is, whatever its observer does.
  */
 async function memberReply({ ports }: Watch, apiUrl: string, budget: Budget): Promise<MemberReply> {
   const [ofPatroni, ofObserver] = await Promise.all([

@@ -29,7 +29,10 @@ export type LeaderChange = {
   readonly from: string
   readonly to: string
   readonly cause: Cause
-  /** For how long the old lock outlasted the last heartbeat, or the end of PostgreSQL. It is `null` if an agent would have waited too. */
+  /**
+   * How much sooner a failover could have begun: the time from the old leader's last heartbeat, or from the end of its PostgreSQL, until its lock was
+   * last seen. It is `null` if a Matriarch agent would have been no faster than Patroni.
+   */
   readonly headStartMs: number | null
   readonly agoMs: number
 }
@@ -149,7 +152,8 @@ function endingOf(term: Term, settings: ClusterSettings, now: Instant): Ending {
   const { beat, down, lockSeenAt } = term
   const claimed = (cause: Cause, ms: number | null): Ending => ({ cause, headStartMs: settings.paused ? null : ms })
   const silentMs = beat && !term.hasObserverEnded ? elapsedMs(beat.at, lockSeenAt) : Number.POSITIVE_INFINITY
-  // The lock of a lost host ends after ttl, or somewhat later if the DCS elects a leader meanwhile.
+  // The lock of a lost host expires after `ttl`, or somewhat later if the DCS servers elect a leader of their own meanwhile. So a silence of up to
+  // twice `ttl` counts as a lost host.
   if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return claimed('silent', silentMs)
   if (term.isRequested) return claimed('requested', null)
   if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return claimed('unobserved', null)

@@ -13,7 +13,7 @@ import { Recorder } from './record.ts'
 
 const READ_EVERY_MS = 1000
 const READ_LIMIT_MS = 3000
-/** Heartbeats have the interval of a peer lease of one second. */
+/** Observers exchange heartbeats as often as agents would with a peer lease of one second. */
 const { intervalMs: HEARTBEAT_MS } = peerTiming(1000)
 const HEARTBEAT_LIMIT_MS = 1000
 
@@ -120,7 +120,10 @@ export class Watch {
     if (this.recorder.leader !== before) log.info(`The leader is ${this.recorder.leader}`)
   }
 
-  /** As in the peer lease, heartbeats go from the leader to each replica. Here the replica asks, so no request changes an observer. */
+  /**
+   * Fetches one heartbeat from the leader's observer. In the peer lease the leader sends its heartbeats, but here each replica's observer asks for
+   * them, so that no incoming request changes the state of an observer.
+   */
   async #exchangeHeartbeat(signal: AbortSignal): Promise<void> {
     const { clock, name, scope, lost } = this.ports
     const { leader } = this.recorder

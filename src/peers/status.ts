@@ -37,7 +37,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const tags = document['tags']
   const vote = inRecovery ? parseVote(document['vote']) : null
   if (vote?.walEnd === null) {
-    // The end of this standby's WAL is unproven, so it counts as possibly ahead, like a server that is about to start.
+    // This standby cannot tell for certain where its WAL ends. So it counts as possibly ahead of the others, like a server that is about to start.
     const start = vote.isIncomplete ? {} : startOf({ ...document, wal_on_disk: null })
     return { ...unreachable, unproven: true, ...(failsafeActive ? {} : { stopped: true }), ...start }
   }
@@ -59,7 +59,10 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   }
 }
 
-/** Reads where a server that is about to start has its WAL. A member that may not take over gets no position, so no candidate waits for it. */
+/**
+ * Reads where the WAL on disk ends for a member whose server is about to start. A member that is not allowed to take over gets no position, so that
+ * no candidate waits for it.
+ */
 function startOf(
   document: JsonObject,
 ): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom' | 'isMeasuring'> {
@@ -79,7 +82,10 @@ function isStopped({ state, role }: JsonObject): boolean {
   return state === 'stopped' || state === 'crashed' || state === 'creating replica'
 }
 
-/** Patroni and older releases report only the received and the replayed position. After a restart their server may have more WAL than either. */
+/**
+ * Returns the higher of the received and the replayed LSN, which are all that Patroni and older releases report. After a restart their server may
+ * have more WAL on disk than either.
+ */
 function receivedOrReplayed(wal: JsonObject) {
   return maxLsn(parseLsn(wal['received_location']), parseLsn(wal['replayed_location']))
 }

@@ -25,7 +25,10 @@ export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChan
  */
 const SCRAM_LIMIT = { scramMaxIterations: 10_000_000 }
 
-/** The client has refused to log in. The error has the SQLSTATE of a login that the server refuses. */
+/**
+ * The client has broken off the login, as `require_auth` or `channel_binding` demands. The SQLSTATE is the one with which a server refuses a
+ * password.
+ */
 export class LoginRefused extends Error {
   readonly code = '28P01'
 }

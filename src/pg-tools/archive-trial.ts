@@ -69,7 +69,7 @@ export async function tryArchive(
   if (call === null) return null
   const run = (words: readonly string[], input = ''): Promise<ToolOutcome> =>
     runTool([...call.words, ...OPTIONS, ...words], { limitMs: STEP_MS, signal, input })
-  // Reading comes first, so that nothing is written into an empty mount point.
+  // `archive.info` is read before the test write, so that nothing is written into an empty mount point where the repository is not mounted.
   const info = await run(['repo-get', `archive/${call.stanza}/archive.info`])
   if (info.kind === 'failed') return failure('read', info.reason)
   const [id, version] = [/^db-id=(\d+)$/m, /^db-version="([\d.]+)"$/m].map((line) => line.exec(info.output)?.[1])
@@ -77,8 +77,8 @@ export async function tryArchive(
   const folder = /^[0-9A-F]{24}/.test(file) ? `${file.slice(0, 16)}/` : ''
   const [archive, name] = [`archive/${call.stanza}/${version}-${id}`, `trial-${member.replace(/[^\w-]/g, '_')}`]
   const put = await run(['--raw', 'repo-put', `${archive}/${folder}${name}`], CONTENT)
-  // pgBackRest 2.60 has no repo-put, so archive-push writes the test file there. It is only the second choice, because it cannot write into the
-  // folder that would hold the failing segment.
+  // pgBackRest 2.60 has no repo-put command, so with that version archive-push writes the test file. archive-push is only the second choice, because
+  // it cannot put the file into the folder that would hold the failing WAL segment.
   const lacksPut = put.kind === 'failed' && put.reason.includes(NO_SUCH_COMMAND)
   const written = lacksPut
     ? await withSocketFolder(async (local) => {

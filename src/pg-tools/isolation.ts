@@ -12,7 +12,7 @@ const IDLE = {
   max_logical_replication_workers: '0',
   'cron.launch_active_jobs': 'off',
 }
-/** The log must be readable, because the reason for a failure is taken from it. */
+/** The server must log in English and to stderr, because the reason for a failed start is parsed from that log. */
 const READABLE = { log_destination: 'stderr', lc_messages: 'C' }
 /** Matches the settings that recovery and pg_upgrade depend on: limits, the content of the WAL, and libraries with their own settings. */
 const NEEDED =
@@ -59,8 +59,9 @@ export async function startIsolated(place: CopyPlace, clock: Clock, signal: Abor
 }
 
 /**
- * With `config_dir`, a backup has the cluster's settings only in the copies of the configuration files that the agent makes at each start. Those
- * files cannot be used whole, because they include and name files of the running server.
+ * Adds the settings that recovery needs to the restored postgresql.conf. With `config_dir`, the configuration is outside the data directory, and a
+ * backup has it only in the `.backup` copies that the agent makes at each start. Those copies cannot be used whole, because they include and name
+ * files of the running server.
  */
 async function addOutsideSettings(dataDir: string): Promise<void> {
   const read = (name: string): Promise<string> => readFile(join(dataDir, name), 'latin1').catch(() => '')

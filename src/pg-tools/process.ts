@@ -43,8 +43,8 @@ export interface Supervision {
   /** Of the standard output, the first bytes are kept; of the standard error, the last. */
   readonly keepBytes: { readonly stdout: number; readonly stderr: number }
   /**
-   * In a process group of its own, the run lasts until the whole group has closed its output, or until SIGKILL was
-   * sent. Otherwise it lasts until the child itself has exited, even one that hangs on a disk.
+   * Whether the child gets a process group of its own. If so, the run lasts until the whole group has closed its output, or until SIGKILL was sent.
+   * Otherwise it lasts until the child itself has exited, even if it hangs on a disk.
    */
   readonly ownGroup: boolean
   /** Is called once, before the pid can be reused by another process. */
@@ -74,7 +74,7 @@ export async function runProcess(argv: readonly string[], options: RunOptions, b
   const end = await ending(child, started, signal, by)
   if ('error' in end) return notStarted(end.error)
   const drained = new AbortController()
-  // A reader that counts lines needs the last ones too, however busy the host is.
+  // With `onOutputLine` the wait for the end of the output is longer, because a caller that counts lines must get the last ones even on a busy host.
   if (onOutputLine)
     await Promise.race([stdout.done, by.clock.sleep(TERMINATION_GRACE_MS, AbortSignal.any([signal, drained.signal]))])
   await Promise.race([Promise.all([stdout.done, stderr.done]), by.clock.sleep(OUTPUT_GRACE_MS, drained.signal)])

@@ -54,8 +54,8 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
     const outcome = await tool.fetch(backup, folder, signal)
     if (outcome.kind === 'failed') return outcome.reason
-    // A clone gets the marker that keeps it from writing to another cluster's repository. For a standby cluster the agent writes that marker
-    // itself, because members that join later also run this program.
+    // A clone gets the marker that keeps it from writing to another cluster's repository. In a standby cluster the agent writes that marker instead,
+    // because this program also runs for members that join later, and they must not mark the cluster anew.
     if (values.clone !== '') await beginCopy(folder, { source: tool, repository: read.repository, backup }, own, signal)
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
     // The timelines are checked after the restore, because pgBackRest reads its archive only if it has a data directory.

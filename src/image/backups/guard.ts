@@ -12,8 +12,9 @@ const quoted = (word: string): string => `'${word.replaceAll("'", `'"'"'`)}'`
  */
 export function guarded(archive: Archive, scope: string, { data, run }: Places): Archive {
   const [path, admitted] = [`${run}/archive-guard`, `${run}/archive-admitted`]
-  // The script caches a positive answer for each major version, because WAL-G has a separate archive for each. The script fails if the data
-  // directory is empty. The agent may have kept WAL outside that directory, and the script could not tell to which cluster that WAL belongs.
+  // Once the repository lists the copy as a writer, the script caches that answer together with the major version, because WAL-G has a separate
+  // archive for each version. The script fails if the data directory is empty: the agent may have kept WAL outside that directory, and the script
+  // could not tell to which cluster that WAL belongs.
   const text = `if [ ! -e ${data}/${COPY_MARK} ]; then [ -e ${data}/global/pg_control ]; exit; fi
 read -r id rest < ${data}/${COPY_MARK}
 read -r major < ${data}/PG_VERSION
@@ -26,7 +27,7 @@ exit 1
 `
   return {
     ...archive,
-    // The cached answer is emptied, because a new container may have another repository.
+    // The file in which the guard script caches that this copy is a listed writer is emptied, because a new container may have another repository.
     files: [...archive.files, { path, text }, { path: admitted, text: '' }],
     archiveCommand: `sh ${path} && ${archive.archiveCommand}`,
     restoreCommand: `sh ${path} && ${archive.restoreCommand}`,

@@ -28,7 +28,7 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
   }
   const lines = Object.entries(options).map(([name, value]) => `${name}=${value}`)
   const path = `${places.run}/${FILES[prefix]}`
-  // The cluster's own archive needs no `--config`, because /etc/pgbackrest.conf is a link to its file.
+  // The cluster's own archive needs no `--config`, because pgBackRest's default file, /etc/pgbackrest.conf, is a link to `path`.
   const command = prefix === '' ? ['pgbackrest'] : ['pgbackrest', `--config=${path}`]
   return {
     tool: 'pgbackrest',

@@ -3,7 +3,7 @@ import type { WrittenFile } from '../certificates.ts'
 import type { ImageFacts, Places } from '../facts.ts'
 import type { Variables } from '../variables.ts'
 
-/** The archives depend on these facts about the container. */
+/** The facts about the container on which the settings of a backup archive depend. */
 export interface Container {
   readonly facts: ImageFacts
   readonly places: Places
@@ -39,7 +39,7 @@ export interface Bucket {
   readonly name: string
   /** The path is empty, or begins with `/` and does not end with one. */
   readonly path: string
-  /** The variables name only the bucket, so the path is derived as Spilo derives it. */
+  /** True if the variables name only the bucket. `path` is then derived as Spilo derives it. */
   readonly isDerived: boolean
 }
 

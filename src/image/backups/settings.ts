@@ -32,8 +32,8 @@ export function backupSettings(variables: Variables, container: Container, scope
     ...(tool === 'wal-g' ? walG : {}),
     ...fromStandby,
   }
-  // packaging/image/run-member patches the dynamic configuration with `backup-section` if that configuration has no `backup` section yet, and
-  // otherwise with `backup-tool`.
+  // These patches become files for the script packaging/image/run-member. It applies `backup-section` to the dynamic configuration if that has no
+  // `backup` section yet, and `backup-tool` otherwise.
   const patches = {
     'backup-section': section,
     'backup-tool': tool === 'wal-g' ? walG : Object.fromEntries(Object.keys(walG).map((key) => [key, null])),

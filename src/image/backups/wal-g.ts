@@ -6,7 +6,9 @@ type Settings = Readonly<Record<string, string>>
 /** WAL-G gets these variables unchanged. */
 const PASSED =
   /^((WALG|AWS|AZURE|GCS)_\w+|GOOGLE_APPLICATION_CREDENTIALS|WALE_GPG_KEY_ID|SSH_(PORT|USERNAME|PASSWORD|PRIVATE_KEY_PATH))$/
-/** These are meant for Spilo's scripts, or name a repository. WAL-G must get only one `_PREFIX` variable. */
+/**
+ * WAL-G does not get these variables. They are meant for Spilo's scripts, or they name a repository, and WAL-G must get only one `_PREFIX` variable.
+ */
 const NOT_PASSED =
   /^(WALG_(BACKUP_FROM_REPLICA|BACKUP_COMPRESSION_METHOD|DISABLE_S3_SSE|[A-Z3]+_PREFIX)|AWS_INSTANCE_PROFILE)$/
 const PREFIXES = { s3: 'WALG_S3_PREFIX', gs: 'WALG_GS_PREFIX', azure: 'WALG_AZ_PREFIX' } as const
@@ -27,7 +29,7 @@ export function walGArchive(variables: Variables, request: ArchiveRequest): Arch
   for (const name of ['USE_WALG', 'USE_WALG_BACKUP', 'USE_WALG_RESTORE']) variables.text(prefix + name)
   const concurrency = String(Math.min(facts.processors, 10))
   const url = place.url.replaceAll(MAJOR, major)
-  // The wrapper packaging/image/wal-g reads these two, to choose the archive of the data's major version.
+  // The wrapper script packaging/image/wal-g reads these two variables to choose the archive that belongs to the major version of the data.
   const byVersion = {
     MATRIARCH_WALG_PLACE: `${place.name}=${place.url}`,
     MATRIARCH_WALG_VERSION_FILE: `${places.data}/PG_VERSION`,

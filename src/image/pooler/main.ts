@@ -76,7 +76,9 @@ async function followCertificates(paths: readonly string[], pgbouncer: ChildProc
   }
 }
 
-/** The pod waits for its clients, because a connection cannot move to another pod. The pod's grace period is the deadline. */
+/**
+ * Delays the end of the pod until its last client has left, because a connection cannot move to another pod. The pod's grace period is the deadline.
+ */
 async function waitForClients(): Promise<void> {
   say('this pod ends when its last client has left')
   await clock.sleep(LATE_CLIENTS_MS, NEVER)

@@ -1,9 +1,10 @@
 /**
- * A member becomes leader by winning two ballots. The pre-vote changes no term and no disk, so a member that cannot win disturbs no leader. The
- * vote is binding: a member gives one in each term, and only to a candidate whose log is at least as recent as its own.
+ * A member becomes leader by winning two ballots. The pre-vote changes no term and no disk, so a member that cannot win disturbs no leader. The vote
+ * is binding: a member gives one in each term, and only to a candidate whose log is at least as recent as its own.
  *
- * An answer counts while its ballot is open, whatever the member's role. A vote and a pre-vote can be open at once, so that a vote from a member
- * with a slow disk still wins its term while the next pre-vote runs. Winning, losing, a leader's message and a later term close both.
+ * An answer counts while its ballot is open, whatever role the asking member has by then. A vote and a pre-vote can be open at once. So a candidate
+ * that has already begun its next pre-vote can still win by a late vote from a member with a slow disk. Both ballots close when the member wins or
+ * loses, hears from a leader, or sees a later term.
  */
 import { tally } from './membership.ts'
 import { publish } from './replication.ts'
@@ -57,7 +58,10 @@ function becomeLeader(state: State): void {
   state.firstOwnIndex = publish(state, { kind: 'nothing' })
 }
 
-/** A member with a live leader helps no candidate. A leader that has lost its majority steps down by itself. */
+/**
+ * Whether this member leads or has recently heard from a leader, in which case it refuses candidates. That blocks no needed election, because a
+ * leader that has lost its majority steps down by itself.
+ */
 function hasLiveLeader({ role, leader, now, loyalUntil }: State): boolean {
   return role === 'leader' || (leader !== null && now < loyalUntil)
 }

@@ -26,7 +26,7 @@ export class Feed {
   #sent: number
   /** One lost append makes the follower reject all later ones. So the leader resends only once, until the window moves or a tick passes. */
   #hasGoneBack = false
-  /** Nothing follows a snapshot until its index is acknowledged or these ticks have passed. */
+  /** After a snapshot was sent, the follower gets no entries until it has acknowledged the snapshot's index or this many ticks have passed. */
   #snapshotTicksLeft = 0
   #snapshotIndex = 0
   #silentTicks = 0

@@ -127,7 +127,10 @@ export class RaftLog {
     this.#divergeAfter(from - 1)
   }
 
-  /** Returns the highest index up to `from` whose term is at most `term`. The two logs cannot agree beyond it. */
+  /**
+   * Returns the highest entry up to the index `from` whose term is at most `term`. Another member's log that has `term` at `from` cannot agree with
+   * this log beyond that entry.
+   */
   agreementAtMost(from: number, term: number): { readonly index: number; readonly term: number } {
     let index = Math.min(from, this.lastIndex)
     while (index > this.#base.index && (this.term(index) ?? 0) > term) index -= 1
@@ -178,7 +181,7 @@ export class RaftLog {
     this.#saved = this.#saving
   }
 
-  /** The log changes after `index`, so neither the disk nor the write that is under way counts beyond it. */
+  /** Notes that the entries after `index` are being replaced. So they no longer count as saved, even if they are on the disk or being written. */
   #divergeAfter(index: number): void {
     this.#saved = Math.min(this.#saved, index)
     this.#saving = Math.min(this.#saving, index)

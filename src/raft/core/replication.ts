@@ -5,7 +5,10 @@ import { confirmReads } from './reads.ts'
 import { becomeFollower, isVoter, type State, send } from './state.ts'
 import type { EntryBody, Message, NodeId } from './types.ts'
 
-/** Appends an entry and sends it to the membership that is then in force. The leader's copy counts once it is synced. */
+/**
+ * Appends an entry and sends it to all members, including one that the entry itself adds. The leader's own copy counts towards the commit only once
+ * it is synced.
+ */
 export function publish(state: State, body: EntryBody): number {
   const { log, options, followers } = state
   const index = log.lastIndex + 1

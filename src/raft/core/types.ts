@@ -88,7 +88,7 @@ export interface Write {
   readonly hardState: HardState | null
 }
 
-/** What a flush has for the state machine, in this order. */
+/** What a flush hands to the state machine, which must process the three fields in this order. */
 export interface Learned {
   readonly snapshot: Snapshot | null
   readonly committed: readonly Entry[]

@@ -2,14 +2,16 @@ import { aborted, type Budget } from '../../ports/clock.ts'
 
 export interface Pacing {
   readonly mayTry: () => boolean
-  /** How long an attempt runs before the next one starts beside it. It ends with the budget at the latest. */
+  /**
+   * Starts a timer for how long an attempt runs alone before the next one starts beside it. The timer fires at the end of the budget at the latest.
+   */
   readonly headStart: () => { readonly signal: AbortSignal; readonly done: () => void }
   readonly pause: () => Promise<void>
 }
 
 /**
- * Sends hedged attempts of an idempotent request. An overdue attempt may have been lost, so another one starts. But it stays open, because
- * with a slow disk every attempt is overdue.
+ * Sends hedged attempts of an idempotent request. An overdue attempt may have been lost, so another one starts. The overdue attempt is not cancelled,
+ * because with a slow disk every attempt is overdue and none would ever finish.
  * @param attempt must end when its signal aborts
  * @returns the first success, or else the outcome of the last attempt, or `undefined` if no attempt was made
  */

@@ -26,8 +26,8 @@ const FULL_COMPLAINTS = 30
 const TERMS_TO_SKIP_MAX = 10_000
 
 /**
- * Gives the replica its clock, its disk and its network.
- * While the disk is full this member is as good as dead: it neither votes nor leads.
+ * Connects this member's `Replica`, the Raft state machine that does no I/O, to a clock, a disk and the network. While the disk is full, this member
+ * neither votes nor leads.
  */
 export class Driver {
   readonly replica: Replica

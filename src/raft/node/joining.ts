@@ -41,9 +41,8 @@ const PATIENCE_ROUNDS = 10
 
 /**
  * Finds the group for a member without data. If any other member knows of a group, this one asks to be admitted there. If a majority of the
- * configured members has no data, the one with the lowest address founds the group with those that have answered, and the others join it. A
- * founder with only a minority waits, because the group may exist without it.
- * A member with a log joins only the group of that log.
+ * configured members has no data, the one with the lowest address founds the group with those that have answered, and the others join it. If only a
+ * minority answers, no group is founded, because the silent members may already have one. A member with a log joins only the group of that log.
  */
 export class Joining {
   readonly #deps: JoiningDeps
@@ -98,7 +97,8 @@ export class Joining {
     const isFresh = voters.length + learners.length === 0
     const dismissal = this.#deps.dismissal()
     if (dismissal !== null) {
-      // The group that has replaced this member's group learns from this request that this member is running again.
+      // This member stays out, but still contacts the others now and then. That tells the group which has replaced its group that it is running
+      // again.
       if (round % PATIENCE_ROUNDS === 0) await this.#ask(signal)
       return `raft: ${dismissal}`
     }
