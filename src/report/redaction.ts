@@ -1,5 +1,5 @@
-// A secret stays out of a report in three ways. Fields in which users write what they like are hidden unless they are known to be
-// harmless. Each hidden value is then replaced wherever else it appears. Last, all text loses what looks like a secret. So `learn` must
+// Secrets are kept out of a report in three steps. First, fields with free text are hidden unless they are known to be harmless. Second, each hidden
+// value is masked wherever else it appears. Third, anything that looks like a secret is masked in all text. Because of the second step, `learn` must
 // have seen every document before the first call of `object` or `text`.
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { isSecretName, KnownValues, STARS } from './secret-text.ts'

@@ -58,7 +58,10 @@ export class KnownValues {
       this.addSecret(values.find((one) => one !== undefined) ?? '')
   }
 
-  /** Adds a name that the report shows anyway, such as the cluster's. A variable with this value does not make it a secret. */
+  /**
+   * Adds a name that is never masked, because the report shows it anyway. For example, the cluster's name stays readable even if a hidden variable
+   * has the same value.
+   */
   addOpen(name: string): void {
     this.#forms = null
     this.#open.add(name)

@@ -210,9 +210,9 @@ export class Router {
   }
 
   /**
-   * Waits for running transactions when a Patroni primary announces a stop that it already reports. Patroni reports its server as stopping before it
-   * runs `before_stop`. So the router already holds the clients as for a lost primary, or will in a moment, but their transactions may still be
-   * running.
+   * Handles the stop announcement of a Patroni primary whose status already says `stopping`, which Patroni reports before it runs `before_stop`. The
+   * router then already holds the clients as for a lost primary, or will in a moment. Their transactions may still be running, so this waits for
+   * them.
    */
   async #heldBecauseLost(limitMs: number): Promise<HoldOutcome | null> {
     const polling = { everyMs: NOTICED_MS / 10, limitMs: NOTICED_MS, signal: NEVER }

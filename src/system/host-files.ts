@@ -36,14 +36,14 @@ export function parseHost(word: string): Host | string {
 
 export const isValidDays = (days: number): boolean => Number.isInteger(days) && days >= 1 && days <= VALID_DAYS
 
-/** An IPv6 address has many spellings. */
+/** Returns an IPv6 address in its canonical form, because it has many spellings. Any other text stays unchanged. */
 export function canonicalAddress(text: string): string {
   return isIP(text) === 6 ? new SocketAddress({ address: text, family: 'ipv6' }).address : text
 }
 
 /**
- * With this many synchronous standbys, every majority of the hosts includes one that has each commit. A failover needs such a majority anyway,
- * for Raft.
+ * Returns the number of synchronous standbys with which every majority of the hosts includes a host that has all commits. A failover needs a majority
+ * of the hosts anyway, for Raft.
  */
 export function synchronousCount(hosts: number): number {
   return Math.floor(hosts / 2)

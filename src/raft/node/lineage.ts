@@ -20,7 +20,7 @@ export interface Survey {
   /** The time since the member last had a leader, or since its start. */
   readonly leaderlessMs: number
   readonly lastIndex: number
-  /** The member's own group if that has replaced another one, or else the group that has replaced its own. */
+  /** The group that `matriarchctl recover` has founded: either the member's own group, or the one that has replaced the member's group. */
   readonly successor: Successor | null
   /** What the member's agent says about its data. `null` for a witness. */
   readonly host: Json
@@ -28,11 +28,11 @@ export interface Survey {
   readonly keys: readonly { readonly key: string; readonly value: string; readonly isLeased: boolean }[]
 }
 
-/** Releases before 5.1 answer these with `failed`. */
+/** The requests about the replacement of a group by `matriarchctl recover`. Releases before 5.1 answer them with `failed`. */
 export type SuccessionRequest =
   | { readonly do: 'successor' }
   | { readonly do: 'survey' }
-  /** The member refuses unless it still belongs to the group `instead`. */
+  /** Asks the member to found a new group. It refuses unless it still belongs to the group whose ID is given in the field `instead`. */
   | { readonly do: 'refound'; readonly instead: string | null; readonly refounding: Refounding }
 
 export function parseSuccessor(value: Json | undefined): Successor | null {

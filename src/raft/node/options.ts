@@ -28,7 +28,10 @@ export interface NodeDeps {
   /** This is called with the reason why the log cannot be written, and with `null` when it can again. */
   readonly onStorage?: (problem: string | null) => void
   readonly host?: RaftHost
-  /** A witness has no REST API, so it answers fast failover and questions about its certificates here. Any other request gives `undefined`. */
+  /**
+   * Set only for a witness, which has no REST API and so gets fast-failover messages and questions about its certificates on its Raft port. It
+   * returns `undefined` for any other request.
+   */
   readonly asWitness?: (request: JsonObject) => Promise<JsonObject> | undefined
 }
 

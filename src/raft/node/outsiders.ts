@@ -9,7 +9,7 @@ const REMEMBERED_MAX = 32
 
 /**
  * Whether two members have logs of different groups. All groups count indexes and terms from 1, so Raft itself would take one log for the other. If
- * one member has no group ID, their memberships are compared. Node IDs are random, so one that is in both proves a common history.
+ * either member has no group ID, their memberships are compared: node IDs are random, so an ID that is in both memberships proves a common history.
  */
 export function areOfDifferentGroups(one: MembershipReport, other: MembershipReport): boolean {
   if (one.group !== null && other.group !== null) return one.group !== other.group
@@ -36,7 +36,7 @@ export class Outsiders {
     return isOutsider
   }
 
-  /** Forgets a member that has turned out to belong to this group, as does the member on which `matriarchctl recover` founded the group. */
+  /** Forgets a member that has turned out to belong to this group. That happens with the member on which `matriarchctl recover` founded the group. */
   forget(address: string): void {
     this.#heardAt.delete(address)
   }

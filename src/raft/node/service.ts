@@ -29,11 +29,13 @@ interface ServiceDeps {
 
 type LeaderRequest = Extract<Request, { readonly hops: number }>
 
-/** The requester may be gone after this time. The limit is long, because a write can take several slow syncs. */
+/**
+ * The time limit for answering a request, after which the requester has probably given up. It is long, because a write can take several slow syncs.
+ */
 const LIMIT_MS = 60_000
 const REPORT_MS = 2500
 
-/** Answers what other members and clients ask. Whatever only the leader can do is passed on to it, once. */
+/** Answers the requests of other members and clients. A request that only the leader can carry out is forwarded to the leader, at most once. */
 export class Service {
   readonly #driver: Driver
   readonly #deps: ServiceDeps

@@ -93,8 +93,8 @@ export class Succession {
   }
 
   /**
-   * Notes the sender of a message from another group, so that this member asks it whether this member's group was replaced. A healthy group, such as
-   * one that rebuilt hosts have founded, has no other reason to ask.
+   * Notes the sender of a Raft message from another group. The next periodic check asks that sender whether `matriarchctl recover` has replaced this
+   * member's group. Without this, a healthy group, such as one that rebuilt hosts have founded, would never ask.
    */
   noteStranger({ from }: Message): void {
     this.#strangers.add(addressOf(from))

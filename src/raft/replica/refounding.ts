@@ -12,7 +12,10 @@ import { GROUP_KEY } from './group.ts'
 import type { Replica } from './replica.ts'
 
 const REPLACES_KEY = 'raft-replaces'
-/** A group writes about one entry a second, so an old group needs decades to advance this far. */
+/**
+ * The distance between the log indexes of a replaced group and of its successor. At about one entry a second, the old group needs decades to advance
+ * this far.
+ */
 const INDEX_STEP = 1e9
 
 export interface Refounding {
@@ -42,7 +45,10 @@ export function replacedGroups({ kvs }: Pick<Replica, 'kvs'>): readonly string[]
   return Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : null
 }
 
-/** The keys after the whole log. Without a majority this member cannot tell which entries were committed, so all count. */
+/**
+ * Returns the keys as they are after applying the whole log. Without a majority this member cannot tell which entries were committed, so it applies
+ * all.
+ */
 export function latestKeys({ kvs, raft: { log } }: Pick<Replica, 'kvs' | 'raft'>): KeyValues {
   const latest = new KeyValues(kvs.image(), kvs.index)
   for (const { index, body } of log.slice(Math.max(kvs.index + 1, log.firstIndex), Number.POSITIVE_INFINITY))

@@ -245,11 +245,11 @@ export class Replica {
 
   #compact(): Compaction | null {
     const { index } = this.#kvs
-    // A new group ID forces a snapshot. After a restart only the snapshot is applied until a leader is heard, and the ID decides which
-    // leader is accepted.
+    // A snapshot is taken as soon as the group has got its ID. A restarted member applies only its snapshot until it hears a leader, and it needs the
+    // group ID to decide which leader to accept.
     const hasNewGroup = !this.#snapshotHasGroup && this.group !== null
     if (!hasNewGroup && index - this.#snapshotAt < this.#options.snapshotEvery) return null
-    // A later snapshot of the leader has arrived meanwhile, and will be handed out next.
+    // No snapshot is taken if a later one has arrived from the leader meanwhile. The next flush hands that one to the state machine.
     if (this.raft.log.term(index) === undefined) return null
     this.#snapshotAt = index
     this.#snapshotHasGroup = this.group !== null

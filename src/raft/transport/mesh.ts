@@ -90,8 +90,9 @@ export class Mesh {
   }
 
   /**
-   * Messages may be lost or doubled. Without a connection to the receiver, every connected member is asked to pass the
-   * message on, so that one broken link cuts no member off. @returns whether the receiver's own connection took it
+   * Sends a Raft message, which may be lost or duplicated. Without a connection to the receiver, every connected member is asked to pass the message
+   * on, so that one broken link cuts no member off.
+   * @returns whether the direct connection to the receiver accepted the message
    */
   send(message: Message): boolean {
     const group = this.#group()

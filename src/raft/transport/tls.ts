@@ -42,7 +42,7 @@ export class TlsDoor {
       else refuse(socket, reason)
     })
     this.#server.on('tlsClientError', (error, socket) => {
-      // The other side gave up, as a member does on a busy host, or was a port check: this member has not refused it.
+      // A reset connection is not reported as refused. The other side has closed it: a member on a busy host that timed out, or a port check.
       if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') socket.on('error', () => {}).destroy()
       else refuse(socket, troubleText(error))
     })

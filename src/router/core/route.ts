@@ -8,7 +8,10 @@ export interface Target {
   readonly port: number
   readonly timeline: number
   readonly systemIdentifier: string | null
-  /** This grows whenever a major upgrade moves clients between its two clusters. The server with the higher epoch is preferred. */
+  /**
+   * A counter that grows whenever a logical upgrade moves the clients between its old and its new cluster. Of two servers in different clusters, the
+   * one with the higher value is preferred.
+   */
   readonly epoch: number
   /** The server belongs to the cluster in the other site, which the configuration calls `partner`. */
   readonly isOfPartner?: true
@@ -47,7 +50,10 @@ export interface Route {
    * target.
    */
   readonly foundWaitingSince?: Instant
-  /** The site to which clients are not sent was seen as a standby cluster, and since then the two sites have never had a primary at the same time. */
+  /**
+   * True if the site to which clients are not sent was seen as a standby cluster, and the two sites have not both had a primary since. A primary that
+   * appears in that site is then the result of a promotion.
+   */
   readonly isOtherSiteStandby?: boolean
 }
 

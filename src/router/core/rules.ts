@@ -136,10 +136,10 @@ export function isOtherSiteStandby(members: Facts['members'], { target, isOtherS
 }
 
 /**
- * Returns the members to which clients may move. The two sites share no lock, so both can have a primary: in a drill, or after a lost site has
- * opened again. Clients leave their site only when all of it is silent, or when it has no primary and reports `yieldsToPartner` (it is a standby
- * cluster or a closed site). A failover within the site moves no client away. A primary that stops for a swap counts as gone, because it may go
- * on archiving for long.
+ * Returns the members to which clients may move. The two sites share no lock, so both can have a primary: in a drill, or after a lost site has opened
+ * again. Clients leave their site only when all of it is silent, or when it has no primary and reports `yieldsToPartner` (it is a standby cluster or
+ * a closed site). A failover within the site moves no client away. A primary that has announced its stop for a swap no longer counts as a primary,
+ * because its shutdown may take long while it archives WAL.
  */
 function withinReach(members: Facts['members'], target: Target | null): Facts['members'] {
   if (target === null) return members
@@ -177,8 +177,8 @@ function writable(members: Facts['members']): Target[] {
 }
 
 /**
- * Clients never move to an older timeline, nor to another server on the same one, because that is a primary which was replaced. Only an
- * upgrade moves them to another cluster.
+ * Whether clients should move from `target` to `found`. Within a cluster they never move to an older timeline, nor to another member on the same
+ * timeline, because such a server is a primary that was replaced. Only a logical upgrade moves them to another cluster.
  */
 function isBetter(found: Target, target: Target | null): boolean {
   if (target === null) return true

@@ -7,7 +7,7 @@ import type { Members } from './members.ts'
 const HEARD_MS = 10_000
 const UNHEARD_MS = 500
 
-/** After this many rounds without an answer, the members may have moved to TLS. */
+/** After this many DNS lookups with no member answering, the addresses are also tried with `https`, because the members may have switched to TLS. */
 const TLS_AFTER = 4
 
 /**

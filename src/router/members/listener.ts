@@ -118,7 +118,7 @@ export class MemberListener {
     return this.#read(answer)
   }
 
-  /** The open long poll may outlast the router, so a second request says that the router is leaving. */
+  /** Tells the member in a separate request that this router is leaving, because the router may exit before the open long poll ends. */
   async signOff(signal: AbortSignal): Promise<void> {
     await this.#ask(signal, false)
   }

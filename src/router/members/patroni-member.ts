@@ -38,8 +38,8 @@ const ANSWER_MS = 3000
 const CONNECT_MS = 1000
 const BODY_MAX = 1024 * 1024
 /**
- * An announced stop begins within milliseconds of the router's answer. If it has not begun this long after the announced limit, it counts as
- * called off.
+ * A Patroni member that has announced its stop begins it within milliseconds of the router's answer. If it has not begun this long after the time
+ * limit in its announcement, the stop counts as called off.
  */
 const CALLED_OFF_MS = 3000
 

@@ -12,8 +12,8 @@ const POLL_MS = 20
  */
 const HUNG_S = 1
 /**
- * The temporary timeouts could also end a healthy client that has been queued for half of `HUNG_S`. So such clients get this long to be served
- * before the timeouts are set.
+ * How long the router waits for healthy queued clients to be served before it sets the temporary timeouts (`HUNG_S`). Otherwise those timeouts could
+ * also end a client that has been queued for half a second or more.
  */
 const SERVE_MS = 1000
 /** PgBouncer checks its timeouts three times a second, so this is ample time for them to fire. */

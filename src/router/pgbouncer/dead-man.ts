@@ -22,7 +22,10 @@ export class DeadMan {
   readonly #clock: Clock
   #child: ChildProcess | null = null
   #armed = new AbortController()
-  /** Whether this router has looked for the script that a killed router has left running, which would end a later PAUSE too early. */
+  /**
+   * Whether this router has already looked for a resume script that a killed router has left running. Such a script would end a later PAUSE too
+   * early.
+   */
   #isAlone = false
 
   /** @param socket the pooler's socket, by which the next router finds the script's process */

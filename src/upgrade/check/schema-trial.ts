@@ -24,7 +24,7 @@ export interface Login {
 }
 
 const STEP_LIMIT_MS = 600_000
-/** The programs of PostgreSQL print a hint after their error. */
+/** Matches the line with the error. The last line would not do, because PostgreSQL's programs print a hint after their error. */
 const REASON_AT = /\b(?:ERROR|FATAL)\b|: error: /
 /** These errors may be due to the folder or the time limit of the trial restore itself, and do not show that the upgrade would fail. */
 const OF_THE_TRIAL =

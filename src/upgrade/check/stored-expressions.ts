@@ -6,7 +6,7 @@ import type { Server } from '../server.ts'
 
 const OUTSIDE_CATALOG = `(SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema')`
 
-/** Selects the words in the body of the function `own`. Only this text shows what a function uses. */
+/** Selects the words in the body of the function with the SQL alias `own`. Only the text of the body shows which objects such a function uses. */
 const WORDS = `(SELECT coalesce(part[2], lower(part[3])) AS word, coalesce(part[1], '') AS prefix, part[4] IS NOT NULL AS is_call
   FROM regexp_matches(regexp_replace(own.prosrc, '^\\s*--.*$', '', 'gn'),
     '([.]|::|\\m(?:from|join|as)\\s)?\\s*(?:"([^"\\n'']+)"|([[:alpha:]_][[:alnum:]_$]*))(\\s*[(])?', 'gi') AS part)`

@@ -10,7 +10,7 @@ import type { Clock } from '../../ports/clock.ts'
 import { type Login, loginEnvironment } from '../check/schema-trial.ts'
 
 const DAY_MS = 86_400_000
-/** Soon after `upgrade prepare`, each replica restarts to take the new slots. So a copy that fails within this time is retried. */
+/** A copy that fails within this time is retried, because each replica restarts soon after `upgrade prepare` to receive the new logical slots. */
 const RETRY_WITHIN_MS = 30_000
 const RETRY_PAUSE_MS = 2000
 const SIGNAL_FILES = ['standby.signal', 'recovery.signal']

@@ -12,7 +12,9 @@ export const ORIGINS_FROM = 18
 const DEFAULT_ORIGINS = 10
 /** The number of WAL senders that the base backup for the new cluster needs. */
 const OWN_SENDERS = 2
-/** Each table that is copied later needs an origin of its own. */
+/**
+ * Replication origins beyond one for each subscription. The initial copy of a table that is added to a subscription later needs an origin of its own.
+ */
 const SPARE_ORIGINS = 4
 
 /** Checks the replication limits of the old cluster. It needs room as a publisher and as a subscriber, because it subscribes after the cutover. */

@@ -1,9 +1,9 @@
 /*
- * Whether the primary of the partner site has this cluster's database under another system identifier.
+ * Decides whether the primary of the partner site has this cluster's data, although an in-place upgrade has given it another system identifier.
  *
- * Invariant: only the record of an in-place upgrade is proof. The agent that runs pg_upgrade checks the old identifier against its data, and
- * reads the new one from the result. A record counts only if the server has the system identifier that the record names for its present phase, so
- * a record that was copied to another database proves nothing. Names, versions, tables and WAL positions can all be alike in unrelated databases.
+ * Invariant: only the record of an in-place upgrade is proof. The agent that runs pg_upgrade checks the old identifier against its data, and reads
+ * the new one from the result. A record counts only if the server has the system identifier that the record names for its present phase, so a record
+ * that was copied to another database proves nothing. Names, versions, tables and WAL positions can all be alike in unrelated databases.
  */
 import { isObject, parseJson } from '../../../cluster/text/json.ts'
 import { type Lsn, printLsn } from '../../../cluster/wal/lsn.ts'

@@ -60,8 +60,8 @@ function beforeDecision(facts: DutyFacts, { phase, leader, ready }: InPlaceRecor
 }
 
 /**
- * Returns the duty once it is decided which version goes on. A member gives up its data only if the upgrade record names that data, the DCS
- * agrees with the record, and a primary runs with the data of the other version.
+ * Returns a member's duty after the upgrade or its rollback has taken effect. A member gives up its data only if the upgrade record names that data,
+ * the DCS agrees with the record, and a primary runs with the data of the other version.
  */
 function afterDecision(facts: DutyFacts, record: InPlaceRecord): Duty {
   const { name, ownSystem, clusterSystem, leaderRuns, lockOwner, isPaused } = facts
